@@ -13,8 +13,9 @@ use peat_gateway_state::ids::DocumentKey;
 
 use super::observation::LinkId;
 
-/// Bytes of a saved document from which on it may have to wait; smaller ones are read at once.
-pub(super) const LARGE_BYTES: usize = 64 << 10;
+/// Bytes of a saved document from which on it may have to wait; smaller ones are read at once. A published node's
+/// document has this size after some 200 changes.
+pub(super) const LARGE_BYTES: usize = 8 << 10;
 /// How long large states wait after one, as a multiple of what it took.
 const REST_FACTOR: u32 = 3;
 /// Bytes of all states that wait; a further one is read at once, and its link waits meanwhile.

@@ -267,7 +267,7 @@ impl Replica {
         hash: Hash32,
         may_extend: bool,
     ) -> Result<Option<NewEvent>, AbsorbError> {
-        let (theirs, _) = contents(&received);
+        let (theirs, their_actors) = contents(&received);
         let received_heads = received.get_heads();
         if theirs.is_empty() || received_heads.iter().all(|head| self.holds(head)) {
             return Ok(None);
@@ -279,10 +279,10 @@ impl Replica {
             self.document
                 .merge(&mut received)
                 .map_err(|error| AbsorbError::Invalid(error.to_string()))?;
+            (self.held, self.actors) = contents(&self.document);
         } else {
-            self.document = received;
+            (self.document, self.held, self.actors) = (received, theirs, their_actors);
         }
-        (self.held, self.actors) = contents(&self.document);
         let new: Vec<ChangeHash> =
             self.held.iter().filter(|hash| !before.contains(hash)).copied().collect();
         let Replica { held, replaced, .. } = self;

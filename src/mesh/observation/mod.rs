@@ -181,7 +181,16 @@ impl<J: Journal> Observation<J> {
                 }
                 sighting
             }
-            other => other,
+            // Nodes repeat all their tombstones. A replica for each would push those of the living documents out of memory.
+            Sighting::Tombstone { ref payload, .. } => {
+                let hash = event::tombstone_hash(payload);
+                let id = event_id(&self.org, &self.app, &document, EventKind::Tombstone, &hash);
+                if self.journal.knows_event(&self.org, &self.app, &id)? {
+                    return Ok(());
+                }
+                sighting
+            }
+            Sighting::Malformed(_) => sighting,
         };
         self.take_about(link, &document, sighting, now)
     }

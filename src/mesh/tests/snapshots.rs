@@ -140,3 +140,15 @@ async fn json_that_stands_in_one_field_is_what_sinks_get() {
     }]);
     assert_eq!(patches, [whole, content]);
 }
+
+#[tokio::test]
+async fn tombstone_that_is_known_takes_no_place_among_the_replicas() {
+    let mut bench = Bench::new();
+    let payload = b"tombstone".as_slice().into();
+    let tombstone = Sighting::Tombstone { key: KEY.into(), deleted_by: "node-b".into(), payload };
+    bench.observation.take(LINK, tombstone.clone(), Instant::now()).unwrap();
+    journal(&mut bench).await;
+    let mut next = Bench::over(bench.journal.clone());
+    next.observation.take(LINK, tombstone, Instant::now()).unwrap();
+    assert_eq!(next.observation.replica_json(&key(KEY)), None);
+}
