@@ -199,7 +199,8 @@ impl<J: Journal> Pipeline<J> {
             batches,
             rows: RowForm::Shared,
         });
-        match self.proposer.propose(&command).await? {
+        // Together the items may be larger than all the room that a small quota ever has.
+        match self.proposer.propose_or_yield(&command, items.len() > 1).await? {
             Outcome::Refused(refusal) => Ok(Err(refusal)),
             Outcome::Appended { known, .. } => {
                 let known = u64::from(known);

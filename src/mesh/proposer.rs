@@ -5,6 +5,7 @@ use std::time::Duration;
 use peat_gateway_cluster::ProposeError;
 use peat_gateway_state::command::{PART_BYTES_MAX, StagePart};
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
+use peat_gateway_state::outcome::code;
 use peat_gateway_state::{Command, Outcome, Refusal, RefusalKind};
 use sha2::{Digest, Sha256};
 
@@ -70,11 +71,28 @@ impl<J: Journal> Proposer<J> {
     /// # Errors
     /// See [`Broken`].
     pub(super) async fn propose(&self, command: &Command) -> Result<Outcome, Broken> {
+        self.propose_or_yield(command, false).await
+    }
+
+    /// As [`Proposer::propose`]. With `is_divisible`, a full journal's refusal is returned instead of waited out.
+    ///
+    /// # Errors
+    /// See [`Broken`].
+    pub(super) async fn propose_or_yield(
+        &self,
+        command: &Command,
+        is_divisible: bool,
+    ) -> Result<Outcome, Broken> {
         let mut delay = RETRY_DELAY_MIN;
         loop {
             match self.journal.propose(command.clone()).await {
                 Ok(Outcome::Refused(refusal)) if refusal.kind == RefusalKind::Fenced => {
                     return Err(Broken(refusal.detail));
+                }
+                Ok(Outcome::Refused(refusal))
+                    if is_divisible && refusal.code == code::JOURNAL_FULL =>
+                {
+                    return Ok(refusal.into());
                 }
                 Ok(Outcome::Refused(refusal)) if refusal.kind == RefusalKind::Unavailable => {}
                 Ok(outcome) => return Ok(outcome),

@@ -11,7 +11,7 @@ use super::enrollment::now_ms;
 /// How long certificates may be valid, ms: from 10 s to a hundred years. Shorter is a number of days or seconds.
 const VALIDITY_MS: RangeInclusive<u64> = 10_000..=100 * 365 * 24 * 3600 * 1000;
 /// Fewest bytes of undelivered journal, but for none: one document can need more. Fewer is a number of MiB.
-const JOURNAL_BYTES_MIN: u64 = 1 << 20;
+const JOURNAL_BYTES_MIN: u64 = 64 << 10;
 
 /// Checks for how long certificates are to be valid; 0 is for ever.
 ///
@@ -94,7 +94,7 @@ mod tests {
             assert!(check_end("/e", Some(end)).is_err(), "{end}");
         }
         let quotas = |bytes| QuotaChanges { max_journal_bytes: bytes, ..QuotaChanges::default() };
-        for bytes in [None, Some(0), Some(512 << 20)] {
+        for bytes in [None, Some(0), Some(400_000), Some(512 << 20)] {
             assert!(check_quotas(&quotas(bytes)).is_ok(), "{bytes:?}");
         }
         assert!(check_quotas(&quotas(Some(512))).is_err());
