@@ -34,7 +34,7 @@ pub mod keys;
 pub mod leader;
 pub mod mesh;
 #[cfg(test)]
-#[path = "../cluster/tests/support/ports.rs"]
+#[path = "../cluster/tests/it/support/ports.rs"]
 mod ports;
 mod private_file;
 pub mod serve;

@@ -53,7 +53,8 @@ mod wire;
 #[cfg(test)]
 extern crate self as peat_gateway_cluster;
 #[cfg(test)]
-#[path = "../tests/support/mod.rs"]
+#[allow(dead_code, reason = "these tests use a part of it")]
+#[path = "../tests/it/support/mod.rs"]
 pub(crate) mod support;
 
 pub use config::{ClusterConfig, PeerTls, StorageLimits, WriteLimits};

@@ -1,14 +1,18 @@
 //! Without any network but loopback nothing is warned about: nobody looks for relays, names or routers.
+//!
+//! A binary of its own, because it reads the log of its whole process.
 #![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
-mod support;
+#[expect(unreachable_pub, reason = "the file is shared with the other tests")]
+#[path = "it/support/wait.rs"]
+mod wait;
 
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig};
-use support::wait::until;
 use tracing_subscriber::EnvFilter;
+use wait::until;
 use zeroize::Zeroizing;
 
 /// Keeps what is logged.

@@ -12,8 +12,8 @@ use utoipa_axum::routes;
 use super::Api;
 use super::request::{Ask, Body, Empty, Ids, Order, PageQuery, cursor_after};
 use super::response::{Answer, Shown};
+use crate::cdc::sinks::credentials::SecretText;
 use crate::service::Reply;
-use crate::service::credentials::SecretText;
 use crate::service::formations::{
     EnrollmentChanges, FormationChanges, MeshCredentials, NewFormation,
 };

@@ -33,15 +33,35 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 }
 
 /// What happened to a document.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-enum EventKindView {
+pub(super) enum EventKindView {
     /// One change.
     Change,
     /// The whole document was written anew.
     Snapshot,
     /// The document was deleted.
     Tombstone,
+}
+
+impl From<EventKind> for EventKindView {
+    fn from(kind: EventKind) -> Self {
+        match kind {
+            EventKind::Change => Self::Change,
+            EventKind::Snapshot => Self::Snapshot,
+            EventKind::Tombstone => Self::Tombstone,
+        }
+    }
+}
+
+impl From<EventKindView> for EventKind {
+    fn from(kind: EventKindView) -> Self {
+        match kind {
+            EventKindView::Change => Self::Change,
+            EventKindView::Snapshot => Self::Snapshot,
+            EventKindView::Tombstone => Self::Tombstone,
+        }
+    }
 }
 
 /// An event: one change of one document.
@@ -82,11 +102,7 @@ impl From<Event> for EventView {
             org_id: event.org_id,
             app_id: event.app_id,
             document_id: event.document_id,
-            kind: match event.kind {
-                EventKind::Change => EventKindView::Change,
-                EventKind::Snapshot => EventKindView::Snapshot,
-                EventKind::Tombstone => EventKindView::Tombstone,
-            },
+            kind: event.kind.into(),
             change_hash: event.change_hash,
             actor_id: event.actor_id,
             timestamp_ms: event.timestamp_ms,

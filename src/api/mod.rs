@@ -26,7 +26,6 @@ mod health;
 mod journal;
 mod keys;
 mod layers;
-mod letters;
 mod limits;
 mod members;
 mod metrics;
@@ -197,7 +196,6 @@ fn routes() -> OpenApiRouter<Api> {
         .merge(tokens::routes())
         .merge(documents::routes())
         .merge(sinks::routes())
-        .merge(letters::routes())
         .merge(journal::routes())
         .merge(audit::routes())
 }

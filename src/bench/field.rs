@@ -22,7 +22,7 @@ use tokio::time::{interval, sleep};
 use super::BenchArguments;
 use super::cluster::Cluster;
 use super::gateway;
-use super::machine::{self, Machine};
+use super::machine::{self};
 use super::pipeline::{Way, connected, prepare};
 use super::sample::median;
 use super::servers::free_ports;
@@ -92,25 +92,10 @@ struct Return {
 /// # Errors
 /// A node fails, or the results can't be written.
 pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
-    let data = match &arguments.data {
-        Some(directory) => directory.clone(),
-        None => std::env::temp_dir().join(format!("peat-bench-{}", std::process::id())),
-    };
-    let measured = measure(Amounts::of(arguments), &data.join("mesh")).await;
-    if arguments.data.is_none() {
-        std::fs::remove_dir_all(&data).ok();
-    }
-    let rows = measured?;
-    let run = json!({ "commit": arguments.commit, "machine": Machine::this(), "rows": rows });
-    let text = serde_json::to_string_pretty(&run)?;
-    match &arguments.json {
-        Some(file) => std::fs::write(file, text + "\n")
-            .with_context(|| format!("could not write {}", file.display())),
-        None => Ok(()),
-    }
+    arguments.run_suite("mesh", async |directory| measure(arguments, directory).await).await
 }
 
-async fn measure(amounts: Amounts, directory: &Path) -> anyhow::Result<Vec<Value>> {
+async fn returning_rows(amounts: Amounts, directory: &Path) -> anyhow::Result<Vec<Value>> {
     let mut returns = Vec::new();
     for round in 0..amounts.rounds {
         eprintln!("round {} of {}: a node comes back", round + 1, amounts.rounds);
@@ -118,7 +103,7 @@ async fn measure(amounts: Amounts, directory: &Path) -> anyhow::Result<Vec<Value
     }
     let all = |pick: fn(&Return) -> f64| returns.iter().map(pick).collect::<Vec<f64>>();
     let (ours, theirs) = (all(|way| way.documents_per_second), all(|way| way.second_per_second));
-    let mut rows = vec![
+    Ok(vec![
         row("mesh/returning-node", "documents/s", &ours, &theirs, None)?,
         row(
             "mesh/returning-node/memory",
@@ -127,7 +112,14 @@ async fn measure(amounts: Amounts, directory: &Path) -> anyhow::Result<Vec<Value
             &all(|way| way.node_mib),
             None,
         )?,
-    ];
+    ])
+}
+
+async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result<Vec<Value>> {
+    let (amounts, mut rows) = (Amounts::of(arguments), Vec::new());
+    if arguments.wants("mesh/returning-node/memory") {
+        rows = returning_rows(amounts, directory).await?;
+    }
     for (name, habits) in [
         ("mesh/hour/gentle", Habits::Gentle),
         (
@@ -135,6 +127,9 @@ async fn measure(amounts: Amounts, directory: &Path) -> anyhow::Result<Vec<Value
             Habits::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() }),
         ),
     ] {
+        if !arguments.wants(name) {
+            continue;
+        }
         eprintln!("{name}: an hour of changes");
         let [first, last] = hour(amounts, &directory.join("hour"), habits).await?;
         rows.push(row(name, "µs", &[last], &[first], Some(GROWTH_MAX))?);

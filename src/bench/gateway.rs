@@ -49,6 +49,7 @@ pub(super) fn prepare(directory: &Path, arguments: &[PathBuf]) -> anyhow::Result
             .env("PEAT_CLUSTER_TOKEN", hex::encode(token))
             .env("PEAT_MESH_BIND", "127.0.0.1:0")
             .env("PEAT_FILE_SINK_DIR", directory.join("sinks"))
+            .env("PEAT_WEBHOOK_ALLOW_PRIVATE", "true")
             .env("PEAT_LOG", "warn,openraft=error");
         servers.add(command, directory.join(format!("node-{node}.log")))?;
     }

@@ -7,6 +7,7 @@ use anyhow::{Context, bail};
 use serde_json::json;
 
 use super::cluster::Cluster;
+use super::delivery::Changes;
 use super::gateway::prepare;
 use super::journal_driver::{Done, FORMATION, Order, order_file, producer, put, result_file};
 use super::sample::{Measured, Sample};
@@ -17,7 +18,7 @@ pub(super) const PRODUCERS: usize = 4;
 
 /// Three nodes whose leader appends when it is told to.
 pub(super) struct Journal {
-    cluster: Cluster,
+    pub(super) cluster: Cluster,
     orders: PathBuf,
     /// Number of the next order.
     next: u64,
@@ -63,7 +64,22 @@ impl Journal {
             producers: PRODUCERS,
             in_flight,
             duration_ms: u64::try_from(load.as_millis()).context("the load is too long")?,
+            changes: None,
         };
+        self.carry_out(order).await
+    }
+
+    /// Has the leader journal real changes, and waits until all are committed.
+    ///
+    /// # Errors
+    /// The leader could not append.
+    pub(super) async fn write(&mut self, changes: Changes) -> anyhow::Result<()> {
+        self.carry_out(Order { number: self.next, changes: Some(changes), ..Order::default() })
+            .await
+            .map(drop)
+    }
+
+    async fn carry_out(&mut self, order: Order) -> anyhow::Result<Sample> {
         self.next += 1;
         put(&order_file(&self.orders), &order)?;
         let result = result_file(&self.orders, order.number);

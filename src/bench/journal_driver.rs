@@ -21,6 +21,7 @@ use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use peat_gateway_state::{Command, Outcome};
 use serde::{Deserialize, Serialize};
 
+use super::delivery::Changes;
 use super::sample::Measured;
 use crate::leader::LeaderWork;
 
@@ -38,7 +39,7 @@ const WARM_UP: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What the leader is told to do.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Order {
     /// Orders are carried out once.
     pub(super) number: u64,
@@ -48,6 +49,8 @@ pub(super) struct Order {
     pub(super) in_flight: usize,
     /// How long, ms.
     pub(super) duration_ms: u64,
+    /// Real changes for sinks, instead of the above.
+    pub(super) changes: Option<Changes>,
 }
 
 /// What came of it.
@@ -115,6 +118,11 @@ pub(crate) async fn drive(work: LeaderWork, directory: PathBuf) {
 /// # Errors
 /// It isn't known what became of a batch, or this node leads no more.
 async fn carry_out(work: &LeaderWork, order: &Order) -> Result<Done, ProposeError> {
+    if let Some(changes) = order.changes {
+        let failure =
+            changes.journal(work, order.number).await.err().map(|error| format!("{error:#}"));
+        return Ok(Done { number: order.number, latencies_us: Vec::new(), seconds: 0.0, failure });
+    }
     let start = Instant::now() + WARM_UP;
     let end = start + Duration::from_millis(order.duration_ms);
     let producers: Vec<_> = (0..order.producers)

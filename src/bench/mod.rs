@@ -13,7 +13,7 @@
 //! * [`sides`]: who is loaded when.
 //! * [`load`] over [`http2`] ([`hpack`]) or [`http`], in [`protocol`]: clients.
 //! * [`failover`], [`handover`], [`journal`] ([`journal_driver`], [`jetstream`]), [`growth`], [`pipeline`]: other rows.
-//! * [`enrollment`], [`field`]: suites of their own.
+//! * [`delivery`], [`enrollment`], [`field`]: suites of their own.
 //! * [`sample`], [`report`], [`table`], [`plots`] ([`svg`]): numbers.
 //!
 //! Everything runs on this machine: servers and load share its processors, so only the ratios of one
@@ -21,6 +21,7 @@
 //! size, no TLS, and sync before they acknowledge. Only one side at a time has anything to do.
 
 mod cluster;
+mod delivery;
 mod devices;
 mod disk;
 mod enrollment;
@@ -52,10 +53,12 @@ mod suite;
 mod svg;
 mod table;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use anyhow::Context;
 use clap::{Args, ValueEnum};
+use serde_json::{Value, json};
 
 pub(crate) use journal_driver::drive as drive_journal;
 pub use run::run;
@@ -114,6 +117,12 @@ pub struct BenchArguments {
     /// Where the servers keep their data; a temporary directory by default
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
+    /// The servers of the suite `delivery`.
+    #[command(flatten)]
+    pub(crate) servers: crate::dev::SinkServers,
+    /// Directory with the libraries of Kafka Connect and its file source, to compare the Kafka sink with
+    #[arg(long, value_name = "DIR", requires = "kafka")]
+    pub kafka_connect: Option<PathBuf>,
 }
 
 /// A set of rows.
@@ -126,6 +135,8 @@ pub enum Suite {
     Enrollment,
     /// A mesh node that returns with many documents, and what a change costs after an hour; options as for `enrollment`
     Mesh,
+    /// A backlog and live changes into each kind of sink; options as for `enrollment`, `only`, and the servers
+    Delivery,
 }
 
 /// What the nodes of the row `journal` are told.
@@ -167,6 +178,25 @@ impl BenchArguments {
             changes: (self.changes as usize).div_ceil(rounds),
             sizes: growth::Sizes { few, many: self.records, rest: REST },
         }
+    }
+
+    /// Runs a suite of its own in its data directory, and writes its rows where `json` says.
+    async fn run_suite(
+        &self,
+        name: &str,
+        measure: impl AsyncFnOnce(&Path) -> anyhow::Result<Vec<Value>>,
+    ) -> anyhow::Result<()> {
+        let temporary = || std::env::temp_dir().join(format!("peat-bench-{}", std::process::id()));
+        let data = self.data.clone().unwrap_or_else(temporary);
+        let rows = Box::pin(measure(&data.join(name))).await;
+        if self.data.is_none() {
+            std::fs::remove_dir_all(&data).ok();
+        }
+        let run =
+            json!({ "commit": self.commit, "machine": machine::Machine::this(), "rows": rows? });
+        let Some(file) = &self.json else { return Ok(()) };
+        std::fs::write(file, format!("{run:#}\n"))
+            .with_context(|| format!("could not write {}", file.display()))
     }
 
     /// Whether a row is asked for.

@@ -29,6 +29,7 @@ pub async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
     match arguments.suite {
         Suite::Core => {}
         Suite::Enrollment => return enrollment::run(&arguments).await,
+        Suite::Delivery => return super::delivery::run(&arguments).await,
         Suite::Mesh => return field::run(&arguments).await,
     }
     let (data, temporary) = match &arguments.data {

@@ -117,9 +117,9 @@ pub(crate) async fn run<J: Journal>(
                 over.cancel();
                 return;
             }
-            Err(WorkError::Refused(reason)) => {
+            Err(WorkError::Refused(refusal)) => {
                 // The next progress of these sinks is a new command.
-                tracing::error!(%reason, "the cluster refused cursors");
+                tracing::error!(reason = refusal.detail, "the cluster refused cursors");
                 COMMIT_INTERVAL
             }
             Err(WorkError::Later(reason)) => {
@@ -151,6 +151,7 @@ mod tests {
             sink_id: SinkId::from_trusted(format!("s{sink}")),
             acknowledged: 1,
             ahead: Vec::new(),
+            round: None,
         }
     }
 

@@ -9,6 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use peat_gateway_state::ReadError;
 use peat_gateway_state::command::LetterReport;
+use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{DeadLetter, Sink};
 use tokio::time::Instant;
 
@@ -37,6 +38,8 @@ pub(crate) struct Desk<J> {
     is_stale: bool,
     /// How often in a row the cluster could not be told.
     failures: u32,
+    /// Whether the cluster had no room for the last report.
+    found_no_room: bool,
 }
 
 /// What a worker has to do with its letters.
@@ -71,7 +74,16 @@ impl<J: Journal> Desk<J> {
             is_fetching: false,
             is_stale: false,
             failures: 0,
+            found_no_room: false,
         }
+    }
+
+    /// Whether the letters have no room, and get none unless an operator decides. `wanted` is the size of an event that waits
+    /// to become one.
+    pub(crate) fn is_full(&self, wanted: Option<usize>) -> bool {
+        let lacks_room =
+            !self.is_talking && wanted.is_some_and(|bytes| !self.letters.has_room(bytes));
+        (lacks_room || self.found_no_room) && !self.is_stale && !self.letters.are_leaving()
     }
 
     /// Has the letters read again.
@@ -125,11 +137,13 @@ impl<J: Journal> Desk<J> {
             Answer::Told(report, Ok(())) => {
                 self.is_talking = false;
                 self.failures = 0;
+                self.found_no_room = false;
                 self.letters.told(&report);
                 let sequences = report.set_aside.iter().map(|event| event.sequence).collect();
                 Task::Acknowledge(sequences)
             }
             Answer::Told(report, Err(error)) => {
+                self.found_no_room = matches!(&error, WorkError::Refused(refusal) if refusal.code == code::DEAD_LETTERS_FULL);
                 self.failures = self.failures.saturating_add(1);
                 // The first failure, then ever more seldom: a full sink must not fill the log.
                 if self.failures.is_power_of_two() {
@@ -145,6 +159,7 @@ impl<J: Journal> Desk<J> {
                 Task::Nothing
             }
             Answer::Read(Ok(kept)) => {
+                self.found_no_room = false;
                 self.is_talking = false;
                 self.letters.replace(kept);
                 Task::Nothing
@@ -189,8 +204,9 @@ impl<J: Journal> Desk<J> {
         let Some(report) = self.letters.take_news() else { return false };
         self.is_talking = true;
         let (journal, sink) = (Arc::clone(&self.journal), self.sink.clone());
+        let unjournalled = self.letters.unjournalled(&report);
         self.answers.push(Box::pin(async move {
-            let told = journal.settle(&sink, report.clone()).await;
+            let told = journal.settle(&sink, report.clone(), unjournalled).await;
             Answer::Told(report, told)
         }));
         true

@@ -10,10 +10,14 @@
 //! The epoch is therefore never in here. The text has no line break, so it is one line of NDJSON.
 
 use bytes::Bytes;
-use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use peat_gateway_state::query::JournalledEvent;
 use serde::Serialize;
 use serde::de::IgnoredAny;
+use sha2::{Digest, Sha256};
+
+use super::sinks::{Delivery, TEST_KIND};
+use super::unix_ms;
 
 /// What stands before the patches.
 #[derive(Serialize)]
@@ -66,6 +70,28 @@ pub(crate) fn encode(org: &OrgId, journalled: &JournalledEvent) -> Bytes {
     body.into()
 }
 
+/// Returns an event that tries a sink out. It has the fields of every event, the kind `test`, and the sequence 0.
+pub(crate) fn test_event(org: &OrgId, app: AppId) -> Delivery {
+    let event_id = Hash32(Sha256::digest(ulid::Ulid::generate().to_bytes()).into());
+    let (document, observed_at) = (DocumentKey::from_trusted("peat:test"), unix_ms());
+    let body = json(&serde_json::json!({
+        "org_id": org, "app_id": app, "document_id": document, "change_hash": event_id.to_string(), "actor_id": "",
+        "timestamp_ms": observed_at, "patches": [], "event_id": event_id.to_string(), "kind": TEST_KIND,
+        "sequence": 0, "document_sequence": 0,
+    }));
+    Delivery {
+        sequence: 0,
+        event_id,
+        app,
+        document,
+        kind: TEST_KIND,
+        observed_at,
+        body: body.into(),
+        is_letter: true,
+        unjournalled: None,
+    }
+}
+
 /// Returns a JSON text as one line. In valid JSON these bytes occur between tokens only.
 fn one_line(patches: &[u8]) -> Vec<u8> {
     if patches.is_empty() {
@@ -73,6 +99,9 @@ fn one_line(patches: &[u8]) -> Vec<u8> {
     }
     if serde_json::from_slice::<IgnoredAny>(patches).is_err() {
         return json(&String::from_utf8_lossy(patches));
+    }
+    if !b"\n\r\t".iter().any(|byte| patches.contains(byte)) {
+        return patches.to_vec();
     }
     patches.iter().copied().filter(|byte| !matches!(byte, b'\n' | b'\r' | b'\t')).collect()
 }

@@ -1,7 +1,7 @@
 //! The feed: reads the journal ahead of a worker, filters it and encodes what is left.
 //!
 //! It holds one batch ready and reads one more; then it waits for the worker. At the end of the
-//! journal it waits for the next applied row.
+//! journal it waits for the next applied row. A sink that catches up by content gets its documents first.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use peat_gateway_state::query::JournalledEvent;
 use peat_gateway_state::record::SinkFilter;
 use tokio::sync::mpsc;
 
+use super::content::Contents;
 use super::encoder;
 use super::journal::Journal;
 use super::sinks::Delivery;
@@ -42,9 +43,16 @@ pub(crate) struct Source {
 pub(crate) async fn run<J: Journal>(
     journal: Arc<J>,
     source: Source,
+    contents: Option<Contents>,
     mut after: u64,
     batches: mpsc::Sender<Batch>,
 ) {
+    if let Some(contents) = contents {
+        let Some(through) = catch_up(&source.org_id, contents, after, &batches).await else {
+            return;
+        };
+        after = through;
+    }
     let source = Arc::new(source);
     let mut changes = journal.changes();
     loop {
@@ -74,6 +82,39 @@ pub(crate) async fn run<J: Journal>(
     }
 }
 
+/// Hands over all documents above sequence `after`, and returns where the journal goes on; `None` where the feed ends.
+async fn catch_up(
+    org: &OrgId,
+    mut contents: Contents,
+    mut after: u64,
+    batches: &mpsc::Sender<Batch>,
+) -> Option<u64> {
+    while after < contents.through {
+        let slot = batches.reserve().await.ok()?;
+        let read;
+        (read, contents) =
+            tokio::task::spawn_blocking(move || (contents.read(after), contents)).await.ok()?;
+        match read {
+            Ok((events, through)) => {
+                let with_copy = |snapshot: JournalledEvent| {
+                    let delivery = delivery(org, &snapshot, false);
+                    Delivery { unjournalled: Some(Arc::new(snapshot.event)), ..delivery }
+                };
+                slot.send(Batch {
+                    deliveries: events.into_iter().map(with_copy).collect(),
+                    through,
+                });
+                after = through;
+            }
+            Err(error) => {
+                tracing::error!(%org, after, %error, "could not read documents for a sink");
+                tokio::time::sleep(RECHECK_INTERVAL).await;
+            }
+        }
+    }
+    Some(after)
+}
+
 /// Reads one batch off the runtime's threads: the store may wait for the disk.
 async fn read<J: Journal>(
     journal: &Arc<J>,
@@ -101,6 +142,8 @@ pub(crate) fn delivery(org: &OrgId, journalled: &JournalledEvent, is_letter: boo
         observed_at: journalled.event.observed_at,
         body: encoder::encode(org, journalled),
         is_letter,
+        kind: journalled.event.kind.word(),
+        unjournalled: None,
     }
 }
 
@@ -118,8 +161,8 @@ pub(crate) fn batch(source: &Source, after: u64, events: &[JournalledEvent]) -> 
     }
     let deliveries = events
         .iter()
-        .filter(|journalled| {
-            source.filter.matches(&journalled.event.app_id, &journalled.event.document)
+        .filter(|JournalledEvent { event, .. }| {
+            source.filter.matches(&event.app_id, &event.document, event.kind)
         })
         .map(|journalled| delivery(&source.org_id, journalled, false))
         .collect();

@@ -3,16 +3,21 @@
 //! Reads see what this node has applied. That is enough: the worker's position is its own, and a
 //! command that was decided on an old view is refused by the fence or dropped by `apply`.
 
+use std::collections::BTreeMap;
 use std::future::Future;
+use std::sync::Arc;
 
 use peat_gateway_cluster::{Changes, ProposeError};
 use peat_gateway_state::command::{
-    CommitCursors, CursorAdvance, LETTERS_FROM, LetterReport, SettleLetters, TrimJournal,
+    CommitCursors, CursorAdvance, DELIVERY_FROM, ENVELOPE_BYTES_MAX, LetterReport, PART_BYTES_MAX,
+    ReportSink, SettleLetters, SinkNews, StagePart, StagedLetter, TrimJournal,
 };
-use peat_gateway_state::ids::{Epoch, OrgId, SinkId};
+use peat_gateway_state::ids::{Epoch, Hash32, OrgId, SinkId};
+use peat_gateway_state::outcome::code;
 use peat_gateway_state::query::{self, JournalledEvent};
-use peat_gateway_state::record::{Cursor, DeadLetter, Sink};
-use peat_gateway_state::{Command, Outcome, ReadError, Reader, RefusalKind};
+use peat_gateway_state::record::{Cursor, DeadLetter, JournalEvent, JournalRow, Sink};
+use peat_gateway_state::{Command, Outcome, ReadError, Reader, Refusal, RefusalKind, codec};
+use sha2::{Digest, Sha256};
 use thiserror::Error;
 use tokio::sync::watch;
 use zeroize::Zeroizing;
@@ -51,9 +56,12 @@ pub(crate) enum WorkError {
     #[error("could not commit: {0}")]
     Later(String),
     /// The state refuses it; repeating it is pointless.
-    #[error("the state refused it: {0}")]
-    Refused(String),
+    #[error("the state refused it: {}", .0.detail)]
+    Refused(Refusal),
 }
+
+/// Events that are to become dead letters and that the journal doesn't hold, by sequence.
+pub(crate) type Unjournalled = BTreeMap<u64, Arc<JournalEvent>>;
 
 /// What delivery needs of the cluster. The tests have one in memory.
 pub(crate) trait Journal: Send + Sync + 'static {
@@ -66,8 +74,11 @@ pub(crate) trait Journal: Send + Sync + 'static {
     /// All enabled sinks of all organisations.
     fn enabled_sinks(&self) -> Result<Vec<Sink>, ReadError>;
 
-    /// How far the slowest enabled sink of an organisation has acknowledged; `None` where it has none.
-    fn slowest(&self, org: &OrgId) -> Result<Option<u64>, ReadError>;
+    /// The enabled sinks of an organisation, each with the sequence after which it needs the journal.
+    fn holders(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError>;
+
+    /// The state as it is now, for reading documents.
+    fn view(&self) -> Box<dyn Reader + Send>;
 
     /// The committed cursor of a sink; the default where it has none.
     fn cursor(&self, org: &OrgId, sink: &SinkId) -> Result<Cursor, ReadError>;
@@ -104,6 +115,14 @@ pub(crate) trait Journal: Send + Sync + 'static {
         &self,
         sink: &Sink,
         report: LetterReport,
+        unjournalled: Unjournalled,
+    ) -> impl Future<Output = Result<(), WorkError>> + Send;
+
+    /// Notes news of a sink, unless the sink was changed since.
+    fn report(
+        &self,
+        sink: &Sink,
+        news: SinkNews,
     ) -> impl Future<Output = Result<(), WorkError>> + Send;
 
     /// Moves cursors forward.
@@ -133,13 +152,45 @@ impl ReplicatedJournal {
         Self { work }
     }
 
+    /// Brings an event into the state in parts: a whole document may be larger than a command.
+    async fn stage(
+        &self,
+        org: &OrgId,
+        sequence: u64,
+        event: &JournalEvent,
+    ) -> Result<StagedLetter, WorkError> {
+        let row = codec::encode(&JournalRow::of(sequence, event.clone()));
+        let id = Hash32(Sha256::digest(&row).into());
+        let mut staged = StagedLetter {
+            app_id: event.app_id.clone(),
+            document: event.document.clone(),
+            id,
+            parts: 0,
+        };
+        for bytes in row.chunks(PART_BYTES_MAX).map(<[u8]>::to_vec) {
+            let StagedLetter { app_id, document, id, parts: part } = staged.clone();
+            let part = StagePart {
+                fence: self.work.fence,
+                org_id: org.clone(),
+                app_id,
+                document,
+                id,
+                part,
+                bytes,
+            };
+            self.propose(Command::StagePart(part)).await?;
+            staged.parts += 1;
+        }
+        Ok(staged)
+    }
+
     async fn propose(&self, command: Command) -> Result<(), WorkError> {
         match self.work.propose(command).await {
             Ok(committed) => match committed.outcome {
                 Outcome::Refused(refusal) if refusal.kind == RefusalKind::Fenced => {
                     Err(WorkError::Over)
                 }
-                Outcome::Refused(refusal) => Err(WorkError::Refused(refusal.detail)),
+                Outcome::Refused(refusal) => Err(WorkError::Refused(refusal)),
                 _ => Ok(()),
             },
             Err(ProposeError::NotLeader) => Err(WorkError::Over),
@@ -162,17 +213,19 @@ impl Journal for ReplicatedJournal {
         Ok(sinks.into_iter().filter(|sink| sink.enabled).collect())
     }
 
-    fn slowest(&self, org: &OrgId) -> Result<Option<u64>, ReadError> {
+    fn holders(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError> {
         let view = self.work.handle.local_view();
-        let mut slowest: Option<u64> = None;
-        for sink in query::sinks(&view, org, None, usize::MAX)? {
-            if sink.enabled {
-                let cursor = query::cursor(&view, org, &sink.sink_id)?.unwrap_or_default();
-                let lowest = slowest.unwrap_or(u64::MAX).min(cursor.acknowledged);
-                slowest = Some(lowest);
-            }
-        }
-        Ok(slowest)
+        let enabled =
+            query::sinks(&view, org, None, usize::MAX)?.into_iter().filter(|sink| sink.enabled);
+        let position = |sink: Sink| {
+            let cursor = query::cursor(&view, org, &sink.sink_id)?.unwrap_or_default();
+            Ok((sink, cursor.needs_journal_after()))
+        };
+        enabled.map(position).collect()
+    }
+
+    fn view(&self) -> Box<dyn Reader + Send> {
+        Box::new(self.work.handle.local_view())
     }
 
     fn cursor(&self, org: &OrgId, sink: &SinkId) -> Result<Cursor, ReadError> {
@@ -203,7 +256,7 @@ impl Journal for ReplicatedJournal {
 
     fn keeps_letters(&self) -> Result<bool, ReadError> {
         let settings = query::settings(&self.work.handle.local_view())?;
-        Ok(settings.is_some_and(|settings| settings.version >= LETTERS_FROM))
+        Ok(settings.is_some_and(|settings| settings.version >= DELIVERY_FROM))
     }
 
     fn letters(&self, org: &OrgId, sink: &SinkId) -> Result<Vec<DeadLetter>, ReadError> {
@@ -219,11 +272,36 @@ impl Journal for ReplicatedJournal {
         query::letter_event(&self.work.handle.local_view(), org, sink, sequence)
     }
 
-    async fn settle(&self, sink: &Sink, report: LetterReport) -> Result<(), WorkError> {
+    async fn settle(
+        &self,
+        sink: &Sink,
+        mut report: LetterReport,
+        unjournalled: Unjournalled,
+    ) -> Result<(), WorkError> {
+        for refused in &mut report.set_aside {
+            let Some(event) = unjournalled.get(&refused.sequence) else { continue };
+            refused.staged = match self.stage(&sink.org_id, refused.sequence, event).await {
+                // The document went with its formation, so nothing is left to deliver.
+                Err(WorkError::Refused(refusal)) if refusal.code == code::FORMATION_NOT_FOUND => {
+                    None
+                }
+                staged => Some(staged?),
+            };
+        }
         let fence = self.work.fence;
         let (org_id, sink_id) = (sink.org_id.clone(), sink.sink_id.clone());
         let command = SettleLetters { fence, org_id, sink_id, report };
         self.propose(Command::SettleLetters(command)).await
+    }
+
+    async fn report(&self, sink: &Sink, news: SinkNews) -> Result<(), WorkError> {
+        if !matches!(self.keeps_letters(), Ok(true)) {
+            return Err(WorkError::Later("the cluster's upgrade isn't finished".to_owned()));
+        }
+        let (org_id, sink_id) = (sink.org_id.clone(), sink.sink_id.clone());
+        let command =
+            ReportSink { fence: self.work.fence, org_id, sink_id, revision: sink.revision, news };
+        self.propose(Command::ReportSink(command)).await
     }
 
     async fn commit(&self, advances: Vec<CursorAdvance>) -> Result<(), WorkError> {
@@ -272,5 +350,7 @@ fn extent(reader: &dyn Reader, org: &OrgId) -> Result<JournalExtent, ReadError> 
 
 /// Whether a journal has reached so much of its quota that what only the retention keeps must go.
 pub(crate) fn is_nearly_full(bytes: u64, quota: u64) -> bool {
-    bytes >= quota / 100 * RETENTION_PERCENT_MAX
+    // The last fifth of a small quota may be too small for the next row, and would never be reached.
+    let row_bytes = (ENVELOPE_BYTES_MAX as u64).min(quota / 2);
+    bytes >= (quota / 100 * RETENTION_PERCENT_MAX).min(quota - row_bytes)
 }

@@ -2,6 +2,9 @@
 //!
 //! A document always falls into the same lane of a sink. A lane has at most one attempt running, and
 //! while its first event is retried the whole lane is parked; all other lanes go on.
+//!
+//! An answer to a batch doesn't say which event was refused. So a lane halves its batches until that event is alone, and doubles
+//! them again with each success.
 
 use std::collections::VecDeque;
 use std::collections::hash_map::DefaultHasher;
@@ -15,6 +18,8 @@ use super::sinks::{Delivery, Shape};
 pub(crate) const WINDOW_EVENTS_MAX: usize = 4096;
 /// Most bytes that one sink holds in its lanes; a single larger event is still taken.
 pub(crate) const WINDOW_BYTES_MAX: usize = 16 << 20;
+/// A larger event is sent alone: size is the usual reason of a refusal, and a search for the event repeats its neighbours.
+const ALONE_BYTES: usize = 256 << 10;
 
 /// All lanes of one sink.
 pub(crate) struct Lanes {
@@ -36,6 +41,8 @@ struct Lane {
     /// Failed attempts of the first event in a row, and since when.
     failures: u32,
     failing_since: Option<Instant>,
+    /// Most events of the next batch, after a batch has failed.
+    batch_events: Option<usize>,
 }
 
 impl Lanes {
@@ -73,11 +80,13 @@ impl Lanes {
     /// Takes the next attempt: a lane and its first events, at least one.
     pub(crate) fn next_attempt(&mut self) -> Option<(usize, Vec<Delivery>)> {
         let index = self.ready.pop_front()?;
-        let queue = &mut self.lanes[index].queue;
-        let mut batch = Vec::new();
+        let Lane { queue, batch_events, .. } = &mut self.lanes[index];
+        let most = batch_events.unwrap_or(self.shape.batch_events);
+        let mut batch: Vec<Delivery> = Vec::new();
         let mut bytes = 0;
         while let Some(next) = queue.front() {
-            let is_over = batch.len() >= self.shape.batch_events
+            let is_over = batch.len() >= most
+                || batch.first().into_iter().chain([next]).any(|one| one.body.len() > ALONE_BYTES)
                 || bytes + next.body.len() > self.shape.batch_bytes;
             if is_over && !batch.is_empty() {
                 break;
@@ -115,6 +124,8 @@ impl Lanes {
         let lane = &mut self.lanes[index];
         lane.failures = 0;
         lane.failing_since = None;
+        lane.batch_events =
+            lane.batch_events.map(|most| most * 2).filter(|most| *most < self.shape.batch_events);
         lane.engaged = !lane.queue.is_empty();
         if lane.engaged {
             self.ready.push_back(index);
@@ -142,6 +153,16 @@ impl Lanes {
             lane.queue.push_front(delivery);
         }
         self.ready.push_front(index);
+    }
+
+    /// Makes a lane's next batch half as large as one that failed.
+    pub(crate) fn halve(&mut self, index: usize, failed_events: usize) {
+        self.lanes[index].batch_events = Some(failed_events.div_ceil(2));
+    }
+
+    /// Whether no event is queued or being tried.
+    pub(crate) fn are_empty(&self) -> bool {
+        self.events == 0
     }
 
     /// Ends a lane's parking.

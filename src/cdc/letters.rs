@@ -15,6 +15,8 @@ use peat_gateway_state::command::{LetterReport, REPORT_ENTRIES_MAX, Refused};
 use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::record::{DeadLetter, DeliveryOrder, LetterCount, LetterState};
 
+use super::journal::Unjournalled;
+use super::logbook::shortened;
 use super::sinks::Delivery;
 
 type DocumentId = (AppId, DocumentKey);
@@ -30,6 +32,7 @@ pub(crate) struct Letters {
     ready: BTreeSet<u64>,
     /// What the cluster hasn't been told yet.
     news: LetterReport,
+    unjournalled: Unjournalled,
 }
 
 struct Letter {
@@ -56,11 +59,6 @@ impl Letters {
         letters
     }
 
-    /// How many there are.
-    pub(crate) fn len(&self) -> usize {
-        self.letters.len()
-    }
-
     /// Whether an event is one of them.
     pub(crate) fn contains(&self, sequence: u64) -> bool {
         self.letters.contains_key(&sequence)
@@ -85,7 +83,13 @@ impl Letters {
         let (sequence, bytes) = (delivery.sequence, delivery.body.len() as u64);
         let stage = Stage::Noted(state);
         self.insert(sequence, Letter { document: document(delivery), bytes, stage });
-        self.news.set_aside.push(Refused { sequence, attempts, answer: answer.to_owned() });
+        self.unjournalled.extend(delivery.unjournalled.clone().map(|event| (sequence, event)));
+        self.news.set_aside.push(Refused {
+            sequence,
+            attempts,
+            answer: shortened(answer),
+            staged: None,
+        });
     }
 
     /// Takes letters that may be tried now, the oldest first.
@@ -120,7 +124,12 @@ impl Letters {
 
     /// The destination refused a letter's event again.
     pub(crate) fn refused(&mut self, sequence: u64, attempts: u32, answer: &str) {
-        self.news.refused.push(Refused { sequence, attempts, answer: answer.to_owned() });
+        self.news.refused.push(Refused {
+            sequence,
+            attempts,
+            answer: shortened(answer),
+            staged: None,
+        });
         if let Some(letter) = self.letters.get_mut(&sequence) {
             letter.stage = Stage::Kept(LetterState::Refused);
         }
@@ -143,9 +152,26 @@ impl Letters {
         (news != LetterReport::default()).then_some(news)
     }
 
+    /// Returns the events of a report that the cluster can't take from the journal.
+    pub(crate) fn unjournalled(&self, news: &LetterReport) -> Unjournalled {
+        let copies = news
+            .set_aside
+            .iter()
+            .filter_map(|event| self.unjournalled.get_key_value(&event.sequence));
+        copies.map(|(sequence, event)| (*sequence, event.clone())).collect()
+    }
+
+    /// Whether letters are being delivered, which makes room.
+    pub(crate) fn are_leaving(&self) -> bool {
+        !self.ready.is_empty()
+            || !self.news.delivered.is_empty()
+            || self.letters.values().any(|letter| letter.stage == Stage::Tried)
+    }
+
     /// The cluster knows this now.
     pub(crate) fn told(&mut self, news: &LetterReport) {
         for Refused { sequence, .. } in &news.set_aside {
+            self.unjournalled.remove(sequence);
             let Some(letter) = self.letters.get_mut(sequence) else { continue };
             if let Stage::Noted(state) = letter.stage {
                 letter.stage = Stage::Kept(state);

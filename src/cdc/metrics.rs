@@ -5,7 +5,8 @@ use std::sync::Arc;
 use peat_gateway_state::ids::{OrgId, SinkId};
 use prometheus::core::Collector;
 use prometheus::{
-    Gauge, GaugeVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
+    Gauge, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge,
+    IntGaugeVec, Opts, Registry,
 };
 
 use super::sinks::FailureClass;
@@ -14,6 +15,9 @@ const LABELS: &[&str] = &["org", "sink"];
 const RESULT_LABELS: &[&str] = &["org", "sink", "result"];
 /// All values of the label `result`.
 const RESULTS: &[&str] = &["delivered", "transient", "rejected", "down", "gone"];
+/// Upper bounds of the latency histogram.
+const LATENCY_BUCKETS_SECONDS: &[f64] =
+    &[0.005, 0.01, 0.02, 0.035, 0.05, 0.075, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0, 60.0, 3600.0];
 
 /// All metrics of delivery.
 pub(crate) struct Metrics {
@@ -21,7 +25,7 @@ pub(crate) struct Metrics {
     lag_seconds: GaugeVec,
     cursor: IntGaugeVec,
     in_flight: IntGaugeVec,
-    letters: IntGaugeVec,
+    latency: HistogramVec,
     attempts: IntCounterVec,
     delivered: IntCounterVec,
     duplicates: IntCounterVec,
@@ -43,9 +47,13 @@ impl Metrics {
             )?,
             cursor: gauge("peat_cdc_cursor", "The sink's watermark, as last handed in to commit.")?,
             in_flight: gauge("peat_cdc_in_flight", "Events being tried now.")?,
-            letters: gauge(
-                "peat_cdc_dead_letters",
-                "Events that the sink refused, and those of the same documents behind them.",
+            latency: HistogramVec::new(
+                HistogramOpts::new(
+                    "peat_cdc_delivery_seconds",
+                    "From an event's entry in the log to the sink's acknowledgement.",
+                )
+                .buckets(LATENCY_BUCKETS_SECONDS.to_vec()),
+                LABELS,
             )?,
             attempts: IntCounterVec::new(
                 Opts::new("peat_cdc_attempts_total", "Attempts to deliver, by result."),
@@ -66,7 +74,7 @@ impl Metrics {
             Box::new(self.lag_seconds.clone()),
             Box::new(self.cursor.clone()),
             Box::new(self.in_flight.clone()),
-            Box::new(self.letters.clone()),
+            Box::new(self.latency.clone()),
             Box::new(self.attempts.clone()),
             Box::new(self.delivered.clone()),
             Box::new(self.duplicates.clone()),
@@ -82,7 +90,7 @@ impl Metrics {
             lag_seconds: self.lag_seconds.with_label_values(&labels),
             cursor: self.cursor.with_label_values(&labels),
             in_flight: self.in_flight.with_label_values(&labels),
-            letters: self.letters.with_label_values(&labels),
+            latency: self.latency.with_label_values(&labels),
             delivered: self.delivered.with_label_values(&labels),
             duplicates: self.duplicates.with_label_values(&labels),
             retries: self.retries.with_label_values(&labels),
@@ -103,8 +111,8 @@ pub(crate) struct SinkMetrics {
     pub(crate) cursor: IntGauge,
     /// Events being tried.
     pub(crate) in_flight: IntGauge,
-    /// Dead letters.
-    pub(crate) letters: IntGauge,
+    /// Seconds from the log to the acknowledgement, of events from the queue.
+    pub(crate) latency: Histogram,
     /// Acknowledged events.
     pub(crate) delivered: IntCounter,
     /// Recognised repetitions.
@@ -130,9 +138,10 @@ impl Drop for SinkMetrics {
         let labels = [self.org.as_str(), self.sink.as_str()];
         // A label that was never used is not there: nothing to remove, nothing to say.
         let all = &self.all;
-        for vector in [&all.lag_events, &all.cursor, &all.in_flight, &all.letters] {
+        for vector in [&all.lag_events, &all.cursor, &all.in_flight] {
             vector.remove_label_values(&labels).ok();
         }
+        self.all.latency.remove_label_values(&labels).ok();
         self.all.lag_seconds.remove_label_values(&labels).ok();
         for vector in [&self.all.delivered, &self.all.duplicates, &self.all.retries] {
             vector.remove_label_values(&labels).ok();

@@ -4,7 +4,7 @@
 //!  journal (replicated, one gapless sequence per organisation)
 //!     │ rows after the cursor, in bounded batches
 //!     ▼
-//!   feed ──► filter, encode ──► worker ──► lanes by document ──► destination (file, webhook, NATS)
+//!   feed ──► filter, encode ──► worker ──► lanes by document ──► destination
 //!                                 ▲                                   │ acknowledged
 //!                                 └──────────── progress ◄────────────┘
 //!                                                  │ watermark + acknowledged ranges above it
@@ -20,14 +20,17 @@
 //! and loses none. A repeated event has the same id and the same bytes.
 //!
 //! * `supervisor`: which sinks have a worker.
-//! * `feed`: reads ahead of a worker.
+//! * `feed`: reads ahead of a worker; `content`: documents, where the journal no longer has their events.
 //! * `encoder`: the one place where an event becomes JSON.
 //! * `worker`: one sink's loop, with `lanes`, `gate`, `retry` and `progress`.
+//! * `letters`, `desk`: events that a destination refused.
+//! * `logbook`, `state`: how a sink is doing, for every node to show.
 //! * `committer`, `trimmer`: what goes back into the replicated state.
 //! * `journal`: the seam to the cluster.
 //! * `sinks`: the destinations. They know neither Raft nor one another.
 
 mod committer;
+pub(crate) mod content;
 mod desk;
 mod encoder;
 mod feed;
@@ -35,49 +38,44 @@ mod gate;
 mod journal;
 mod lanes;
 mod letters;
+pub(crate) mod logbook;
 mod metrics;
 mod progress;
 mod retry;
-mod sinks;
+pub mod sinks;
+mod state;
 mod supervisor;
 mod trimmer;
-mod warnings;
 mod worker;
 
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::leader::LeaderWork;
 
-/// What delivery is told by the node's configuration.
-#[derive(Clone, Debug)]
-pub struct Settings {
-    /// Below it every file sink has its directory, `<org>/<name>`.
-    pub file_sink_root: std::path::PathBuf,
-    /// The NATS server of sinks that name none (`PEAT_CDC_NATS_URL`).
-    pub nats_url: Option<String>,
-    /// Replicas of a JetStream stream that delivery creates; an existing stream is never changed.
-    pub nats_stream_replicas: usize,
-    /// Whether webhooks may go to loopback and private addresses.
-    pub webhook_allow_private: bool,
-    /// The proxy that webhooks go through (`PEAT_WEBHOOK_PROXY`).
-    pub webhook_proxy: Option<crate::config::Secret>,
-    /// Where it says what is wrong with sinks.
-    pub notices: crate::api::Notices,
-    /// Where the `peat_cdc_*` metrics are registered while delivery runs on this node.
-    pub registry: prometheus::Registry,
-}
+pub(crate) use encoder::test_event;
+pub use state::SinkState;
 
 /// Delivers to every enabled sink until `work.shutdown` is cancelled, or until the cluster refuses
 /// this leader's cursors; returns when all workers ended, at most two seconds later.
 ///
 /// One run at a time per process: a run takes its metrics out of the registry when it ends.
-pub async fn run(work: LeaderWork, settings: Settings) {
+pub async fn run(work: LeaderWork, settings: sinks::NodeSettings, registry: prometheus::Registry) {
     let shutdown = work.shutdown.clone();
-    let metrics = metrics::Registered::new(settings.registry.clone());
+    let metrics = metrics::Registered::new(registry);
     let journal = Arc::new(journal::ReplicatedJournal::new(work));
     let timing = supervisor::Timing::default();
     Box::pin(supervisor::run(journal, settings, metrics.metrics(), timing, shutdown)).await;
+}
+
+/// Returns this node's clock, Unix ms.
+pub(crate) fn unix_ms() -> u64 {
+    milliseconds(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+}
+
+fn milliseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

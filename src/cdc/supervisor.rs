@@ -5,19 +5,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use peat_gateway_state::command::SinkNews;
 use peat_gateway_state::ids::{OrgId, SinkId};
-use peat_gateway_state::record::{Cursor, DeadLetter, Sink};
+use peat_gateway_state::record::{Cursor, Sink};
 use tokio::task::{JoinError, JoinHandle};
 use tokio_util::sync::CancellationToken;
 
 use super::committer::{self, Pending};
+use super::content::{self, Contents};
 use super::journal::Journal;
+use super::logbook::Logbook;
 use super::metrics::Metrics;
 use super::retry::{Backoff, RetryPolicy};
-use super::sinks::{self, Destination};
-use super::warnings::Warnings;
+use super::sinks::credentials::SinkCredentials;
+use super::sinks::{Destination, Failure, NodeSettings, Opening, SinkType};
+use super::trimmer;
 use super::worker::{self, Assignment};
-use super::{Settings, trimmer};
 
 /// Between two looks at the sinks, however often the configuration changes.
 const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -52,11 +55,13 @@ impl Default for Timing {
 }
 
 type SinkKey = (OrgId, SinkId);
+/// Why a sink could not be started; only ever shown to people.
+type StartError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Delivers until `shutdown`, or until the epoch is over.
 pub(crate) async fn run<J: Journal>(
     journal: Arc<J>,
-    settings: Settings,
+    settings: NodeSettings,
     metrics: Arc<Metrics>,
     timing: Timing,
     shutdown: CancellationToken,
@@ -70,17 +75,14 @@ pub(crate) async fn run<J: Journal>(
         closing.clone(),
         over.clone(),
     ));
-    let warnings = Arc::new(Warnings::new(settings.notices.clone()));
     let trimmer_stop = CancellationToken::new();
     let trimmer = tokio::spawn(trimmer::run(
         Arc::clone(&journal),
-        Arc::clone(&warnings),
         timing.trim_interval,
         trimmer_stop.clone(),
         over.clone(),
     ));
-    let environment =
-        Arc::new(Environment { journal, settings, metrics, warnings, timing, commits });
+    let environment = Arc::new(Environment { journal, settings, metrics, timing, commits });
     let mut workers = Workers { environment, running: BTreeMap::new() };
     tokio::select! {
         () = shutdown.cancelled() => {}
@@ -103,9 +105,8 @@ pub(crate) async fn run<J: Journal>(
 /// What all workers share.
 struct Environment<J> {
     journal: Arc<J>,
-    settings: Settings,
+    settings: NodeSettings,
     metrics: Arc<Metrics>,
-    warnings: Arc<Warnings>,
     timing: Timing,
     commits: Arc<Pending>,
 }
@@ -219,72 +220,100 @@ async fn serve<J: Journal>(
     before: Option<Cursor>,
     stop: CancellationToken,
 ) -> Option<Cursor> {
-    let begun = stop.run_until_cancelled(begin(&environment, &sink, before)).await;
-    let Prepared { destination, cursor, letters } = begun?;
-    tracing::info!(
-        org = %sink.org_id, sink = %sink.sink_id, after = cursor.acknowledged, "delivery begins"
-    );
-    let assignment = Assignment {
-        journal: Arc::clone(&environment.journal),
-        commits: Arc::clone(&environment.commits),
-        policy: environment.timing.retries,
-        metrics: environment.metrics.sink(&sink.org_id, &sink.sink_id),
-        warnings: Arc::clone(&environment.warnings),
-        destination,
-        cursor,
-        letters,
-        sink,
+    let journal = environment.journal.as_ref();
+    // A cursor that can't be read fails the start below, which says so.
+    let trouble =
+        journal.cursor(&sink.org_id, &sink.sink_id).ok().and_then(|cursor| cursor.trouble);
+    let logbook = Arc::new(Logbook::new(sink.clone(), trouble));
+    let delivering = async {
+        let assignment =
+            stop.run_until_cancelled(begin(&environment, &sink, before.as_ref(), &logbook)).await?;
+        tracing::info!(
+            org = %sink.org_id, sink = %sink.sink_id, after = assignment.cursor.acknowledged, "delivery begins"
+        );
+        Some(Box::pin(worker::run(assignment, stop.clone())).await)
     };
-    Some(Box::pin(worker::run(assignment, stop)).await)
+    tokio::select! {
+        reached = Box::pin(delivering) => reached,
+        never = Box::pin(logbook.report(journal)) => never,
+    }
 }
 
 /// Tries until the sink can be started. Its events wait in the journal meanwhile.
 async fn begin<J: Journal>(
     environment: &Environment<J>,
     sink: &Sink,
-    before: Option<Cursor>,
-) -> Prepared {
+    before: Option<&Cursor>,
+    logbook: &Arc<Logbook>,
+) -> Assignment<J> {
     let mut failures = 0;
     loop {
-        match prepare(environment, sink).await {
-            Ok(prepared) => {
-                // What the predecessor in this process reached may not be committed yet.
-                let committed = &prepared.cursor;
-                let newer = before.filter(|before| before.acknowledged >= committed.acknowledged);
-                return Prepared { cursor: newer.unwrap_or(prepared.cursor), ..prepared };
-            }
-            Err(reason) => {
-                failures += 1;
-                let delay = environment.timing.start.delay(failures);
-                tracing::error!(
-                    org = %sink.org_id, sink = %sink.sink_id, reason, ?delay,
-                    "could not start the sink, will try again"
-                );
-                tokio::time::sleep(delay).await;
-            }
-        }
+        let reason = match prepare(environment, sink, before, logbook).await {
+            Ok(assignment) => return assignment,
+            Err(error) => format!("could not start the sink: {error}"),
+        };
+        failures += 1;
+        let delay = environment.timing.start.delay(failures);
+        tracing::error!(org = %sink.org_id, sink = %sink.sink_id, ?delay, "{reason}; will try again");
+        logbook.failing(&Failure::down(reason), delay);
+        tokio::time::sleep(delay).await;
     }
-}
-
-/// What a sink's worker begins with.
-struct Prepared {
-    destination: Arc<dyn Destination>,
-    cursor: Cursor,
-    letters: Vec<DeadLetter>,
 }
 
 async fn prepare<J: Journal>(
     environment: &Environment<J>,
     sink: &Sink,
-) -> Result<Prepared, String> {
+    before: Option<&Cursor>,
+    logbook: &Arc<Logbook>,
+) -> Result<Assignment<J>, StartError> {
     let journal = &environment.journal;
+    let mut cursor = journal.cursor(&sink.org_id, &sink.sink_id)?;
+    // What the predecessor in this process reached may not be committed yet.
+    if let Some(before) = before
+        && before.round == cursor.round
+        && before.acknowledged >= cursor.acknowledged
+    {
+        (cursor.acknowledged, cursor.ahead) = (before.acknowledged, before.ahead.clone());
+    }
+    let destination = open(environment, sink, &cursor).await?;
+    let contents =
+        cursor.is_catching_up().then(|| Contents::new(journal.view(), sink.clone())).transpose()?;
+    if let Some(through) = contents.as_ref().map(|contents| contents.through) {
+        journal.report(sink, SinkNews::CatchesUp(through)).await?;
+    }
+    Ok(Assignment {
+        // Read after the cursor: an event that the cursor doesn't cover, and that became a letter since, is found here.
+        letters: journal.letters(&sink.org_id, &sink.sink_id)?,
+        journal: Arc::clone(journal),
+        commits: Arc::clone(&environment.commits),
+        policy: environment.timing.retries,
+        metrics: environment.metrics.sink(&sink.org_id, &sink.sink_id),
+        logbook: Arc::clone(logbook),
+        sink: sink.clone(),
+        destination,
+        cursor,
+        contents,
+    })
+}
+
+async fn open<J: Journal>(
+    environment: &Environment<J>,
+    sink: &Sink,
+    cursor: &Cursor,
+) -> Result<Arc<dyn Destination>, StartError> {
+    let (journal, org) = (Arc::clone(&environment.journal), sink.org_id.clone());
     let credentials = journal.credentials(sink).await?;
-    let credentials = credentials.as_ref().map(|secret| secret.as_slice());
-    let destination = sinks::build(sink, credentials, journal.epoch(), &environment.settings);
-    let destination = destination.map_err(|error| error.to_string())?;
-    let cursor = journal.cursor(&sink.org_id, &sink.sink_id).map_err(|error| error.to_string())?;
-    // Read after the cursor: an event that it doesn't cover, and that became a letter since, is found here.
-    let letters =
-        journal.letters(&sink.org_id, &sink.sink_id).map_err(|error| error.to_string())?;
-    Ok(Prepared { destination, cursor, letters })
+    let credentials = credentials.map(|opened| SinkCredentials::decode(&opened)).transpose()?;
+    let opening = Opening {
+        org: &sink.org_id,
+        writer: format!("{}/{}", sink.sink_id, cursor.round.unwrap_or(0)),
+        credentials: &credentials.unwrap_or_default(),
+        epoch: journal.epoch(),
+        node: &environment.settings,
+        documents: Arc::new(move |app, key| {
+            content::document(journal.view().as_ref(), &org, app, key)
+                .map_err(|error| error.to_string())
+        }),
+    };
+    Ok(SinkType::read(&sink.sink_type)?.open(&opening)?)
 }

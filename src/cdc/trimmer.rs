@@ -1,22 +1,28 @@
 //! The trimmer: drops journal rows that every enabled sink has and that are old enough, or of any age once
-//! the organisation's quota is nearly used up.
+//! the organisation's quota is nearly used up. Where that makes no room, the trimmer suspends the sinks that hold the rows.
 //!
 //! Only committed cursors count. `apply` checks again and refuses what a sink still needs, so a sink
 //! that is enabled at the same moment loses nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use peat_gateway_state::ReadError;
 use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::record::HaltCause;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::journal::{Journal, JournalExtent, WorkError};
-use super::warnings::Warnings;
+use super::logbook::halt_sink;
+use super::{milliseconds, unix_ms};
 
 /// Most commands per organisation and round; a long journal takes several rounds.
 const COMMANDS_PER_ROUND_MAX: usize = 64;
+/// A sink is suspended only when the journal has stayed nearly full for this long, and the sink's oldest event is as old. So a
+/// burst into a small journal only slows the mesh, and a sink that begins at the oldest row has time to connect.
+const PATIENCE: Duration = Duration::from_secs(10);
 
 /// What earlier rounds found out about an organisation's journal.
 #[derive(Clone, Copy, Debug, Default)]
@@ -25,14 +31,15 @@ pub(crate) struct Known {
     reached: u64,
     /// The oldest event that the retention keeps: the sequence before it, and when it was observed in ms.
     kept: Option<(u64, u64)>,
-    /// Whether it is nearly full, and nothing of it can be trimmed because a sink doesn't take it.
-    is_stuck: bool,
+    /// Whether the journal was nearly full before the round.
+    was_nearly_full: bool,
+    /// Since when trimming has left the journal nearly full.
+    full_since: Option<Instant>,
 }
 
 /// Trims every `interval` until cancelled. Cancels `over` where the epoch has ended.
 pub(crate) async fn run<J: Journal>(
     journal: Arc<J>,
-    warnings: Arc<Warnings>,
     interval: Duration,
     stop: CancellationToken,
     over: CancellationToken,
@@ -43,11 +50,16 @@ pub(crate) async fn run<J: Journal>(
             () = stop.cancelled() => return,
             () = tokio::time::sleep(interval) => {}
         }
-        match stop.run_until_cancelled(round(&journal, &mut known)).await {
-            None => return,
-            Some(Ok(())) => {
-                warnings.full_journals(known.values().filter(|of_this| of_this.is_stuck).count());
+        let making_room = async {
+            round(&journal, &mut known).await?;
+            for (org, of_org) in &mut known {
+                suspend_holders(journal.as_ref(), org, of_org).await?;
             }
+            Ok(())
+        };
+        match stop.run_until_cancelled(making_room).await {
+            None => return,
+            Some(Ok(())) => {}
             Some(Err(WorkError::Over)) => {
                 over.cancel();
                 return;
@@ -55,6 +67,31 @@ pub(crate) async fn run<J: Journal>(
             Some(Err(error)) => tracing::warn!(%error, "could not trim the journal"),
         }
     }
+}
+
+/// Suspends the sinks that need the oldest rows of a journal that is nearly full although it was just trimmed.
+async fn suspend_holders<J: Journal>(
+    journal: &J,
+    org: &OrgId,
+    known: &mut Known,
+) -> Result<(), WorkError> {
+    let is_full = known.was_nearly_full && journal.extent(org).map_err(read_failed)?.nearly_full;
+    known.full_since = is_full.then(|| known.full_since.unwrap_or_else(Instant::now));
+    if known.full_since.is_none_or(|since| since.elapsed() < PATIENCE)
+        || !journal.keeps_letters().map_err(read_failed)?
+    {
+        return Ok(());
+    }
+    let overdue = unix_ms().saturating_sub(milliseconds(PATIENCE));
+    let holders = journal.holders(org).map_err(read_failed)?;
+    let Some(slowest) = holders.iter().map(|(_, after)| *after).min() else { return Ok(()) };
+    let waiting = journal.events(org, slowest).map_err(read_failed)?;
+    if waiting.first().is_some_and(|oldest| oldest.event.observed_at <= overdue) {
+        for (sink, _) in holders.iter().filter(|(_, after)| *after == slowest) {
+            halt_sink(journal, sink, HaltCause::Behind).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Trims every organisation once. `known` remembers what needn't be tried or read again.
@@ -67,8 +104,8 @@ pub(crate) async fn round<J: Journal>(
         for _ in 0..COMMANDS_PER_ROUND_MAX {
             match journal.trim(org.clone(), through).await {
                 Ok(()) => {}
-                Err(WorkError::Refused(reason)) => {
-                    tracing::debug!(%org, through, reason, "the journal is still in use");
+                Err(WorkError::Refused(refusal)) => {
+                    tracing::debug!(%org, through, reason = refusal.detail, "the journal is still in use");
                     break;
                 }
                 Err(error) => return Err(error),
@@ -123,8 +160,11 @@ fn plan<J: Journal>(
     let mut known = BTreeMap::new();
     let retention_ms = journal.retention_ms()?;
     for extent in journal.extents()? {
-        let slowest = journal.slowest(&extent.org_id)?;
-        let limit = slowest.map_or(extent.last, |slowest| extent.last.min(slowest));
+        let limit = journal
+            .holders(&extent.org_id)?
+            .iter()
+            .map(|(_, after)| *after)
+            .fold(extent.last, u64::min);
         let mut of_this = before.get(&extent.org_id).copied().unwrap_or_default();
         let expired_before = now_ms.saturating_sub(retention_ms);
         let through = match retention_ms {
@@ -133,7 +173,7 @@ fn plan<J: Journal>(
         };
         let for_room = extent.nearly_full && limit > through;
         let through = if for_room { limit } else { through };
-        of_this.is_stuck = extent.nearly_full && limit <= extent.trimmed.max(of_this.reached);
+        of_this.was_nearly_full = extent.nearly_full;
         if through > extent.trimmed && through > of_this.reached {
             planned.push(Planned { org: extent.org_id.clone(), through, for_room });
         }
@@ -181,9 +221,4 @@ fn expired_through<J: Journal>(
 
 fn read_failed(error: ReadError) -> WorkError {
     WorkError::Later(error.to_string())
-}
-
-fn unix_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

@@ -1,6 +1,7 @@
 //! Periods and sizes as people type them, `30d` and `512MiB`, and as tables show them.
 
 use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
 
 /// Milliseconds of each unit of time, by all its names; the first one is shown.
 const PERIODS: &[(u64, &[&str])] = &[
@@ -47,6 +48,21 @@ fn period(text: &str, unit_ms: u64) -> Result<u64, String> {
     let (number, unit) = split(text).ok_or_else(wrong)?;
     let unit_ms = if unit.is_empty() { Some(unit_ms) } else { find(PERIODS, &unit) };
     unit_ms.and_then(|unit| number.checked_mul(unit)).ok_or_else(wrong)
+}
+
+/// Reads a moment and returns Unix ms. A time without an offset is UTC, as tables show it.
+///
+/// # Errors
+/// It is none; the text completes "invalid value: …".
+pub(super) fn moment(text: &str) -> Result<u64, String> {
+    let text = text.trim().to_ascii_uppercase().replace('/', "-").replace("UTC", "Z");
+    let text = text.replacen(' ', "T", 1).replace(' ', "");
+    let endings = ["", "Z", ":00Z", "T00:00:00Z"];
+    let read = endings
+        .iter()
+        .find_map(|ending| OffsetDateTime::parse(&format!("{text}{ending}"), &Rfc3339).ok());
+    read.and_then(|at| u64::try_from(at.unix_timestamp_nanos() / 1_000_000).ok())
+        .ok_or_else(|| "write the year first, as 2026-03-01, '2026-03-01 14:30' (UTC) or 2026-03-01T14:30:00+01:00".to_owned())
 }
 
 /// Reads a size and returns bytes.
@@ -98,6 +114,19 @@ pub(super) fn shown_time(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_moment_is_the_same_however_it_is_spelt() {
+        for text in [
+            "1970-01-02",
+            " 1970/01/02 00:00",
+            "1970-01-02t00:00:00z",
+            "1970-01-02 01:00:00 +01:00",
+        ] {
+            assert_eq!(moment(text), Ok(DAY_MS), "{text}");
+        }
+        assert!(moment("02/01/1970").unwrap_err().contains("year first"));
+    }
 
     #[test]
     fn periods_are_read_with_their_unit_and_shown_with_it() {

@@ -20,7 +20,6 @@ mod exit;
 mod formation;
 mod journal;
 mod keys;
-mod letters;
 mod mesh_node;
 mod org;
 pub(crate) mod output;

@@ -156,6 +156,15 @@ pub(super) fn cdc(given: &mut Given, cdc: &Cdc) {
     {
         given.problem(format!("cdc.webhook_proxy: {problem}"));
     }
+    match cdc.kafka_brokers.as_deref().map(crate::cdc::sinks::check_brokers) {
+        Some(_) if !cfg!(feature = "kafka") => {
+            given.problem(
+                "cdc.kafka_brokers needs the feature kafka, which this build doesn't have".into(),
+            );
+        }
+        Some(Err(problem)) => given.problem(format!("cdc.kafka_brokers: {problem}")),
+        Some(Ok(())) | None => {}
+    }
     let Some(url) = &cdc.nats_url else { return };
     if !cfg!(feature = "nats") {
         given.problem("cdc.nats_url needs the feature nats, which this build doesn't have".into());

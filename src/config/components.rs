@@ -206,6 +206,8 @@ components! {
     Cdc in "cdc" {
         /// Directory below which every file sink has its own. Without it: `sinks` in the data directory.
         file_sink_dir: Option<PathBuf> = "", "PEAT_FILE_SINK_DIR", "file-sink-dir";
+        /// Kafka brokers of sinks that name none, as `host:9092`, separated by commas. Needs the feature `kafka`.
+        kafka_brokers: Option<String> = "", "PEAT_CDC_KAFKA_BROKERS", "cdc-kafka-brokers";
         /// NATS server of sinks that name none, as `nats://host:4222`, or several of one cluster, separated by commas.
         /// Needs the feature `nats`.
         nats_url: Option<String> = "", "PEAT_CDC_NATS_URL", "cdc-nats-url";

@@ -16,9 +16,7 @@ pub(super) const OTHER_VARIABLES: &[&str] =
 
 /// Variables (by prefix) of features that this build doesn't have.
 const MISSING_FEATURES: &[(&str, &str)] = &[
-    ("PEAT_CDC_KAFKA_", "kafka"),
-    ("PEAT_CDC_REDIS_", "redis"),
-    ("PEAT_STORAGE_", "postgres"),
+    ("PEAT_STORAGE_", "postgres-storage"),
     ("PEAT_INGRESS_NATS_", "ingress"),
     ("PEAT_UI_DIR", "ui"),
 ];

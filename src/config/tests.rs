@@ -164,7 +164,7 @@ fn unknown_variables_are_refused_and_those_of_kubernetes_passed_over() {
 #[test]
 fn what_needs_a_missing_feature_is_refused_with_its_name() {
     for (variable, feature) in
-        [("PEAT_CDC_KAFKA_BROKERS", "kafka"), ("PEAT_STORAGE_BACKEND", "postgres")]
+        [("PEAT_INGRESS_NATS_URL", "ingress"), ("PEAT_STORAGE_BACKEND", "postgres")]
     {
         let problems = Planted::default().variable(variable, "x").problems();
         assert!(problems.contains(variable) && problems.contains(feature), "{problems}");

@@ -3,9 +3,11 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
+use futures_util::future::join_all;
 use serde_json::Value;
 
 use super::setup::ORG;
+use crate::cli::output::cell;
 use crate::cli::{Call, Client};
 
 /// Samples over which rates are averaged: a few seconds, so that numbers can be read.
@@ -24,6 +26,37 @@ pub(super) struct NodeFacts {
     pub(super) applied_index: u64,
 }
 
+/// A sink at a server.
+#[derive(Debug)]
+pub(super) struct ServerSink {
+    pub(super) kind: &'static str,
+    pub(super) id: String,
+    /// Its state and how far it is, as last heard.
+    pub(super) line: String,
+}
+
+impl ServerSink {
+    async fn fetch(&mut self, client: &Client) {
+        let read = |part| {
+            client.call(
+                Call::get(&["orgs", ORG, "sinks", &self.id, part]).query("consistency", "stale"),
+            )
+        };
+        if let (Ok(status), Ok(cursor)) = tokio::join!(read("status"), read("cursor")) {
+            let (state, reason) = (
+                cell(status.body.get("state")),
+                status.body["reason"].as_str().unwrap_or_default(),
+            );
+            let (acknowledged, lag) = (&cursor.body["acknowledged"], &cursor.body["lag"]);
+            self.line = format!(
+                "{:<8} {state} acknowledged={acknowledged} behind={lag} {}",
+                self.kind,
+                reason.escape_debug()
+            );
+        }
+    }
+}
+
 /// Totals at one moment.
 #[derive(Clone, Copy, Debug)]
 struct Sample {
@@ -38,6 +71,8 @@ struct Sample {
 pub(super) struct Facts {
     /// All nodes, as far as any of them answered.
     pub(super) nodes: Vec<NodeFacts>,
+    /// The sinks besides the file sink.
+    pub(super) server_sinks: Vec<ServerSink>,
     samples: VecDeque<Sample>,
     /// Sequence of the journal's newest event.
     journal: u64,
@@ -62,6 +97,7 @@ impl Facts {
             Call::get(&["orgs", ORG, "sinks", sink, "cursor"]).query("consistency", "stale");
         let (cluster, cursor) =
             tokio::join!(client.call(Call::get(&["cluster"])), client.call(cursor));
+        join_all(self.server_sinks.iter_mut().map(|sink| sink.fetch(client))).await;
         match cluster {
             Ok(answer) => self.nodes = nodes(&answer.body),
             Err(_) => {

@@ -18,6 +18,7 @@ mod plan;
 mod process;
 mod screen;
 mod setup;
+mod sink_servers;
 mod sink_tail;
 mod stage;
 
@@ -37,6 +38,7 @@ use input::{Input, Request};
 use plan::Plan;
 pub use process::{DIE_WITH_PARENT, die_with_parent};
 use screen::Screen;
+pub(crate) use sink_servers::SinkServers;
 use stage::Stage;
 
 /// How often facts are fetched and shown.
@@ -66,6 +68,8 @@ pub struct Arguments {
     /// Print lines instead of a screen; also where stdout is no terminal
     #[arg(long)]
     plain: bool,
+    #[command(flatten)]
+    servers: SinkServers,
 }
 
 /// Why `dev` could not go on. Every message says what to do, or shows what the node said.

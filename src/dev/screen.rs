@@ -48,7 +48,7 @@ fn draw(frame: &mut Frame, stage: &Stage) {
     let nodes_height = u16::try_from(stage.nodes.len()).unwrap_or(u16::MAX).saturating_add(3);
     let [nodes, flow, messages, sink, keys] = Layout::vertical([
         Constraint::Length(nodes_height),
-        Constraint::Length(3),
+        Constraint::Length(3 + stage.facts.server_sinks.len() as u16),
         Constraint::Length(MESSAGES_HEIGHT),
         Constraint::Min(3),
         Constraint::Length(1),
@@ -107,10 +107,11 @@ fn node_table(stage: &Stage) -> Table<'static> {
 fn flow_line(stage: &Stage) -> Paragraph<'static> {
     let rates = stage.facts.rates();
     let (mesh, journal, sink) = stage.facts.totals();
-    let text = format!(
+    let mut text = format!(
         "mesh {:.0}/s ({mesh})  →  journal {:.0}/s ({journal})  →  sink {:.0}/s ({sink})",
         rates.mesh, rates.journal, rates.sink
     );
+    text.extend(stage.facts.server_sinks.iter().map(|sink| format!("\n{}", sink.line)));
     Paragraph::new(text).block(Block::bordered().title(" changes "))
 }
 

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::DevError;
 use super::directory::write_private;
+use super::facts::ServerSink;
 use super::stage::Stage;
 use crate::cli::{Call, CallError};
 
@@ -16,6 +17,8 @@ pub(super) const ORG: &str = "demo";
 const FORMATION: &str = "field";
 /// The file sink's directory name.
 const SINK: &str = "stream";
+/// The topic, stream or schema at each server.
+const AT_SERVERS: &str = "peat_dev";
 /// The mesh node's name in the mesh; its endpoint id is derived from it.
 pub(super) const MESH_NODE: &str = "unit-1";
 
@@ -38,8 +41,9 @@ pub(super) async fn run(stage: &mut Stage) -> Result<(), DevError> {
         let (name, url) = (stage.nodes[node].name().to_owned(), stage.urls()[node].clone());
         stage.say(&format!("{name} is ready on {url}"));
     }
-    let org = Call::new(Method::POST, &["orgs"])
-        .body(json!({"org_id": ORG, "display_name": "Demonstration"}));
+    let org = Call::new(Method::POST, &["orgs"]).body(
+        json!({"org_id": ORG, "display_name": "Demonstration", "quotas": {"max_cdc_sinks": 10}}),
+    );
     ensure(stage, "create the organisation", &["orgs", ORG], org).await?;
     stage.say(&format!("organisation {ORG}"));
     formation(stage).await?;
@@ -147,6 +151,27 @@ async fn sink(stage: &mut Stage) -> Result<(), DevError> {
     };
     let id = sink.get("sink_id").and_then(Value::as_str).unwrap_or_default();
     stage.sink_id = id.to_owned();
+    server_sinks(stage, &sinks).await
+}
+
+/// Gives each named server a sink that begins with all documents. The sinks of an earlier run go: their servers may have too.
+async fn server_sinks(stage: &mut Stage, earlier: &[Value]) -> Result<(), DevError> {
+    let id = |sink: &Value| sink["sink_id"].as_str().unwrap_or_default().to_owned();
+    for sink in earlier
+        .iter()
+        .filter(|sink| sink["sink_type"].to_string().contains(&format!("\"{AT_SERVERS}\"")))
+    {
+        let call = Call::new(Method::DELETE, &["orgs", ORG, "sinks", &id(sink)]);
+        step(stage, "delete a sink of an earlier run", call).await?;
+    }
+    for (kind, sink_type) in stage.servers.sink_types(AT_SERVERS) {
+        let Some(sink_type) = sink_type else { continue };
+        let call = Call::new(Method::POST, &["orgs", ORG, "sinks"])
+            .body(json!({"sink_type": sink_type, "start": "snapshot"}));
+        let sink = step(stage, "create a sink", call).await?;
+        stage.say(&format!("{kind} sink {}", sink["sink_type"][kind]));
+        stage.facts.server_sinks.push(ServerSink { kind, id: id(&sink), line: kind.to_owned() });
+    }
     Ok(())
 }
 

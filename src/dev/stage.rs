@@ -37,6 +37,8 @@ pub(super) struct Stage {
     pub(super) sink: SinkTail,
     /// Id of the file sink, once there is one.
     pub(super) sink_id: String,
+    /// Servers that get a sink besides the file sink.
+    pub(super) servers: super::SinkServers,
     urls: Vec<String>,
     messages: VecDeque<String>,
     /// Whether messages are printed at once; on a screen they are only kept.
@@ -76,6 +78,7 @@ impl Stage {
             facts: Facts::default(),
             sink: SinkTail::new(sink),
             sink_id: String::new(),
+            servers: arguments.servers.clone(),
             urls,
             messages: VecDeque::new(),
             printing: true,
@@ -243,6 +246,7 @@ impl Stage {
             rates.journal,
             rates.sink,
         );
+        text.extend(self.facts.server_sinks.iter().map(|sink| format!("{}\n", sink.line)));
         let new = usize::try_from(sink - self.sink_shown.min(sink)).unwrap_or(usize::MAX);
         self.sink_shown = sink;
         for line in self.sink.newest(new.min(SINK_LINES_PRINTED)) {

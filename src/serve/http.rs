@@ -15,7 +15,7 @@ use crate::service::{Service, Settings};
 /// Builds the use cases over a running node.
 pub(super) fn service(config: &Config, handle: &Handle, keyring: &Keyring) -> Service {
     let settings = Settings {
-        webhook_allow_private: config.cdc.webhook_allow_private,
+        sinks: super::sink_settings(config),
         mesh_node_name: config.mesh.node_name.clone(),
         mesh: MeshAddresses { bind: config.mesh.bind, advertise: config.mesh.advertise.clone() },
     };

@@ -19,6 +19,7 @@ mod metrics;
 mod open_files;
 mod reload;
 mod signals;
+mod sink_watch;
 mod stop;
 
 use std::time::Duration;
@@ -162,7 +163,9 @@ where
         tokio::spawn(api::serve(listener, service.clone(), api_settings, http_shutdown.clone()));
     let key_check = initialize::watch_key_check(&handle, &keyring, &notices);
     let held_notices = notices.clone();
-    let cdc_settings = cdc_settings(&config, &registry, notices.clone());
+    let sink_watch = sink_watch::watch(registry.clone(), notices.clone(), handle.clone());
+    let _sink_watch = AbortOnDropHandle::new(tokio::spawn(sink_watch));
+    let (sink_settings, sink_registry) = (sink_settings(&config), registry.clone());
     let mesh_settings = mesh_settings(&config, &registry, &service, notices)?;
     let leadership = Leadership {
         handle: handle.clone(),
@@ -172,7 +175,7 @@ where
             let stop = work.shutdown.clone();
             let held = (work.handle.clone(), held_notices.clone(), work.shutdown.clone());
             let observer = mesh::run(work.clone(), mesh_settings.clone());
-            let delivery = cdc::run(work.clone(), cdc_settings.clone());
+            let delivery = cdc::run(work.clone(), sink_settings.clone(), sink_registry.clone());
             let outside = async move {
                 let (handle, notices, shutdown) = held;
                 if held::released(&handle, &notices, &shutdown).await {
@@ -339,15 +342,14 @@ fn mesh_settings(
     })
 }
 
-fn cdc_settings(config: &Config, registry: &Registry, notices: Notices) -> cdc::Settings {
+fn sink_settings(config: &Config) -> cdc::sinks::NodeSettings {
     let default = || config.gateway.data_dir.join("sinks");
-    cdc::Settings {
+    cdc::sinks::NodeSettings {
+        kafka_brokers: config.cdc.kafka_brokers.clone(),
         file_sink_root: config.cdc.file_sink_dir.clone().unwrap_or_else(default),
         nats_url: config.cdc.nats_url.clone(),
         nats_stream_replicas: usize::try_from(config.cdc.nats_stream_replicas).unwrap_or(1),
         webhook_allow_private: config.cdc.webhook_allow_private,
         webhook_proxy: config.cdc.webhook_proxy.clone(),
-        notices,
-        registry: registry.clone(),
     }
 }

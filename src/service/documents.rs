@@ -1,6 +1,5 @@
 //! Documents: bytes in the state, made into JSON when they are read.
 
-use automerge::Automerge;
 use peat_gateway_mesh::json;
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::query::{self, DocumentContent};
@@ -101,9 +100,7 @@ fn materialize(
 }
 
 fn content(stored: &DocumentContent, form: Form) -> Result<Value, Error> {
-    let changes = stored.changes.iter().map(|change| change.bytes.as_slice());
-    let saved: Vec<&[u8]> = std::iter::once(stored.base.as_slice()).chain(changes).collect();
-    let document = Automerge::load(&saved.concat()).map_err(Error::internal)?;
+    let document = crate::cdc::content::load(stored)?;
     Ok(match form {
         Form::Said => json::content(&document),
         Form::Stored => json::document(&document),

@@ -20,12 +20,12 @@ use peat_gateway_state::{Command, Outcome, query};
 use zeroize::Zeroizing;
 
 use super::access::{Operation, authorize};
-use super::credentials::SecretText;
 use super::meant::check_enrollment;
 use super::mesh_address::MeshAddresses;
 use super::{
     Call, Error, Kind, Page, Reply, Service, app_id, binding, org_id, seal_domain, unexpected,
 };
+use crate::cdc::sinks::credentials::SecretText;
 use crate::keys::envelope::MAGIC;
 use crate::keys::{KeyError, SecretKind};
 

@@ -18,22 +18,17 @@ pub mod access;
 pub mod audit;
 mod busy;
 pub mod cluster;
-pub mod credentials;
-pub mod destination;
 pub mod documents;
 pub mod enrollment;
 mod error;
-mod filter;
 pub mod formations;
 pub mod journal;
 pub mod keys;
-pub mod letters;
 mod meant;
 pub mod members;
 #[cfg(test)]
 pub(crate) mod memory;
 pub mod mesh_address;
-mod nats_creds;
 pub mod organizations;
 mod place;
 pub mod refusals;
@@ -62,6 +57,7 @@ pub use refusals::Refusals;
 use mesh_address::MeshAddresses;
 use place::{app_id, org_id};
 
+use crate::cdc::sinks::NodeSettings;
 use crate::keys::{Binding, Keyring, SecretKind};
 
 /// How long a proposal may take before its outcome counts as unknown.
@@ -72,8 +68,8 @@ pub const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// What the service is told by the node's configuration.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
-    /// Whether webhooks may go to loopback, link-local and private addresses.
-    pub webhook_allow_private: bool,
+    /// What sinks are checked and tried out with.
+    pub sinks: NodeSettings,
     /// The gateway's node name in every mesh; its endpoint id is derived from it.
     pub mesh_node_name: String,
     /// Where devices reach the gateway in their meshes.

@@ -78,9 +78,13 @@ fn a_quick_benchmark_measures_every_row_and_meets_none_without_its_opponent() {
 
 /// Runs a suite of its own on small amounts; returns its rows.
 fn quick_rows(suite: &str) -> Vec<Value> {
+    rows_of(command(), suite)
+}
+
+fn rows_of(mut gateway: std::process::Command, suite: &str) -> Vec<Value> {
     let directory = tempfile::tempdir().expect("a directory");
     let json = directory.path().join("rows.json");
-    let output = command()
+    let output = gateway
         .args(["bench", "--suite", suite, "--quick"])
         .args(["--data".as_ref(), directory.path().join("data").as_os_str()])
         .args(["--json".as_ref(), json.as_os_str()])
@@ -119,5 +123,22 @@ fn a_quick_benchmark_of_meshes_measures_every_row() {
     );
     for row in rows.iter().filter(|row| row["unit"] != "MiB") {
         assert!(row["ours"].as_f64().is_some_and(|ours| ours > 0.0), "{row}");
+    }
+}
+
+#[test]
+fn a_quick_benchmark_of_delivery_measures_every_kind_of_sink() {
+    let _alone = alone();
+    let rows = rows_of(crate::support::sink_servers::with_servers(), "delivery");
+    for kind in ["kafka", "nats", "redis", "postgres", "webhook-batches", "webhook-singly", "file"]
+    {
+        let Some(row) = rows.iter().find(|row| row["name"] == format!("delivery/{kind}")) else {
+            assert_eq!(kind, "kafka", "only Kafka comes from a registry that a machine may lack");
+            crate::support::not_run("the benchmark of the Kafka sink", "there is no broker");
+            continue;
+        };
+        for figure in ["ours", "theirs", "live_p99_ms"] {
+            assert!(row[figure].as_f64().is_some_and(|figure| figure > 0.0), "{row}");
+        }
     }
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal};
 
 use crate::support::cluster::command;
+use crate::support::sink_servers::{Kind, Server};
 use crate::support::{self, ports};
 
 /// `dev --plain` with its lines.
@@ -200,4 +201,21 @@ fn dev_says_plainly_that_a_port_is_taken() {
     assert!(!output.status.success());
     let text = String::from_utf8_lossy(&output.stderr);
     assert!(text.contains(&(port + 1).to_string()), "{text}");
+}
+
+#[test]
+fn dev_delivers_to_a_server_that_it_is_given_and_shows_how_far_it_is() {
+    let _alone = support::alone();
+    let Some(redis) = support::runtime().block_on(Server::prepare(Kind::Redis).started("")) else {
+        return;
+    };
+    let data = tempfile::tempdir().expect("a directory");
+    let mut dev =
+        Dev::start(data.path(), three_ports(), &["--redis", &Kind::Redis.address(redis.port)]);
+    dev.wait_line("the Redis sink", |line| {
+        line.starts_with("Redis    running") && !line.contains("acknowledged=0 ")
+    });
+    assert_ne!(redis.ask(&["XLEN", "peat_dev"]).trim(), "0");
+    dev.say("q");
+    assert!(dev.wait_exit().success());
 }

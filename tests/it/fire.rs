@@ -1,5 +1,5 @@
-//! The whole job under fire: mesh nodes write, the leader is killed again and again, and every change
-//! is in the journal exactly once and in every sink (INV-3, INV-4, INV-5, INV-8, INV-10).
+//! The whole job under fire: mesh nodes write, the leader is killed again and again, servers crash, answers are lost,
+//! and every change is in the journal exactly once and in every sink (INV-3, INV-4, INV-5, INV-8, INV-10).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,23 +8,24 @@ use serde_json::json;
 
 use crate::support::api::Api;
 use crate::support::cluster::Cluster;
+use crate::support::cutter::Cutter;
 use crate::support::deliveries::{
     CursorWatch, check_journal, check_sink, create_file_and_webhook, file_lines, text,
 };
 use crate::support::field::Field;
-use crate::support::nats::Nats;
 use crate::support::random::Random;
+use crate::support::sink_servers::{Kind, Server};
 use crate::support::webhook::Receiver;
-use crate::support::{self, wait_for};
+use crate::support::{self, ports, wait_for};
 
 /// Changes that all mesh nodes write together.
-const CHANGES: usize = 20_000;
+const CHANGES: usize = 100_000;
 /// Documents that they write into.
-const DOCUMENTS: usize = 500;
+const DOCUMENTS: usize = 2_000;
 /// Times that the leader is killed.
-const KILLS: u32 = 8;
+const KILLS: usize = 12;
 /// Mesh nodes.
-const MESH_NODES: usize = 2;
+const MESH_NODES: usize = 4;
 /// How long the stream may take to drain once the nodes have stopped writing.
 const DRAIN_LIMIT: Duration = Duration::from_secs(300);
 
@@ -33,21 +34,32 @@ fn every_change_arrives_while_the_leader_is_killed_again_and_again() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut random = Random::announced("under fire");
-        let nats = Nats::start().await;
+        let mut servers = start_servers().await;
         let receiver = Receiver::start().await;
         let mut cluster = Cluster::prepare(3);
-        cluster.set("PEAT_CDC_NATS_URL", &nats.url);
+        for (server, _, port) in &servers {
+            match server.kind {
+                Kind::Kafka => cluster.set("PEAT_CDC_KAFKA_BROKERS", &server.kind.address(*port)),
+                Kind::Nats => cluster.set("PEAT_CDC_NATS_URL", &server.kind.address(*port)),
+                Kind::Redis | Kind::Postgres => {}
+            }
+        }
         cluster.start_all();
         cluster.wait_ready().await;
         let any = cluster.any();
         let mut field =
             Field::start(&any, MESH_NODES, CHANGES / MESH_NODES, DOCUMENTS / MESH_NODES).await;
-        let sinks = create_sinks(&any, &receiver).await;
+        let sinks = create_sinks(&any, &receiver, &servers).await;
         let watch = CursorWatch::start(any.clone(), sinks.values().cloned().collect());
         field.begin_writing();
 
         for kill in 1..=KILLS {
-            let goal = journalled(&any).await + random.between(200, 1_500);
+            servers.iter().for_each(|(_, cutter, _)| cutter.arm());
+            if let Some((server, ..)) = kill.checked_sub(3).and_then(|place| servers.get_mut(place))
+            {
+                server.restart().await;
+            }
+            let goal = journalled(&any).await + random.between(1_000, 6_000);
             wait_for("journalled changes", DRAIN_LIMIT, || async {
                 match journalled(&any).await {
                     now if now >= goal.min(CHANGES as u64 - 1) => Ok(()),
@@ -93,23 +105,30 @@ fn every_change_arrives_while_the_leader_is_killed_again_and_again() {
             .collect();
         let file = file_lines(&cluster.sinks);
         let webhook: Vec<_> = receiver.accepted().into_iter().map(|(_, body)| body).collect();
-        let stream = nats.messages().await;
-        let ids: BTreeSet<_> = stream.iter().map(|(id, _)| id).collect();
-        assert_eq!(ids.len(), stream.len(), "NATS stored an event twice");
-        assert_eq!(stream.len(), CHANGES);
-        let stream: Vec<_> = stream.into_iter().map(|(_, payload)| payload).collect();
         let mut bodies = BTreeMap::new();
-        for (name, events) in [("file", &file), ("webhook", &webhook), ("nats", &stream)] {
+        for (name, events) in [("file", &file), ("webhook", &webhook)] {
             check_sink(name, events, &expected, &mut bodies);
+            println!("{name}: {} repetitions", events.len() - CHANGES);
+        }
+        for (server, cutter, _) in &servers {
+            let (name, events) = (server.kind.word(), server.events().await);
+            // A row is no copy of the event's bytes.
+            let bodies =
+                if server.kind == Kind::Postgres { &mut BTreeMap::new() } else { &mut bodies };
+            check_sink(&name, &events, &expected, bodies);
+            println!(
+                "{name}: {} repetitions, {} lost answers",
+                events.len() - CHANGES,
+                cutter.cuts()
+            );
+            assert!(cutter.cuts() > 0, "{name} lost no answer");
+            assert!(
+                server.kind == Kind::Kafka || events.len() == CHANGES,
+                "{name} shows repetitions"
+            );
         }
         assert_eq!(receiver.rejected(), Vec::<String>::new(), "bad signatures");
         cluster.wait_equal().await;
-        println!(
-            "{CHANGES} changes, {KILLS} kills; deliveries: file {}, webhook {}, nats {}",
-            file.len(),
-            webhook.len(),
-            stream.len()
-        );
     });
 }
 
@@ -152,11 +171,46 @@ fn nothing_of_a_mesh_node_that_dies_right_after_its_answer_is_missing() {
     });
 }
 
+/// Starts a server of each kind behind a relay that loses answers, and returns the relay's port too.
+async fn start_servers() -> Vec<(Server, Cutter, u16)> {
+    let mut servers = Vec::new();
+    for kind in Kind::ALL {
+        let port = ports::free();
+        let (settings, storing): (_, &[u8]) = match kind {
+            Kind::Kafka => (
+                format!("advertised.listeners=PLAINTEXT://127.0.0.1:{port}\nnum.partitions=3"),
+                b"sensors:",
+            ),
+            Kind::Nats => (String::new(), b"Nats-Msg-Id"),
+            Kind::Redis => ("appendfsync always".to_owned(), b"EVAL"),
+            Kind::Postgres => (String::new(), b"COMMIT\0"),
+        };
+        let Some(server) = Server::prepare(kind).started(&settings).await else { continue };
+        let cutter = Cutter::start(port, server.port, storing).await;
+        servers.push((server, cutter, port));
+    }
+    servers
+}
+
 /// Creates a sink of every kind; returns their ids by name.
-async fn create_sinks(any: &Api, receiver: &Receiver) -> BTreeMap<&'static str, String> {
-    let mut sinks = create_file_and_webhook(any, receiver).await;
-    let nats = json!({ "sink_type": { "Nats": { "subject_prefix": "cdc" } } });
-    sinks.insert("nats", text(&any.create("/orgs/acme/sinks", &nats).await, "sink_id"));
+async fn create_sinks(
+    any: &Api,
+    receiver: &Receiver,
+    servers: &[(Server, Cutter, u16)],
+) -> BTreeMap<String, String> {
+    any.patch("/orgs/acme", &json!({ "quotas": { "max_cdc_sinks": 6 } })).await;
+    let sinks = create_file_and_webhook(any, receiver).await.into_iter();
+    let mut sinks: BTreeMap<_, _> = sinks.map(|(name, id)| (name.to_owned(), id)).collect();
+    for (server, _, port) in servers {
+        let sink_type = match server.kind {
+            // The nodes' configuration names these two servers.
+            Kind::Kafka => json!({ "Kafka": { "topic": "peat.field" } }),
+            Kind::Nats => json!({ "Nats": { "subject_prefix": "peat" } }),
+            kind => kind.sink_type(*port),
+        };
+        let sink = any.create("/orgs/acme/sinks", &json!({ "sink_type": sink_type })).await;
+        sinks.insert(server.kind.word(), text(&sink, "sink_id"));
+    }
     sinks
 }
 

@@ -15,7 +15,7 @@ mod bad_input;
 mod bench;
 mod certificates;
 mod compat;
-mod dead_letters;
+mod delivery;
 mod dev_command;
 mod durability;
 mod enrollment;

@@ -49,6 +49,7 @@ pub(crate) fn organization(command: &Command) -> Option<OrgId> {
         Command::DenyEnrollment(c) => &c.org_id,
         Command::RedriveLetters(c) => &c.org_id,
         Command::DiscardLetters(c) => &c.org_id,
+        Command::SeekSink(c) => &c.org_id,
         Command::UpdateSettings(_)
         | Command::RecordRefusals(_)
         | Command::ReportKeys(_)
@@ -65,6 +66,7 @@ pub(crate) fn organization(command: &Command) -> Option<OrgId> {
         | Command::RaiseVersion(_)
         | Command::RecordMembership(_)
         | Command::SettleLetters(_)
+        | Command::ReportSink(_)
         | Command::RewrapSecrets(_) => return None,
     };
     Some(id.clone())

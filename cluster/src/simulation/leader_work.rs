@@ -130,6 +130,7 @@ impl Worker {
             sink_id: sink(),
             acknowledged: counters.journal_last,
             ahead: Vec::new(),
+            round: None,
         };
         let command = CommitCursors { fence, advances: vec![advance] };
         self.propose(Command::CommitCursors(command), fence).await;
@@ -196,6 +197,7 @@ pub(super) fn set_up(registers: usize) -> Vec<Envelope> {
         start: SinkStart::Now,
         credentials: None,
         order: None,
+        attempts_max: None,
     }));
     commands.into_iter().map(|command| Envelope::new(actor(), command)).collect()
 }

@@ -213,7 +213,11 @@ macro_rules! bytes_32 {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+                // In one piece: every delivered event has two hashes, and a `write!` for each byte took half of its time.
+                const DIGITS: &[u8; 16] = b"0123456789abcdef";
+                let digit = |half: u8| DIGITS[usize::from(half)];
+                let pairs = self.0.map(|byte| [digit(byte >> 4), digit(byte & 15)]);
+                f.write_str(str::from_utf8(pairs.as_flattened()).map_err(|_| fmt::Error)?)
             }
         }
 

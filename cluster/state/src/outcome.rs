@@ -19,7 +19,7 @@ pub enum Outcome {
     #[n(2)]
     Formation(#[n(0)] Formation),
     #[n(3)]
-    Sink(#[n(0)] Sink),
+    Sink(#[n(0)] Box<Sink>),
     #[n(4)]
     EpochClaimed(#[n(0)] Epoch),
     /// Events were journalled: sequences `first..=last` (0, 0 if all were known already).
@@ -172,6 +172,8 @@ pub mod code {
         INVALID_PART = "invalid_part";
         /// A peer's id, or one of its addresses, is malformed.
         INVALID_PEER = "invalid_peer";
+        /// A seek names a sequence that the journal doesn't hold.
+        INVALID_POSITION = "invalid_position";
         /// The reason is too long, or missing where one is needed.
         INVALID_REASON = "invalid_reason";
         /// A saved form is empty.

@@ -113,6 +113,8 @@ spaces! {
     Letter = 0x23 in Records, "letter";
     /// key: as above; value: [`crate::record::JournalRow`] of that one event.
     LetterEvent = 0x24 in Journal, "letter_event";
+    /// key: `org` + sink id; value: [`crate::record::SinkHistory`].
+    SinkHistory = 0x25 in Records, "sink_history";
     /// key: node id (16 hexadecimal digits as text); value: [`crate::record::NodeKeys`]: which keys a node can use.
     NodeKeys = 0x28 in Records, "node_keys";
     /// key: `org app` + [`crate::record::source_network`]; value: how many of its requests wait for an operator, at least 1.

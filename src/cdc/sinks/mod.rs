@@ -1,186 +1,126 @@
-//! Destinations: what a worker delivers to.
+//! The kinds of sinks. A kind is one folder here and one line in the table below.
 //!
-//! A destination takes batches of one lane, in order, and answers when it durably has all of them.
-//! It keeps no position of its own and never retries: the worker does both, the same for all kinds.
+//! ```text
+//!   <kind>/config.rs   its settings as the API shows them, and the rules of `Kind`: in every build
+//!   <kind>/client.rs   `Open` and `Destination`: only in builds with the kind's feature
+//! ```
+//!
+//! The replicated state keeps a kind's settings as JSON (`stored`), so a new kind changes no stored format.
 
+#![cfg_attr(
+    not(feature = "full"),
+    allow(
+        dead_code,
+        unused_imports,
+        reason = "each kind uses only a part of what all kinds share"
+    )
+)]
+
+mod cloudevents;
+pub mod credentials;
+mod destination;
 pub(crate) mod file;
-#[cfg(feature = "nats")]
+mod kafka;
+mod kind;
 mod nats;
-#[cfg(feature = "webhook")]
+mod postgres;
+mod redis;
+mod server_url;
+mod session;
+mod stored;
+mod tls;
 mod webhook;
 
+#[cfg(test)]
+#[cfg(feature = "full")]
+mod tests;
+
 use std::sync::Arc;
-use std::time::Duration;
 
-use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32};
-use peat_gateway_state::record::{Sink, SinkKind};
-use thiserror::Error;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
-use super::Settings;
-#[cfg(feature = "webhook")]
-use crate::config::Secret;
+pub(crate) use destination::{
+    Delivery, Destination, Failure, FailureClass, Receipt, Shape, TEST_KIND,
+};
+pub(crate) use kafka::check_brokers;
+pub use kind::NodeSettings;
+pub(crate) use kind::{Documents, Invalid, Kind, Open, Opening};
 
-/// One event on its way to one sink.
-#[derive(Clone, Debug)]
-pub(crate) struct Delivery {
-    /// Its place in the organisation's order.
-    pub(crate) sequence: u64,
-    /// What receivers deduplicate by.
-    pub(crate) event_id: Hash32,
-    /// Its formation.
-    pub(crate) app: AppId,
-    /// Its document.
-    pub(crate) document: DocumentKey,
-    /// When the leader observed it, Unix ms.
-    pub(crate) observed_at: u64,
-    /// The JSON object, the same at every attempt.
-    pub(crate) body: Bytes,
-    /// Whether it is a dead letter that is tried again, and not the next one in the queue.
-    pub(crate) is_letter: bool,
-}
+macro_rules! kinds {
+    ($($name:ident($folder:ident::$settings:ident) $(needs $feature:literal)?;)*) => {
+        /// Where a sink's events go, and how.
+        #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+        pub(crate) enum SinkType { $($name($folder::$settings),)* }
 
-/// How a destination wants its events.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Shape {
-    /// Documents are spread over this many lanes; 1 keeps the whole sequence in order.
-    pub(crate) lanes: usize,
-    /// Attempts that run at the same time, at most one per lane.
-    pub(crate) attempts_max: usize,
-    /// Most events of one attempt.
-    pub(crate) batch_events: usize,
-    /// Most bytes of one attempt; a single larger event is still tried.
-    pub(crate) batch_bytes: usize,
-}
+        impl SinkType {
+            /// Returns the kind's name in the API.
+            pub(crate) fn name(&self) -> &'static str {
+                match self { $(Self::$name(_) => stringify!($name),)* }
+            }
 
-/// A destination has a whole batch, durably.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Receipt {
-    /// Events that it had already and recognised.
-    pub(crate) duplicates: u64,
-}
+            /// Returns the kind's rules.
+            pub(crate) fn kind(&self) -> &dyn Kind {
+                match self { $(Self::$name(settings) => settings,)* }
+            }
 
-/// What a failure says about other events.
-#[cfg_attr(
-    not(all(feature = "webhook", feature = "nats")),
-    allow(dead_code, reason = "some classes are known to some destinations only")
-)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FailureClass {
-    /// A passing problem: the lane tries again soon.
-    Transient,
-    /// The destination refuses this event as it is: the lane tries again slowly.
-    Rejected,
-    /// The destination takes nothing now: all lanes wait.
-    Down,
-    /// The destination says that it is gone for good: tried again as slowly as `Rejected`.
-    Gone,
-}
+            /// Returns the kind's rules, for those that change the settings.
+            pub(crate) fn kind_mut(&mut self) -> &mut dyn Kind {
+                match self { $(Self::$name(settings) => settings,)* }
+            }
 
-impl FailureClass {
-    /// The word in metrics.
-    pub(crate) const fn word(self) -> &'static str {
-        match self {
-            FailureClass::Transient => "transient",
-            FailureClass::Rejected => "rejected",
-            FailureClass::Down => "down",
-            FailureClass::Gone => "gone",
+            /// Returns the kind's client, or the feature that this build lacks for it.
+            fn client(&self) -> Result<&dyn Open, &'static str> {
+                match self {
+                    $(
+                        $(#[cfg(feature = $feature)])?
+                        Self::$name(settings) => Ok(settings),
+                        $(#[cfg(not(feature = $feature))] Self::$name(_) => Err($feature),)?
+                    )*
+                }
+            }
         }
-    }
+    };
 }
 
-/// A batch did not certainly arrive as a whole; it will be tried again with the same bytes.
-#[derive(Clone, Debug, Error)]
-#[error("{reason}")]
-pub(crate) struct Failure {
-    /// What it says about other events.
-    pub(crate) class: FailureClass,
-    /// For people; holds no secret.
-    pub(crate) reason: String,
-    /// The destination asked not to be called for this long.
-    pub(crate) retry_after: Option<Duration>,
+kinds! {
+    Nats(nats::NatsSink) needs "nats";
+    Webhook(webhook::WebhookSink) needs "webhook";
+    File(file::FileSink);
+    Kafka(kafka::KafkaSink) needs "kafka";
+    Redis(redis::RedisSink) needs "redis";
+    Postgres(postgres::PostgresSink) needs "postgres";
 }
 
-impl Failure {
-    /// Builds a failure.
-    pub(crate) fn new(class: FailureClass, reason: impl Into<String>) -> Self {
-        Self { class, reason: reason.into(), retry_after: None }
-    }
-}
-
-/// Where events go.
-pub(crate) trait Destination: Send + Sync {
-    /// How it wants its events; the same at every call.
-    fn shape(&self) -> Shape;
-
-    /// Delivers events of one lane in order; all or, as far as the caller knows, none.
+impl SinkType {
+    /// Checks the settings before they are saved; connects to nothing.
     ///
-    /// Dropping the future leaves open whether they arrived.
-    fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>>;
-}
+    /// # Errors
+    /// A setting is wrong, or this build lacks the kind's feature.
+    pub(crate) fn check(&self, node: &NodeSettings) -> Result<(), Invalid> {
+        self.client().map_err(missing_feature)?;
+        self.kind().check(node)
+    }
 
-/// A sink that can't be started as it is configured.
-#[derive(Debug, Error)]
-#[error("{0}")]
-pub(crate) struct BuildError(pub(crate) String);
+    /// Builds the destination. Connects to nothing yet: a server may be down at the start.
+    ///
+    /// # Errors
+    /// The settings or credentials can't be used, or this build lacks the kind's feature.
+    pub(crate) fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+        // Some client libraries take the process' provider; another part of the process may have installed it already.
+        rustls::crypto::ring::default_provider().install_default().ok();
+        self.client().map_err(missing_feature)?.open(opening)
+    }
 
-/// Builds a sink's destination. Connects to nothing yet: a destination may be down at start.
-///
-/// # Errors
-/// The configuration or credentials can't be used, or this build lacks the sink's feature.
-pub(crate) fn build(
-    sink: &Sink,
-    #[cfg_attr(
-        not(any(feature = "webhook", feature = "nats")),
-        expect(unused_variables, reason = "files need none")
-    )]
-    credentials: Option<&[u8]>,
-    epoch: Epoch,
-    settings: &Settings,
-) -> Result<Arc<dyn Destination>, BuildError> {
-    match &sink.sink_type {
-        SinkKind::File { name } => {
-            let root = &settings.file_sink_root;
-            Ok(Arc::new(file::FileDestination::new(root, &sink.org_id, name, epoch)?))
-        }
-        #[cfg(feature = "webhook")]
-        SinkKind::Webhook { url } => {
-            let way = webhook::Way {
-                allow_private: settings.webhook_allow_private,
-                proxy: settings.webhook_proxy.as_ref().map(Secret::expose),
-            };
-            let built = webhook::WebhookDestination::new(url, credentials, epoch, way)?;
-            Ok(Arc::new(built))
-        }
-        #[cfg(not(feature = "webhook"))]
-        SinkKind::Webhook { .. } => Err(missing_feature("webhook")),
-        #[cfg(feature = "nats")]
-        SinkKind::Nats { url, subject_prefix } => {
-            let url = Some(url.as_str()).filter(|url| !url.is_empty());
-            let url = url.or(settings.nats_url.as_deref()).ok_or_else(|| {
-                BuildError(
-                    "the sink names no NATS server and the node has none; set the sink's url or \
-                     PEAT_CDC_NATS_URL"
-                        .into(),
-                )
-            })?;
-            let target = nats::Target {
-                url: url.to_owned(),
-                org: sink.org_id.clone(),
-                prefix: subject_prefix.clone(),
-                replicas: settings.nats_stream_replicas.max(1),
-            };
-            Ok(Arc::new(nats::NatsDestination::new(target, credentials)?))
-        }
-        #[cfg(not(feature = "nats"))]
-        SinkKind::Nats { .. } => Err(missing_feature("nats")),
+    /// Whether these settings send credentials only to servers that got them under the `old` ones.
+    pub(crate) fn stays_with_servers_of(&self, old: &Self) -> bool {
+        self.name() == old.name() && self.kind().servers().is_subset(&old.kind().servers())
     }
 }
 
-#[cfg(not(all(feature = "webhook", feature = "nats")))]
-fn missing_feature(feature: &str) -> BuildError {
-    BuildError(format!(
+fn missing_feature(feature: &str) -> Invalid {
+    let why = format!(
         "this build of peat-gateway has no '{feature}' sinks; build it with --features {feature}"
-    ))
+    );
+    Invalid::new("", why)
 }

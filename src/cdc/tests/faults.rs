@@ -56,8 +56,7 @@ pub(crate) struct Refusing {
 
 impl Destination for Refusing {
     fn shape(&self) -> Shape {
-        // An answer to several events doesn't say which one was refused.
-        Shape { batch_events: 1, ..self.inner.shape() }
+        self.inner.shape()
     }
 
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {

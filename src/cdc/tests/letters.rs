@@ -4,14 +4,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::FutureExt;
-use peat_gateway_state::record::{DeliveryOrder, LetterState, Sink, SinkKind};
+use peat_gateway_state::command::SinkNews;
+use peat_gateway_state::record::{
+    DeliveryOrder, HaltCause, LETTERS_MAX, LetterState, Sink, SinkKind, Trouble,
+};
 
 use super::{MemoryJournal, Run, Scripted, eventually};
 use crate::cdc::feed::delivery;
 use crate::cdc::journal::Journal;
 use crate::cdc::letters::Letters;
+use crate::cdc::logbook::FAILING_MS_MAX;
 use crate::cdc::sinks::{Failure, FailureClass};
-use crate::cdc::worker::TRIES_MAX;
+use crate::cdc::unix_ms;
+use crate::cdc::worker::failures::TRIES_MAX;
 
 fn journal() -> (Arc<MemoryJournal>, Sink) {
     let journal = MemoryJournal::new();
@@ -144,5 +149,54 @@ async fn letters_survive_a_cluster_that_can_not_be_told_at_first() {
     journal.append(&documents(&["bad", "a", "bad"]));
     let run = Run::start(&journal, &sink, scripted as _);
     settles(&journal, &[(1, LetterState::Refused), (3, LetterState::Due)]).await;
+    run.stop().await;
+}
+
+#[tokio::test]
+async fn an_event_is_set_aside_after_the_sinks_own_number_of_tries() {
+    let (journal, sink) = journal();
+    let (scripted, _switch) = fails_with_bad(FailureClass::Transient);
+    journal.append(&documents(&["bad"]));
+    let run =
+        Run::start(&journal, &Sink { attempts_max: Some(3), ..sink }, Arc::clone(&scripted) as _);
+    settles(&journal, &[(1, LetterState::Refused)]).await;
+    run.stop().await;
+    assert_eq!(scripted.attempts.lock().unwrap().len(), 3);
+}
+
+async fn is_halted(journal: &MemoryJournal, cause: HaltCause) {
+    eventually("the sink is halted", async || {
+        let news = &journal.state.lock().unwrap().news;
+        if news.contains(&SinkNews::Halted(cause)) {
+            Ok(())
+        } else {
+            Err(format!("{:?}", news.last()))
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_sink_without_room_for_letters_is_suspended_and_its_cursor_passes_nothing() {
+    let (journal, sink) = journal();
+    journal.append(&vec!["bad".to_owned(); LETTERS_MAX as usize + 5]);
+    let run = Run::start(&journal, &sink, fails_with_bad(FailureClass::Rejected).0);
+    is_halted(&journal, HaltCause::LettersFull).await;
+    assert_eq!(run.stop().await.acknowledged, LETTERS_MAX);
+}
+
+#[tokio::test]
+async fn five_days_of_failures_under_any_leaders_switch_a_sink_off() {
+    let (journal, sink) = journal();
+    journal.append(&documents(&["bad"]));
+    let trouble = Trouble {
+        since: unix_ms() - FAILING_MS_MAX,
+        status: None,
+        reason: "no".into(),
+        next_try_at: 0,
+    };
+    journal.state.lock().unwrap().cursors.get_mut(&sink.sink_id).unwrap().trouble = Some(trouble);
+    let run = Run::start(&journal, &sink, fails_with_bad(FailureClass::Down).0);
+    is_halted(&journal, HaltCause::Failing).await;
     run.stop().await;
 }

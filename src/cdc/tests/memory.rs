@@ -4,19 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use peat_gateway_cluster::Changes;
-use peat_gateway_state::ReadError;
-use peat_gateway_state::command::{CursorAdvance, LetterReport};
+use peat_gateway_state::command::{CursorAdvance, LetterReport, SinkNews};
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::query::JournalledEvent;
 use peat_gateway_state::record::{
     CURSOR_RANGES_MAX, Cursor, DeadLetter, EventKind, JournalEvent, LetterState, Sink, SinkFilter,
     SinkKind, event_id,
 };
+use peat_gateway_state::{ReadError, Reader, Refusal, RefusalKind};
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
-use crate::cdc::journal::{Journal, JournalExtent, READ_EVENTS_MAX, WorkError};
+use crate::cdc::journal::{Journal, JournalExtent, READ_EVENTS_MAX, Unjournalled, WorkError};
 
 pub(crate) fn org() -> OrgId {
     OrgId::from_trusted("acme")
@@ -57,6 +57,8 @@ pub(crate) struct State {
     pub(crate) commits: u64,
     /// How often events were read.
     pub(crate) reads: u64,
+    /// What was reported of sinks.
+    pub(crate) news: Vec<SinkNews>,
     pub(crate) violations: Vec<String>,
 }
 
@@ -85,6 +87,8 @@ impl MemoryJournal {
             revision,
             filter: SinkFilter::default(),
             order: None,
+            attempts_max: None,
+            halt: None,
         };
         let mut state = self.state.lock().unwrap();
         state.sinks.insert(sink_id(), sink.clone());
@@ -215,7 +219,7 @@ impl State {
                     || ahead.iter().any(|(first, last)| (*first..=*last).contains(&sequence))
             };
             for JournalledEvent { sequence, event } in &self.events {
-                let is_ours = filter.matches(&event.app_id, &event.document);
+                let is_ours = filter.matches(&event.app_id, &event.document, event.kind);
                 if is_ours && covers(*sequence) && !known.contains(sequence) {
                     complaints.push(format!("cursor {acknowledged} {ahead:?} passes {sequence}"));
                 }
@@ -243,10 +247,19 @@ impl Journal for MemoryJournal {
         Ok(state.sinks.values().filter(|sink| sink.enabled).cloned().collect())
     }
 
-    fn slowest(&self, _org: &OrgId) -> Result<Option<u64>, ReadError> {
+    fn holders(&self, _org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError> {
         let state = self.state.lock().unwrap();
         let enabled = state.sinks.values().filter(|sink| sink.enabled);
-        Ok(enabled.map(|sink| state.cursors[&sink.sink_id].acknowledged).min())
+        Ok(enabled.map(|sink| (sink.clone(), state.cursors[&sink.sink_id].acknowledged)).collect())
+    }
+
+    fn view(&self) -> Box<dyn Reader + Send> {
+        unreachable!("this journal has no documents: catching up is tested with real nodes")
+    }
+
+    async fn report(&self, _sink: &Sink, news: SinkNews) -> Result<(), WorkError> {
+        self.state.lock().unwrap().news.push(news);
+        Ok(())
     }
 
     fn cursor(&self, _org: &OrgId, sink: &SinkId) -> Result<Cursor, ReadError> {
@@ -295,7 +308,12 @@ impl Journal for MemoryJournal {
         Ok(state.letters.get(&sequence).map(|(_, event)| event.clone()))
     }
 
-    async fn settle(&self, _sink: &Sink, report: LetterReport) -> Result<(), WorkError> {
+    async fn settle(
+        &self,
+        _sink: &Sink,
+        report: LetterReport,
+        _: Unjournalled,
+    ) -> Result<(), WorkError> {
         let mut state = self.state.lock().unwrap();
         if state.commit_failures > 0 {
             state.commit_failures -= 1;
@@ -333,7 +351,11 @@ impl Journal for MemoryJournal {
             .map(|sink| state.cursors[&sink.sink_id].acknowledged)
             .min();
         if slowest.is_some_and(|slowest| slowest < through) {
-            return Err(WorkError::Refused("in use".into()));
+            return Err(WorkError::Refused(Refusal::new(
+                RefusalKind::Conflict,
+                "journal_in_use",
+                "in use",
+            )));
         }
         // At most 8 events a command, as the real state deletes a limited number of rows.
         let target = through.min(state.trimmed + 8);

@@ -9,12 +9,35 @@ mod run;
 mod supervision;
 
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
+
+use peat_gateway_state::ids::Epoch;
+use serde_json::Value;
+
+use super::sinks::credentials::SinkCredentials;
+use super::sinks::{Destination, NodeSettings, Opening, SinkType};
 
 pub(crate) use contract::{Received, Target, check_contract};
 pub(crate) use faults::{Flaky, Refusing, Scripted};
 pub(crate) use memory::MemoryJournal;
 pub(crate) use run::{Run, quick_retries};
+
+/// Builds a destination from a `sink_type` and sealed credentials, as the supervisor does.
+pub(crate) fn open(
+    sink_type: Value,
+    credentials: Option<&[u8]>,
+    epoch: Epoch,
+    node: &NodeSettings,
+) -> Result<Arc<dyn Destination>, String> {
+    let (org, credentials) =
+        (memory::org(), credentials.map(SinkCredentials::decode).transpose()?.unwrap_or_default());
+    let opening = Opening { epoch, ..Opening::for_trial(&org, &credentials, node) };
+    serde_json::from_value::<SinkType>(sink_type)
+        .unwrap()
+        .open(&opening)
+        .map_err(|invalid| invalid.why)
+}
 
 /// How long a test waits for something that must happen.
 const PATIENCE: Duration = Duration::from_secs(40);

@@ -451,8 +451,13 @@ async fn retention_gives_way_to_the_quota_and_what_is_not_delivered_never_does()
     assert_eq!(trimmed(40).await, 0, "there is room: the retention keeps everything");
     assert_eq!(trimmed(35).await, 8, "the oldest that are delivered go until there is room");
     assert_eq!(trimmed(5).await, 30, "what isn't stays, whatever the quota says");
-    assert!(
-        crate::cdc::journal::is_nearly_full(80, 100)
-            && !crate::cdc::journal::is_nearly_full(79, 100)
-    );
+    for (mib, quota_mib, expected) in
+        [(80, 100, true), (79, 100, false), (3, 4, true), (2, 4, false)]
+    {
+        assert_eq!(
+            crate::cdc::journal::is_nearly_full(mib << 20, quota_mib << 20),
+            expected,
+            "{mib}"
+        );
+    }
 }

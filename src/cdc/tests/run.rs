@@ -9,13 +9,12 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::MemoryJournal;
-use crate::api::Notices;
 use crate::cdc::committer::{self, Pending};
 use crate::cdc::journal::Journal;
+use crate::cdc::logbook::Logbook;
 use crate::cdc::metrics::Registered;
 use crate::cdc::retry::{Backoff, RetryPolicy};
 use crate::cdc::sinks::Destination;
-use crate::cdc::warnings::Warnings;
 use crate::cdc::worker::{self, Assignment};
 
 /// Delays that keep tests quick.
@@ -58,6 +57,7 @@ impl Run {
             closing.clone(),
             CancellationToken::new(),
         ));
+        let logbook = Arc::new(Logbook::new(sink.clone(), journal.committed().trouble));
         let assignment = Assignment {
             journal: Arc::clone(journal),
             sink: sink.clone(),
@@ -67,9 +67,17 @@ impl Run {
             commits,
             policy: quick_retries(),
             metrics: metrics.metrics().sink(&sink.org_id, &sink.sink_id),
-            warnings: Arc::new(Warnings::new(Notices::default())),
+            logbook: Arc::clone(&logbook),
+            contents: None,
         };
-        let worker = tokio::spawn(Box::pin(worker::run(assignment, stop.clone())));
+        let (working, journal) =
+            (Box::pin(worker::run(assignment, stop.clone())), Arc::clone(journal));
+        let worker = tokio::spawn(async move {
+            tokio::select! {
+                reached = working => reached,
+                never = logbook.report(journal.as_ref()) => never,
+            }
+        });
         Self { stop, closing, worker, committer, _metrics: metrics }
     }
 

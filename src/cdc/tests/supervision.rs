@@ -10,10 +10,9 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{MemoryJournal, eventually, quick_retries};
-use crate::api::Notices;
-use crate::cdc::Settings;
 use crate::cdc::metrics::Registered;
 use crate::cdc::retry::Backoff;
+use crate::cdc::sinks::NodeSettings;
 use crate::cdc::sinks::file::tests::read_lines;
 use crate::cdc::supervisor::{self, Timing};
 
@@ -27,15 +26,7 @@ struct Delivery {
 fn start(journal: &Arc<MemoryJournal>, root: &Path) -> Delivery {
     let registry = Registry::new();
     let metrics = Registered::new(registry.clone());
-    let settings = Settings {
-        file_sink_root: root.to_owned(),
-        nats_url: None,
-        nats_stream_replicas: 1,
-        webhook_allow_private: true,
-        webhook_proxy: None,
-        notices: Notices::default(),
-        registry: registry.clone(),
-    };
+    let settings = NodeSettings { file_sink_root: root.to_owned(), ..NodeSettings::default() };
     let retries = quick_retries();
     let start = Backoff { most: Duration::from_millis(50), ..retries.transient };
     let timing = Timing { retries, start, trim_interval: Duration::from_millis(20) };
@@ -143,7 +134,11 @@ async fn sink_that_cannot_start_begins_when_its_cause_is_gone() {
     journal.append(&["a:1".into()]);
     let delivery = start(&journal, directory.path());
     journal.put_sink(file("../escape"), true, 1);
-    tokio::time::sleep(Duration::from_millis(200)).await;
+    eventually("the cause is reported", async || {
+        let news = format!("{:?}", journal.state.lock().unwrap().news);
+        if news.contains("could not start the sink") { Ok(()) } else { Err(news) }
+    })
+    .await;
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0, "nothing is written");
     journal.put_sink(file("fine"), true, 2);
     cursor_reaches(&journal, 1).await;

@@ -90,7 +90,14 @@ async fn the_journal_is_read_in_pages_and_lag_is_counted() {
     let (service, cluster) = with_formation().await;
     let kind = SinkKind::File { name: "out".to_owned() };
     let (filter, start) = (SinkFilter::default(), SinkStart::Earliest);
-    let new = NewSink { sink_type: kind, filter, start, credentials: None, order: None };
+    let new = NewSink {
+        sink_type: kind,
+        filter,
+        start,
+        credentials: None,
+        order: None,
+        attempts_max: None,
+    };
     let sink: SinkId = service.create_sink(&call(), "acme", new).await.unwrap().value.sink.sink_id;
     let mut document = AutoCommit::new();
     for value in 1..=3 {

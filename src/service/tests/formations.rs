@@ -6,9 +6,9 @@ use peat_gateway_mesh::credentials::Credentials;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::record::{AuditAction, EnrollmentPolicy, FormationStatus};
 
-use super::super::credentials::SecretText;
 use super::super::formations::{FormationChanges, NewFormation};
 use super::*;
+use crate::cdc::sinks::credentials::SecretText;
 
 fn new(app: &str) -> NewFormation {
     NewFormation {

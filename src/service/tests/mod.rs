@@ -1,7 +1,6 @@
 //! Use cases over the real `apply`, without consensus.
 
 mod audit;
-mod destinations;
 mod enrollment;
 mod events;
 mod formations;

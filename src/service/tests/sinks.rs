@@ -2,10 +2,10 @@ use std::sync::atomic::Ordering;
 
 use peat_gateway_state::record::{EnrollmentPolicy, SinkFilter, SinkKind, SinkStart};
 
-use super::super::credentials::{SecretText, SinkCredentials};
 use super::super::formations::NewFormation;
 use super::super::sinks::{NewSink, SinkChanges};
 use super::*;
+use crate::cdc::sinks::credentials::{SecretText, SinkCredentials};
 
 const URL: &str = "https://example.com/hook";
 /// The text of a `.creds` file, as JSON has it.
@@ -19,6 +19,7 @@ fn webhook(url: &str, credentials: Option<SinkCredentials>) -> NewSink {
         start: SinkStart::Now,
         credentials,
         order: None,
+        attempts_max: None,
     }
 }
 
@@ -131,6 +132,7 @@ async fn a_sink_is_paused_resumed_watched_and_deleted() {
 
 #[tokio::test]
 async fn credentials_that_do_not_fit_are_refused_with_the_field() {
+    let (service, _) = service().await;
     let given = |json: &str| serde_json::from_str::<SinkCredentials>(json).unwrap();
     let web = SinkKind::Webhook { url: URL.to_owned() };
     let nats = SinkKind::Nats { url: String::new(), subject_prefix: "cdc".to_owned() };
@@ -154,11 +156,12 @@ async fn credentials_that_do_not_fit_are_refused_with_the_field() {
         (&nats, r#"{"headers":{"a":"b"}}"#, "/credentials/headers"),
         (&nats, r#"{"creds":"SUAAAB"}"#, "/credentials/creds"),
         (&nats, r#"{"token":"'t'"}"#, "/credentials/token"),
-        (&web, r#"{"bearer":"Bearer t"}"#, "/credentials/bearer_token"),
+        (&web, r#"{"ca":"/etc/ca.pem"}"#, "/credentials/ca"),
         (&file, r#"{"token":"t"}"#, "/credentials/token"),
     ];
     for (kind, json, pointer) in cases {
-        let error = given(json).check(kind).unwrap_err();
+        let new = NewSink { sink_type: kind.clone(), ..webhook(URL, Some(given(json))) };
+        let error = service.create_sink(&call(), "acme", new).await.unwrap_err();
         assert_eq!(error.pointer.as_deref(), Some(pointer), "{json}");
         assert_eq!(error.code, "invalid_credentials");
     }
@@ -170,7 +173,8 @@ async fn credentials_that_do_not_fit_are_refused_with_the_field() {
         (&file, "{}"),
     ] {
         let credentials = given(json);
-        credentials.check(kind).unwrap();
+        let new = NewSink { sink_type: kind.clone(), ..webhook(URL, Some(credentials.clone())) };
+        service.create_sink(&call(), "acme", new).await.unwrap();
         assert_eq!(SinkCredentials::decode(&credentials.encode()).unwrap(), credentials);
         assert!(!format!("{credentials:?}").contains("\"u\""));
     }
@@ -199,6 +203,7 @@ async fn credentials_can_not_be_taken_away() {
         start: SinkStart::Now,
         credentials: Some(SinkCredentials { token: Some(token), ..SinkCredentials::default() }),
         order: None,
+        attempts_max: None,
     };
     let made = service.create_sink(&call(), "acme", new).await.unwrap().value;
     let none =
@@ -212,7 +217,8 @@ async fn credentials_can_not_be_taken_away() {
 async fn what_editors_and_shells_leave_around_credentials_is_not_sealed() {
     let (service, _) = service().await;
     let given = |token: &str| webhook(URL, Some(bearer(token)));
-    let made = service.create_sink(&call(), "acme", given("\u{feff}t \r\n")).await.unwrap().value;
+    let made =
+        service.create_sink(&call(), "acme", given("\u{feff}Bearer t \r\n")).await.unwrap().value;
     let (credentials, _) = stored(&service, made.sink.sink_id.as_str()).await;
     assert_eq!(credentials.bearer_token.unwrap().expose(), "t");
 
@@ -234,6 +240,7 @@ async fn a_filter_that_would_let_nothing_through_is_refused_with_the_reason() {
     let filter = |app: &str, collection: &str| SinkFilter {
         app_ids: vec![app_id(app).unwrap()],
         collections: vec![collection.to_owned()],
+        ..SinkFilter::default()
     };
     let new = |filter| NewSink { filter, ..webhook(URL, None) };
     let create = async |filter| service.create_sink(&call(), "acme", new(filter)).await;

@@ -71,7 +71,12 @@ impl Watched {
         ] {
             let file = self.file("credentials", credentials.to_string());
             let line = format!("sink create --org acme {destination} --credentials-file {file}");
-            self.done(&line).await;
+            let made = self.done(&line).await;
+            if destination.contains(&endpoint) {
+                // This sink's dead letters, state and attempts quote an endpoint that repeats the credentials.
+                self.ids
+                    .extend([("sink_id", string(&made["sink_id"])), ("sequence", "1".to_owned())]);
+            }
         }
         self.done("sink create --org acme --file copies").await;
         let made = self.done("sink create --org acme --webhook http://127.0.0.1:9/").await;
@@ -80,7 +85,6 @@ impl Watched {
         let secret = STANDARD.decode(secret).expect("base64");
         let canary = Canary::sealed("a signing secret that the gateway made", secret);
         self.canaries.push(canary.shown_by(&["sink create"]));
-        self.ids.push(("sink_id", string(&made["sink_id"])));
     }
 
     /// A device is admitted, has its certificate renewed, and is ejected.

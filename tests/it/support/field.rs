@@ -124,6 +124,21 @@ impl Field {
         }
     }
 
+    /// Writes a document with one field, on the first node and outside the ledger.
+    pub fn put(&self, key: &str, value: impl Into<Value>) {
+        let fields = [("value".to_owned(), value.into())].into_iter().collect();
+        self.nodes[0]
+            .write(&Change::Put { key: key.to_owned(), fields })
+            .expect("a mesh node takes its own change");
+    }
+
+    /// Deletes a document of the first node.
+    pub fn delete(&self, key: &str) {
+        self.nodes[0]
+            .write(&Change::Delete { key: key.to_owned(), reason: None })
+            .expect("a mesh node takes its own change");
+    }
+
     /// Waits until everything is written; returns the ledger.
     pub async fn finish_writing(&mut self) -> Ledger {
         for writer in self.writers.drain(..) {

@@ -4,6 +4,7 @@ pub mod api;
 pub mod certificates;
 pub mod cli;
 pub mod cluster;
+pub mod cutter;
 pub mod deliveries;
 pub mod device;
 pub mod disks;
@@ -11,14 +12,14 @@ pub mod field;
 pub mod history;
 pub mod key_servers;
 pub mod load;
-pub mod nats;
 pub mod net;
-#[path = "../../../cluster/tests/support/ports.rs"]
+#[path = "../../../cluster/tests/it/support/ports.rs"]
 pub mod ports;
 pub mod previous;
 pub mod proxy;
 pub mod random;
 pub mod registers;
+pub mod sink_servers;
 pub mod steady;
 pub mod trace;
 pub mod webhook;

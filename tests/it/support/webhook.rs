@@ -8,6 +8,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
+use serde_json::Value;
 use standardwebhooks::Webhook;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -27,6 +28,8 @@ struct Seen {
     rejected: Mutex<Vec<String>>,
     /// Bodies that contain this are refused.
     refused: Mutex<Option<String>>,
+    /// Every request gets this answer.
+    failure: Mutex<Option<StatusCode>>,
     /// From which delivery on answers are kept back, if from any, and how many are.
     held: watch::Sender<Option<usize>>,
     waiting: AtomicUsize,
@@ -58,6 +61,21 @@ impl Receiver {
     /// Refuses events whose body contains this, or none any more.
     pub fn refuse(&self, part: Option<&str>) {
         *self.state.refused.lock().expect("no panic under the lock") = part.map(str::to_owned);
+    }
+
+    /// Answers every request with this status, or works again.
+    pub fn fail(&self, status: Option<StatusCode>) {
+        *self.state.failure.lock().expect("no panic under the lock") = status;
+    }
+
+    /// The events that arrived, those of batches one by one.
+    pub fn events(&self) -> Vec<Value> {
+        let events =
+            |(_, body): (String, Vec<u8>)| match serde_json::from_slice(&body).expect("JSON") {
+                Value::Array(batch) => batch,
+                event => vec![event],
+            };
+        self.accepted().into_iter().flat_map(events).collect()
     }
 
     /// Keeps back the answers to all deliveries but the first `answered`; they count as arrived all the same.
@@ -93,6 +111,9 @@ impl Drop for Receiver {
 }
 
 async fn receive(State(seen): State<Arc<Seen>>, headers: HeaderMap, body: Bytes) -> StatusCode {
+    if let Some(status) = *seen.failure.lock().expect("no panic under the lock") {
+        return status;
+    }
     let Some(secret) = seen.secret.lock().expect("no panic under the lock").clone() else {
         return StatusCode::SERVICE_UNAVAILABLE;
     };

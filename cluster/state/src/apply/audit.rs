@@ -5,12 +5,12 @@ use super::overlay::Overlay;
 use super::work::{Entry, shown};
 use crate::audit::entry_hash;
 use crate::codec;
-use crate::command::{Actor, Command};
+use crate::command::{Actor, Command, SeekTarget};
 use crate::ids::{AppId, Hash32, OrgId, TokenId};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
-use crate::record::{AuditAction, AuditEntry, AuditHead};
+use crate::record::{AuditAction, AuditEntry, AuditHead, SinkStart};
 use crate::space::{ReadError, Space};
 
 /// The result in an entry of what was done.
@@ -131,6 +131,16 @@ impl Subject {
                 // Nothing else is left of what was discarded, and why.
                 (action, org, format!("{target}: {}", c.reason.trim()))
             }
+            Command::SeekSink(c) => {
+                let (action, org, target) = sink(Action::SeekSink, &c.org_id, c.sink_id.as_str());
+                let to = match c.to {
+                    SeekTarget::Start(SinkStart::Now) => "end".to_owned(),
+                    SeekTarget::Start(SinkStart::Earliest) => "beginning".to_owned(),
+                    SeekTarget::Start(SinkStart::Snapshot) => "snapshot".to_owned(),
+                    SeekTarget::Sequence(sequence) => sequence.to_string(),
+                };
+                (action, org, format!("{target}: {to}"))
+            }
             Command::InitializeCluster(_)
             | Command::ClaimEpoch(_)
             | Command::AppendChanges(_)
@@ -142,6 +152,7 @@ impl Subject {
             | Command::RaiseVersion(_)
             | Command::RecordMembership(_)
             | Command::SettleLetters(_)
+            | Command::ReportSink(_)
             | Command::RewrapSecrets(_) => return Ok(None),
         };
         let existed = match &org {

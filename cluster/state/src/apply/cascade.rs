@@ -35,6 +35,7 @@ const OF_ORGANIZATION: &[Space] = &[
     Space::Sink,
     Space::SinkCredentials,
     Space::Cursor,
+    Space::SinkHistory,
     Space::Letter,
     Space::LetterEvent,
     Space::Journal,

@@ -1,63 +1,98 @@
-//! Cursors: how far each sink has acknowledged. They never move backwards.
+//! Cursors: how far each sink has acknowledged. Only a new round moves one backwards.
 
 use super::version;
-use super::work::{Decided, Work};
-use crate::command::{CommitCursors, CursorAdvance, LETTERS_FROM};
+use super::work::{Decided, Work, refuse};
+use crate::command::{CommitCursors, CursorAdvance, DELIVERY_FROM, SeekTarget};
 use crate::ids::{OrgId, SinkId};
 use crate::keys;
-use crate::outcome::Outcome;
+use crate::outcome::{Outcome, RefusalKind, code};
 use crate::query;
-use crate::record::{CURSOR_RANGES_MAX, Cursor};
+use crate::record::{CURSOR_RANGES_MAX, Cursor, OrganizationCounters, SinkStart};
 use crate::space::Space;
 
 /// Moves cursors; an advance that isn't one is dropped, the others count.
 pub(super) fn commit(work: &mut Work<'_>, command: CommitCursors) -> Decided {
     for advance in command.advances {
-        let CursorAdvance { org_id, sink_id, acknowledged, ahead } = advance;
+        let CursorAdvance { org_id, sink_id, acknowledged, ahead, round } = advance;
         let Some(stored) = query::cursor(&work.rows, &org_id, &sink_id)? else {
             continue;
         };
         let last = query::counters(&work.rows, &org_id)?.journal_last;
-        if !is_within_journal(acknowledged, &ahead, last)
+        if round != stored.round
+            || !is_within_journal(acknowledged, &ahead, last)
             || !is_forward(&stored, acknowledged, &ahead)
         {
             continue;
         }
-        let cursor = Cursor {
-            acknowledged,
-            ahead,
-            epoch: command.fence.epoch.unwrap_or(stored.epoch),
-            updated_at: work.entry.now,
-            letters: stored.letters,
-            missed: stored.missed,
-        };
-        work.rows.put_record(Space::Cursor, keys::sink(&org_id, &sink_id), &cursor)?;
-        work.effects.cursors = true;
+        let epoch = command.fence.epoch.unwrap_or(stored.epoch);
+        write(work, (&org_id, &sink_id), Cursor { acknowledged, ahead, epoch, ..stored })?;
     }
     Ok(Outcome::Done)
 }
 
-/// Moves the cursor of a sink that is enabled again to the oldest event that is left.
+/// Stores a cursor with the entry's time.
+pub(super) fn write(
+    work: &mut Work<'_>,
+    (org, sink): (&OrgId, &SinkId),
+    mut cursor: Cursor,
+) -> Decided<()> {
+    cursor.updated_at = work.entry.now;
+    work.effects.cursors = true;
+    Ok(work.rows.put_record(Space::Cursor, keys::sink(org, sink), &cursor)?)
+}
+
+/// Sets a cursor, whatever the sink has acknowledged.
+pub(super) fn place(
+    cursor: &mut Cursor,
+    to: SeekTarget,
+    counters: &OrganizationCounters,
+) -> Decided<()> {
+    let (trimmed, last) = (counters.journal_trimmed, counters.journal_last);
+    (cursor.acknowledged, cursor.by_content_through) = match to {
+        SeekTarget::Start(SinkStart::Now) => (last, None),
+        SeekTarget::Start(SinkStart::Earliest) => (trimmed, None),
+        SeekTarget::Start(SinkStart::Snapshot) => (0, Some(last)),
+        SeekTarget::Sequence(next) if next > trimmed && next - 1 <= last => (next - 1, None),
+        SeekTarget::Sequence(next) => {
+            let detail = format!(
+                "could not seek to {next}: the journal allows {} to {}; a seek to the snapshot delivers all documents",
+                trimmed + 1,
+                last + 1
+            );
+            return refuse(RefusalKind::Invalid, code::INVALID_POSITION, detail);
+        }
+    };
+    cursor.ahead.clear();
+    cursor.missed = None;
+    Ok(())
+}
+
+/// Prepares the cursor of a sink that is enabled again, where events that the sink lacks were trimmed meanwhile.
 pub(super) fn catch_up_with_trimming(
     work: &mut Work<'_>,
     org: &OrgId,
     sink: &SinkId,
 ) -> Decided<()> {
-    let trimmed = query::counters(&work.rows, org)?.journal_trimmed;
-    let Some(mut cursor) = query::cursor(&work.rows, org, sink)? else {
+    let counters = query::counters(&work.rows, org)?;
+    let stored = query::cursor(&work.rows, org, sink)?;
+    let Some(mut cursor) = stored.filter(|cursor| cursor.acknowledged < counters.journal_trimmed)
+    else {
         return Ok(());
     };
-    if cursor.acknowledged < trimmed {
-        if version::current(&work.rows)? >= LETTERS_FROM {
-            cursor.missed = Some((cursor.acknowledged + 1, trimmed));
-        }
-        cursor.acknowledged = trimmed;
+    if version::current(&work.rows)? < DELIVERY_FROM {
+        cursor.acknowledged = counters.journal_trimmed;
         absorb(&mut cursor);
-        cursor.updated_at = work.entry.now;
-        work.rows.put_record(Space::Cursor, keys::sink(org, sink), &cursor)?;
-        work.effects.cursors = true;
+        return write(work, (org, sink), cursor);
     }
-    Ok(())
+    cursor.missed = Some((cursor.acknowledged + 1, counters.journal_trimmed));
+    if Some(cursor.acknowledged) < counters.numbered_through && !cursor.is_catching_up() {
+        // Documents from before the upgrade don't say whether they changed after this cursor, so the sink gets all of them.
+        cursor.acknowledged = 0;
+        cursor.ahead.clear();
+        cursor.round = Some(work.entry.index);
+    }
+    cursor.by_content_through = Some(counters.journal_last);
+    write(work, (org, sink), cursor)
 }
 
 /// Counts an event as acknowledged. Where that takes a further range and the cursor has no room for one, it stays as it

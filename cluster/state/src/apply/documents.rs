@@ -334,3 +334,37 @@ pub(super) fn check_saved_form(saved: &[u8]) -> Decided<()> {
     }
     Ok(())
 }
+
+/// Gives the documents from before cluster version 6 a [`Document::sequence`]. Their true ones may be trimmed, so they are
+/// counted from 1. Each document has had an event, so these numbers end before the next event's.
+pub(super) fn number_all(work: &mut Work<'_>) -> Decided<()> {
+    for organization in query::organizations(&work.rows, None, usize::MAX)? {
+        let org = &organization.org_id;
+        let mut documents = Vec::new();
+        let range = keys::organization_range(org);
+        query::scan_records(
+            &work.rows,
+            Space::Document,
+            &range,
+            false,
+            &mut |key, record: Document| {
+                documents.push((key.to_vec(), record));
+                true
+            },
+        )?;
+        if documents.is_empty() {
+            continue;
+        }
+        for (number, (key, record)) in (1..).zip(documents) {
+            work.rows.put_record(
+                Space::Document,
+                key,
+                &Document { sequence: Some(number), ..record },
+            )?;
+        }
+        let mut counters = query::counters(&work.rows, org)?;
+        counters.numbered_through = Some(counters.journal_last);
+        work.rows.put_record(Space::OrganizationCounters, keys::organization(org), &counters)?;
+    }
+    Ok(())
+}

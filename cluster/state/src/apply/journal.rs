@@ -12,7 +12,9 @@ use super::staging;
 use super::version;
 use super::work::{Decided, Work, refuse};
 use crate::codec;
-use crate::command::{AppendChanges, DocumentBatch, EventBody, NewEvent, RowForm, SequencedEvent};
+use crate::command::{
+    AppendChanges, DELIVERY_FROM, DocumentBatch, EventBody, NewEvent, RowForm, SequencedEvent,
+};
 use crate::ids::{AppId, OrgId};
 use crate::keys;
 use crate::outcome::{Outcome, RefusalKind, code};
@@ -30,6 +32,8 @@ struct Batch {
     formations: BTreeMap<AppId, NamedFormation>,
     runs: Vec<EventRun>,
     known: u32,
+    /// Sequence of the newest event so far; `None` before the cluster version in which documents note theirs.
+    newest: Option<u64>,
 }
 
 /// A formation, and whether its record must be written.
@@ -43,7 +47,11 @@ pub(super) fn append(work: &mut Work<'_>, command: AppendChanges) -> Decided {
     let AppendChanges { org_id, batches, rows: RowForm::Shared, .. } = command;
     let organization = work.parent_organization(&org_id)?;
     let formations = BTreeMap::new();
-    let mut batch = Batch { organization, formations, runs: Vec::new(), known: 0 };
+    let newest = match version::current(&work.rows)? >= DELIVERY_FROM {
+        true => Some(query::counters(&work.rows, &org_id)?.journal_last),
+        false => None,
+    };
+    let mut batch = Batch { organization, formations, runs: Vec::new(), known: 0, newest };
     for events in batches {
         append_document(work, &mut batch, &org_id, events)?;
     }
@@ -106,6 +114,8 @@ fn append_document(
             batch.known = batch.known.saturating_add(1);
             continue;
         };
+        batch.newest = batch.newest.map(|newest| newest + 1);
+        open.record.sequence = batch.newest;
         let event = RunEvent { change_hash, patches };
         match runs.last_mut() {
             Some(run) if run.kind == kind && run.actor == actor => run.events.push(event),

@@ -9,16 +9,18 @@
 //! The event is copied out of the journal in the command that moves the sink's cursor past it, so that the journal can be
 //! trimmed behind the cursor as always.
 
-use super::cursors;
-use super::work::{Decided, Work, found, refuse, shown};
+use super::work::{Decided, Work, refuse};
+use super::{cursors, sink, staging};
 use crate::codec;
-use crate::command::{DiscardLetters, LetterReport, RedriveLetters, Refused, SettleLetters};
+use crate::command::{
+    DiscardLetters, LetterReport, RedriveLetters, Refused, SettleLetters, StagedLetter,
+};
 use crate::ids::{OrgId, SinkId};
 use crate::keys;
 use crate::outcome::{Outcome, RefusalKind, code};
 use crate::query;
 use crate::record::{
-    ANSWER_BYTES_MAX, Cursor, DeadLetter, JournalRow, LetterChoice, LetterCount, LetterState,
+    ANSWER_BYTES_MAX, DeadLetter, HaltCause, JournalRow, LetterChoice, LetterCount, LetterState,
     REASON_BYTES_MAX,
 };
 use crate::space::{ReadError, Space};
@@ -35,8 +37,12 @@ pub(super) fn settle(work: &mut Work<'_>, command: SettleLetters) -> Decided {
     let mut last_row = None;
     for event in set_aside {
         let sequence = event.sequence;
+        let row = match &event.staged {
+            Some(staged) => staged_row(work, &org_id, staged)?.alone(sequence),
+            None => event_row(work, &org_id, sequence, &mut last_row)?,
+        };
         if query::letter(&work.rows, &org_id, &sink_id, sequence)?.is_none() {
-            let Some(row) = event_row(work, &org_id, sequence, &mut last_row)? else { continue };
+            let Some(row) = row else { continue };
             set_aside_one(work, (&org_id, &sink_id), event, &row, &mut count)?;
         }
         cursors::acknowledge(&mut cursor, sequence);
@@ -55,8 +61,8 @@ pub(super) fn settle(work: &mut Work<'_>, command: SettleLetters) -> Decided {
     }
     cursor.letters = Some(count).filter(|count| count.letters > 0);
     cursor.epoch = fence.epoch.unwrap_or(cursor.epoch);
-    cursor.updated_at = work.entry.now;
-    write_cursor(work, (&org_id, &sink_id), &cursor)
+    cursors::write(work, (&org_id, &sink_id), cursor)?;
+    Ok(Outcome::Done)
 }
 
 /// Marks refused dead letters as due.
@@ -71,8 +77,7 @@ pub(super) fn redrive(work: &mut Work<'_>, command: &RedriveLetters) -> Decided 
             count += 1;
         }
     }
-    work.effects.letters = true;
-    Ok(Outcome::Letters(count))
+    decided(work, of, count)
 }
 
 /// Deletes dead letters.
@@ -90,9 +95,27 @@ pub(super) fn discard(work: &mut Work<'_>, command: &DiscardLetters) -> Decided 
         remove(work, of, letter.sequence, &mut count)?;
     }
     cursor.letters = Some(count).filter(|count| count.letters > 0);
-    write_cursor(work, of, &cursor)?;
+    cursors::write(work, of, cursor)?;
+    decided(work, of, letters.len() as u64)
+}
+
+/// Ends a redrive or a discard. Either makes room, so a sink that was suspended for want of room goes on.
+fn decided(work: &mut Work<'_>, of: (&OrgId, &SinkId), letters: u64) -> Decided {
+    let sink = sink::existing(work, of.0, of.1)?;
+    if letters > 0 && sink.halt.is_some_and(|halt| halt.cause == HaltCause::LettersFull) {
+        sink::resume(work, sink)?;
+    }
     work.effects.letters = true;
-    Ok(Outcome::Letters(letters.len() as u64))
+    Ok(Outcome::Letters(letters))
+}
+
+fn staged_row(work: &mut Work<'_>, org: &OrgId, staged: &StagedLetter) -> Decided<JournalRow> {
+    let StagedLetter { app_id, document, id, parts } = staged;
+    let bytes = staging::take(work, (org, app_id, document), id, *parts)?;
+    codec::decode(&bytes).or_else(|reason| {
+        let detail = format!("what is staged as {id} is no journal row: {reason}");
+        refuse(RefusalKind::Invalid, code::INVALID_STAGED_BYTES, detail)
+    })
 }
 
 fn chosen(
@@ -100,8 +123,7 @@ fn chosen(
     (org, sink): (&OrgId, &SinkId),
     choice: &LetterChoice,
 ) -> Decided<Vec<DeadLetter>> {
-    let record = query::sink(&work.rows, org, sink)?;
-    found(record, || format!("sink '{}/{}'", shown(org.as_str()), shown(sink.as_str())))?;
+    sink::existing(work, org, sink)?;
     let mut letters = query::letters(&work.rows, org, sink, None, usize::MAX)?;
     letters.retain(|letter| choice.matches(letter));
     Ok(letters)
@@ -178,12 +200,6 @@ fn remove(
 fn write(work: &mut Work<'_>, of: (&OrgId, &SinkId), letter: &DeadLetter) -> Decided<()> {
     let key = keys::letter(of.0, of.1, letter.sequence);
     Ok(work.rows.put_record(Space::Letter, key, letter)?)
-}
-
-fn write_cursor(work: &mut Work<'_>, of: (&OrgId, &SinkId), cursor: &Cursor) -> Decided {
-    work.rows.put_record(Space::Cursor, keys::sink(of.0, of.1), cursor)?;
-    work.effects.cursors = true;
-    Ok(Outcome::Done)
 }
 
 fn answer(text: &str) -> String {

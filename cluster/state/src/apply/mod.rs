@@ -14,6 +14,7 @@ mod chain;
 mod clock;
 mod compaction;
 mod cursors;
+mod delivery;
 mod documents;
 mod enrollment;
 mod epoch;
@@ -253,6 +254,7 @@ fn decide(work: &mut Work<'_>, actor: &Actor, command: Command) -> Decided {
         Command::ExportCredentials(command) => sealing::export(work, &command),
         Command::RedriveLetters(command) => letters::redrive(work, &command),
         Command::DiscardLetters(command) => letters::discard(work, &command),
+        Command::SeekSink(command) => sink::seek(work, &command),
         Command::InitializeCluster(command) => settings::initialize(work, actor, &command),
         Command::ClaimEpoch(command) => epoch::claim(work, actor, &command),
         Command::AppendChanges(command) => journal::append(work, command),
@@ -264,6 +266,7 @@ fn decide(work: &mut Work<'_>, actor: &Actor, command: Command) -> Decided {
         Command::RaiseVersion(command) => version::raise(work, actor, &command),
         Command::RecordMembership(command) => membership::record(work, actor, command),
         Command::SettleLetters(command) => letters::settle(work, command),
+        Command::ReportSink(command) => delivery::report(work, actor, command),
         Command::RewrapSecrets(command) => sealing::rewrap(work, actor, command),
     }
 }

@@ -1,21 +1,22 @@
 //! Sinks, their credentials and where they begin.
 
 use super::work::{Decided, Work, check_revision, found, refuse, shown};
-use super::{cascade, cursors};
-use crate::command::{CreateSink, DeleteSink, UpdateSink};
+use super::{cascade, cursors, delivery, version};
+use crate::command::{CreateSink, DELIVERY_FROM, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 use crate::ids::{DOCUMENT_KEY_BYTES_MAX, NAME_BYTES_MAX, OrgId, SinkId};
 use crate::keys;
 use crate::outcome::{Outcome, RefusalKind, code};
 use crate::query;
 use crate::record::{
-    Cursor, FILTER_ENTRIES_MAX, SINK_TEXT_BYTES_MAX, SealedSecret, Sink, SinkFilter, SinkKind,
-    SinkStart,
+    Cursor, FILTER_ENTRIES_MAX, Halt, HaltCause, SINK_SETTINGS_BYTES_MAX, SINK_TEXT_BYTES_MAX,
+    SealedSecret, Sink, SinkFilter, SinkKind,
 };
 use crate::space::Space;
 
 /// Creates a sink with its cursor, enabled.
 pub(super) fn create(work: &mut Work<'_>, command: CreateSink) -> Decided {
-    let CreateSink { org_id, sink_id, sink_type, filter, start, credentials, order } = command;
+    let CreateSink { org_id, sink_id, sink_type, filter, start, credentials, order, attempts_max } =
+        command;
     if let Err(invalid) = SinkId::parse(sink_id.as_str()) {
         return refuse(RefusalKind::Invalid, code::INVALID_SINK_ID, invalid.0);
     }
@@ -37,16 +38,9 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateSink) -> Decided {
     if let Some(credentials) = credentials {
         write_credentials(work, &org_id, &sink_id, credentials)?;
     }
-    let cursor = Cursor {
-        acknowledged: match start {
-            SinkStart::Now => counters.journal_last,
-            SinkStart::Earliest => counters.journal_trimmed,
-        },
-        updated_at: work.entry.now,
-        ..Cursor::default()
-    };
-    work.rows.put_record(Space::Cursor, keys::sink(&org_id, &sink_id), &cursor)?;
-    work.effects.cursors = true;
+    let mut cursor = Cursor::default();
+    cursors::place(&mut cursor, SeekTarget::Start(start), &counters)?;
+    cursors::write(work, (&org_id, &sink_id), cursor)?;
     let sink = Sink {
         sink_id,
         org_id,
@@ -56,6 +50,8 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateSink) -> Decided {
         revision: work.entry.index,
         filter,
         order,
+        attempts_max: attempts_max.filter(|most| *most > 0),
+        halt: None,
     };
     write(work, sink)
 }
@@ -71,11 +67,15 @@ pub(super) fn update(work: &mut Work<'_>, command: UpdateSink) -> Decided {
         filter,
         credentials,
         order,
+        attempts_max,
     } = command;
     let mut sink = existing(work, &org_id, &sink_id)?;
     check_revision(expected_revision, sink.revision)?;
+    if sink.enabled && (sink_type.is_some() || credentials.is_some() || filter.is_some()) {
+        delivery::begin_anew(work, &sink)?;
+    }
     if let Some(sink_type) = sink_type {
-        if std::mem::discriminant(&sink_type) != std::mem::discriminant(&sink.sink_type) {
+        if sink_type.name() != sink.sink_type.name() {
             let detail = "a sink can't become one of another kind; create a new one";
             return refuse(RefusalKind::Invalid, code::SINK_TYPE_IMMUTABLE, detail);
         }
@@ -90,13 +90,38 @@ pub(super) fn update(work: &mut Work<'_>, command: UpdateSink) -> Decided {
         write_credentials(work, &org_id, &sink_id, credentials)?;
     }
     sink.order = order.or(sink.order);
-    if let Some(enabled) = enabled {
-        if enabled && !sink.enabled {
-            cursors::catch_up_with_trimming(work, &org_id, &sink_id)?;
-        }
-        sink.enabled = enabled;
+    sink.attempts_max = attempts_max.or(sink.attempts_max).filter(|most| *most > 0);
+    match enabled {
+        Some(true) if !sink.enabled => resume(work, sink),
+        Some(false) if sink.enabled => halt(work, sink, HaltCause::Paused),
+        _ => write(work, sink),
     }
-    sink.revision = work.entry.index;
+}
+
+/// Enables a sink that stood still.
+pub(super) fn resume(work: &mut Work<'_>, sink: Sink) -> Decided {
+    cursors::catch_up_with_trimming(work, &sink.org_id, &sink.sink_id)?;
+    delivery::begin_anew(work, &sink)?;
+    write(work, Sink { enabled: true, halt: None, ..sink })
+}
+
+/// Stops delivery to a sink; the sink no longer holds the journal.
+pub(super) fn halt(work: &mut Work<'_>, sink: Sink, cause: HaltCause) -> Decided {
+    let is_noted = version::current(&work.rows)? >= DELIVERY_FROM;
+    let halt = is_noted.then_some(Halt { cause, since: work.entry.now });
+    write(work, Sink { enabled: false, halt, ..sink })
+}
+
+/// Sets a sink's cursor. The sink gets a new revision, so that the leader starts its worker anew.
+pub(super) fn seek(work: &mut Work<'_>, command: &SeekSink) -> Decided {
+    let SeekSink { org_id, sink_id, expected_revision, to } = command;
+    let sink = existing(work, org_id, sink_id)?;
+    check_revision(*expected_revision, sink.revision)?;
+    let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();
+    cursors::place(&mut cursor, *to, &query::counters(&work.rows, org_id)?)?;
+    cursor.round = Some(work.entry.index);
+    cursors::write(work, (org_id, sink_id), cursor)?;
+    delivery::begin_anew(work, &sink)?;
     write(work, sink)
 }
 
@@ -105,7 +130,7 @@ pub(super) fn delete(work: &mut Work<'_>, command: &DeleteSink) -> Decided {
     let DeleteSink { org_id, sink_id, expected_revision } = command;
     let sink = existing(work, org_id, sink_id)?;
     check_revision(*expected_revision, sink.revision)?;
-    for space in [Space::Sink, Space::SinkCredentials, Space::Cursor] {
+    for space in [Space::Sink, Space::SinkCredentials, Space::Cursor, Space::SinkHistory] {
         work.rows.delete(space, keys::sink(org_id, sink_id))?;
     }
     cascade::delete_letters(&mut work.rows, &keys::letter_range(org_id, sink_id))?;
@@ -118,16 +143,18 @@ pub(super) fn delete(work: &mut Work<'_>, command: &DeleteSink) -> Decided {
     Ok(Outcome::Done)
 }
 
-fn existing(work: &Work<'_>, org: &OrgId, sink: &SinkId) -> Decided<Sink> {
+/// Returns a sink, or refuses the command.
+pub(super) fn existing(work: &Work<'_>, org: &OrgId, sink: &SinkId) -> Decided<Sink> {
     let record = query::sink(&work.rows, org, sink)?;
     found(record, || format!("sink '{}/{}'", shown(org.as_str()), shown(sink.as_str())))
 }
 
-fn write(work: &mut Work<'_>, sink: Sink) -> Decided {
+fn write(work: &mut Work<'_>, mut sink: Sink) -> Decided {
+    sink.revision = work.entry.index;
     work.rows.put_record(Space::Sink, keys::sink(&sink.org_id, &sink.sink_id), &sink)?;
     work.effects.configuration = true;
     work.effects.sinks = true;
-    Ok(Outcome::Sink(sink))
+    Ok(Outcome::Sink(Box::new(sink)))
 }
 
 /// Credentials are sealed for one record version: two writers that sealed for the same one can't
@@ -166,6 +193,9 @@ fn check_sink_type(kind: &SinkKind) -> Decided<()> {
         SinkKind::Nats { subject_prefix, .. } => (!fits(subject_prefix)
             || !subject_prefix.split('.').all(is_subject_token))
         .then(|| "a subject prefix must be tokens of [A-Za-z0-9_-] joined by dots".to_owned()),
+        SinkKind::Described { kind, settings, .. } => (!fits(kind)
+            || settings.len() > SINK_SETTINGS_BYTES_MAX)
+            .then(|| format!("a sink's settings may have {SINK_SETTINGS_BYTES_MAX} bytes")),
     };
     match wrong {
         Some(detail) => refuse(RefusalKind::Invalid, code::INVALID_SINK_TYPE, detail),
@@ -179,6 +209,13 @@ fn is_subject_token(token: &str) -> bool {
 
 fn check_filter(filter: &SinkFilter) -> Decided<()> {
     let fits = |text: &str, max| (1..=max).contains(&text.len());
+    let prefixes = filter.key_prefixes.as_deref().unwrap_or_default();
+    if prefixes.len() > FILTER_ENTRIES_MAX
+        || !prefixes.iter().all(|prefix| fits(prefix, DOCUMENT_KEY_BYTES_MAX))
+    {
+        let detail = format!("a filter may list {FILTER_ENTRIES_MAX} prefixes of keys, none empty");
+        return refuse(RefusalKind::Invalid, code::INVALID_FILTER, detail);
+    }
     if filter.app_ids.len() <= FILTER_ENTRIES_MAX
         && filter.collections.len() <= FILTER_ENTRIES_MAX
         && filter.app_ids.iter().all(|app| fits(app.as_str(), NAME_BYTES_MAX))

@@ -39,6 +39,11 @@ pub(super) fn named_by(command: &Command) -> Vec<Vec<u8>> {
                 add(&compact.org_id, &compact.app_id, &compact.document, id, *parts);
             }
         }
+        Command::SettleLetters(settle) => {
+            for staged in settle.report.set_aside.iter().filter_map(|event| event.staged.as_ref()) {
+                add(&settle.org_id, &staged.app_id, &staged.document, &staged.id, staged.parts);
+            }
+        }
         _ => {}
     }
     named

@@ -20,8 +20,8 @@ pub(super) fn trim(work: &mut Work<'_>, command: &TrimJournal) -> Decided {
     let mut sinks = query::sinks(&work.rows, org_id, None, usize::MAX)?;
     sinks.retain(|sink| sink.enabled);
     for sink in sinks {
-        let acknowledged =
-            query::cursor(&work.rows, org_id, &sink.sink_id)?.map_or(0, |c| c.acknowledged);
+        let acknowledged = query::cursor(&work.rows, org_id, &sink.sink_id)?
+            .map_or(0, |c| c.needs_journal_after());
         if acknowledged < *through {
             let detail = format!(
                 "the sink '{}' has acknowledged up to {acknowledged}, not {through}",

@@ -1,12 +1,13 @@
 //! The cluster's version: commands that need more are refused, and raising it.
 
 use super::audit;
+use super::documents;
 use super::formation;
 use super::overlay::Overlay;
 use super::settings;
 use super::slots;
 use super::work::{Decided, Work};
-use crate::command::{ACCESS_FROM, Actor, Command, FIRST_VERSION, RaiseVersion};
+use crate::command::{ACCESS_FROM, Actor, Command, DELIVERY_FROM, FIRST_VERSION, RaiseVersion};
 use crate::outcome::{Outcome, Refusal, RefusalKind, code};
 use crate::query;
 use crate::record::{AuditAction, ClusterSettings};
@@ -47,6 +48,9 @@ pub(super) fn raise(work: &mut Work<'_>, actor: &Actor, command: &RaiseVersion) 
     if passed.contains(&ACCESS_FROM) {
         formation::keep_access_by_secret(&mut work.rows)?;
         work.effects.formations = true;
+    }
+    if passed.contains(&DELIVERY_FROM) {
+        documents::number_all(work)?;
     }
     if passed.contains(&slots::SLOTS_FROM) {
         slots::give_all(&mut work.rows)?;

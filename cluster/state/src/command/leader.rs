@@ -53,6 +53,9 @@ pub struct CursorAdvance {
     /// Acknowledged ranges above it: inclusive, ascending, disjoint, at most 256.
     #[n(3)]
     pub ahead: Vec<(u64, u64)>,
+    /// The [`crate::record::Cursor::round`] in which the worker began.
+    #[n(4)]
+    pub round: Option<u64>,
 }
 
 /// Deletes journal rows whose last event is at or below `through`.

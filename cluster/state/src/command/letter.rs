@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::leader::Fence;
-use crate::ids::{OrgId, SinkId};
+use crate::ids::{AppId, DocumentKey, Hash32, OrgId, SinkId};
 use crate::record::LetterChoice;
 
 /// Most entries of one report.
@@ -55,6 +55,26 @@ pub struct Refused {
     /// What the destination answered last.
     #[n(2)]
     pub answer: String,
+    /// Where the event is, if the sink got it while catching up by content: the journal doesn't hold such events.
+    #[n(3)]
+    pub staged: Option<StagedLetter>,
+}
+
+/// A [`crate::record::JournalRow`] of one event, staged by [`super::StagePart`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct StagedLetter {
+    /// The event's formation.
+    #[n(0)]
+    pub app_id: AppId,
+    /// The event's document.
+    #[n(1)]
+    pub document: DocumentKey,
+    /// SHA-256 of the encoded row.
+    #[n(2)]
+    pub id: Hash32,
+    /// How many parts were staged.
+    #[n(3)]
+    pub parts: u32,
 }
 
 /// Has refused dead letters delivered again. Refused: `not_found`.

@@ -7,6 +7,7 @@
 //! differ.
 
 mod certificate;
+mod delivery;
 mod enrollment;
 mod formation;
 mod journal;
@@ -25,6 +26,7 @@ use serde::Serialize;
 pub use certificate::{
     Entitlement, IssueCertificate, RenewCertificate, RevokeCertificate, SignedCertificate,
 };
+pub use delivery::{ReportSink, SinkNews};
 pub use enrollment::{CreateToken, DeleteToken, DenyEnrollment, RequestEnrollment, RevokeToken};
 pub use formation::{CreateFormation, DeleteFormation, UpdateFormation};
 pub use journal::{
@@ -37,6 +39,7 @@ pub use leader::{
 };
 pub use letter::{
     DiscardLetters, LetterReport, REPORT_ENTRIES_MAX, RedriveLetters, Refused, SettleLetters,
+    StagedLetter,
 };
 pub use membership::{MemberRecord, MembershipChange, RecordMembership};
 pub use organization::{CreateOrganization, DeleteOrganization, QuotaChanges, UpdateOrganization};
@@ -48,8 +51,8 @@ pub use settings::{
     IDEMPOTENCY_RETENTION_MS, InitializeCluster, REFUSALS_PER_COMMAND_MAX, RecordRefusals,
     RefusalRecord, UpdateSettings,
 };
-pub use sink::{CreateSink, DeleteSink, UpdateSink};
-pub use version::{ACCESS_FROM, FIRST_VERSION, LETTERS_FROM, RELEASE_FROM};
+pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
+pub use version::{ACCESS_FROM, DELIVERY_FROM, FIRST_VERSION, RELEASE_FROM};
 
 use crate::ids::Hash32;
 
@@ -179,6 +182,8 @@ pub enum Command {
     RedriveLetters(#[n(0)] RedriveLetters),
     #[n(24)]
     DiscardLetters(#[n(0)] DiscardLetters),
+    #[n(25)]
+    SeekSink(#[n(0)] SeekSink),
     // Leader work.
     #[n(32)]
     InitializeCluster(#[n(0)] InitializeCluster),
@@ -202,6 +207,8 @@ pub enum Command {
     RecordMembership(#[n(0)] RecordMembership),
     #[n(45)]
     SettleLetters(#[n(0)] SettleLetters),
+    #[n(46)]
+    ReportSink(#[n(0)] ReportSink),
     #[n(60)]
     RewrapSecrets(#[n(0)] RewrapSecrets),
 }
@@ -223,6 +230,7 @@ impl Command {
             Command::RaiseVersion(c) => Some(c.fence),
             Command::RecordMembership(c) => Some(c.fence),
             Command::SettleLetters(c) => Some(c.fence),
+            Command::ReportSink(c) => Some(c.fence),
             Command::RewrapSecrets(c) => Some(c.fence),
             _ => None,
         }

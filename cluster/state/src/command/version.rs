@@ -9,7 +9,8 @@
 //!   version 4   what the first release has               [`FIRST_VERSION`]
 //!   version 5   mesh slots, dialects of peers, extensions of documents, deleted documents that come back
 //!   version 6   which mesh nodes a formation takes changes from, restored clusters that wait for an operator,
-//!               ids of organisations that differ in more than their case, dead letters
+//!               ids of organisations that differ in more than their case, dead letters, described kinds of sinks,
+//!               their states and attempts, catching up by content, seeks
 //! ```
 //!
 //! # How to add a command, or a form of one
@@ -34,11 +35,8 @@
 //!
 //! What a command needs is never changed afterwards: the logs of running clusters depend on it.
 
-use super::{
-    Command, CreateFormation, CreateSink, EventBody, NewEvent, SequencedEvent, UpdateFormation,
-    UpdateSink,
-};
-use crate::record::Peer;
+use super::{Command, CreateFormation, EventBody, NewEvent, SequencedEvent, UpdateFormation};
+use crate::record::{Peer, SinkFilter, SinkKind, SinkStart};
 
 /// The oldest version that a cluster can have; what every build understands.
 pub const FIRST_VERSION: u16 = 4;
@@ -46,8 +44,8 @@ pub const FIRST_VERSION: u16 = 4;
 pub const ACCESS_FROM: u16 = 6;
 /// The cluster's version from which on a restored cluster can be released.
 pub const RELEASE_FROM: u16 = 6;
-/// The cluster's version from which on events that a sink refuses are set aside as dead letters.
-pub const LETTERS_FROM: u16 = 6;
+/// The cluster's version from which on sinks have dead letters and states, and catch up by content.
+pub const DELIVERY_FROM: u16 = 6;
 
 impl Command {
     /// Returns the version that a cluster must have for this command, and a build to understand it.
@@ -77,18 +75,27 @@ impl Command {
             | Command::ClaimEpoch(_)
             | Command::StagePart(_)
             | Command::CompactDocument(_)
-            | Command::CommitCursors(_)
             | Command::TrimJournal(_)
             | Command::RecordMembership(_)
             | Command::RewrapSecrets(_) => FIRST_VERSION,
-            Command::CreateSink(CreateSink { order, .. })
-            | Command::UpdateSink(UpdateSink { order, .. }) => match order {
-                None => FIRST_VERSION,
-                Some(_) => LETTERS_FROM,
-            },
-            Command::RedriveLetters(_) | Command::DiscardLetters(_) | Command::SettleLetters(_) => {
-                LETTERS_FROM
+            Command::CreateSink(c) => {
+                let is_new =
+                    c.order.is_some() || c.attempts_max.is_some() || c.start == SinkStart::Snapshot;
+                sink_version(Some(&c.sink_type), Some(&c.filter), is_new)
             }
+            Command::UpdateSink(c) => {
+                let is_new = c.order.is_some() || c.attempts_max.is_some();
+                sink_version(c.sink_type.as_ref(), c.filter.as_ref(), is_new)
+            }
+            Command::CommitCursors(c) => match c.advances.iter().any(|one| one.round.is_some()) {
+                false => FIRST_VERSION,
+                true => DELIVERY_FROM,
+            },
+            Command::RedriveLetters(_)
+            | Command::DiscardLetters(_)
+            | Command::SettleLetters(_)
+            | Command::SeekSink(_)
+            | Command::ReportSink(_) => DELIVERY_FROM,
             Command::UpdateSettings(c) => match c.releases_restored {
                 None => FIRST_VERSION,
                 Some(_) => RELEASE_FROM,
@@ -116,6 +123,18 @@ impl Command {
     /// Whether it sets the cluster's version: it is not held to the version that is there.
     pub fn sets_version(&self) -> bool {
         matches!(self, Command::InitializeCluster(_) | Command::RaiseVersion(_))
+    }
+}
+
+/// Returns the version that a sink's kind and filter need. `has_new_option` says whether the command sets another field
+/// that the first release doesn't know.
+fn sink_version(kind: Option<&SinkKind>, filter: Option<&SinkFilter>, has_new_option: bool) -> u16 {
+    let has_new_filter =
+        filter.is_some_and(|filter| filter.kinds.is_some() || filter.key_prefixes.is_some());
+    match kind {
+        Some(SinkKind::Described { version, .. }) => DELIVERY_FROM.max(*version),
+        _ if has_new_option || has_new_filter => DELIVERY_FROM,
+        _ => FIRST_VERSION,
     }
 }
 

@@ -1,6 +1,8 @@
 //! Reads of documents.
 
-use super::{damaged, record, records, scan_records};
+use std::collections::BTreeMap;
+
+use super::{damaged, formations, record, records, scan_records};
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 use crate::keys;
 use crate::record::{ChangeRow, Document, DocumentSummary, StoredChange};
@@ -54,6 +56,39 @@ pub fn documents(
     }
     if bad_key {
         return Err(damaged(Space::Document, "the key is no document's key"));
+    }
+    Ok(found)
+}
+
+/// Returns the documents of an organisation whose newest event is above sequence `after`, by that sequence: the first `limit`
+/// of them. Reads all head records of the organisation, so it is for background work only.
+pub fn documents_changed_after(
+    reader: &dyn Reader,
+    org: &OrgId,
+    after: u64,
+    limit: usize,
+) -> Result<BTreeMap<u64, (AppId, DocumentKey)>, ReadError> {
+    let mut found = BTreeMap::new();
+    for formation in formations(reader, org, None, usize::MAX)? {
+        let range = keys::formation_range(org, &formation.app_id);
+        let mut bad_key = false;
+        scan_records(reader, Space::Document, &range, false, &mut |key, record: Document| {
+            let Some(sequence) = record.sequence.filter(|sequence| *sequence > after) else {
+                return true;
+            };
+            let Some(document) = keys::document_key(key) else {
+                bad_key = true;
+                return false;
+            };
+            found.insert(sequence, (formation.app_id.clone(), document));
+            if found.len() > limit {
+                found.pop_last();
+            }
+            true
+        })?;
+        if bad_key {
+            return Err(damaged(Space::Document, "the key is no document's key"));
+        }
     }
     Ok(found)
 }

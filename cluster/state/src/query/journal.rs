@@ -106,3 +106,26 @@ pub fn journal_events(
     })?;
     Ok(found)
 }
+
+/// Returns when the first event above sequence `after` was observed, Unix ms; `None` where the journal has none.
+pub fn observed_after(
+    reader: &dyn Reader,
+    org: &OrgId,
+    after: u64,
+) -> Result<Option<u64>, ReadError> {
+    Ok(journal_events(reader, org, after, 1, 0)?.first().map(|first| first.event.observed_at))
+}
+
+/// Returns the sequence from which on the journal's events were observed at `time_ms` or later. The cluster's clock never
+/// goes back, so a binary search finds it.
+pub fn sequence_at(reader: &dyn Reader, org: &OrgId, time_ms: u64) -> Result<u64, ReadError> {
+    let JournalBounds { trimmed: mut low, last: mut high, .. } = journal_bounds(reader, org)?;
+    while low < high {
+        let middle = low.midpoint(high);
+        match observed_after(reader, org, middle)? {
+            Some(observed_at) if observed_at < time_ms => low = middle + 1,
+            _ => high = middle,
+        }
+    }
+    Ok(low + 1)
+}

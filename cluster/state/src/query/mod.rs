@@ -21,7 +21,8 @@ use minicbor::Decode;
 pub use audit::{AuditFault, AuditVerdict, audit_entries, audit_head, verify_audit};
 pub use cluster::{clock, epoch, idempotency_record, is_initialized, origin, settings};
 pub use document::{
-    DocumentContent, change_hashes, document, document_content, documents, has_change,
+    DocumentContent, change_hashes, document, document_content, documents, documents_changed_after,
+    has_change,
 };
 pub use enrollment::{
     certificate, certificates, certificates_expiring, count_expiring, enrollment_counters,
@@ -33,13 +34,13 @@ pub use formation::{
 };
 pub use journal::{
     JournalBounds, JournalledEvent, journal_bounds, journal_events, journal_organizations,
-    journal_row,
+    journal_row, observed_after, sequence_at,
 };
 pub use letter::{letter, letter_event, letters};
 pub use membership::{removed_node, removed_nodes};
 pub use organization::{counters, has_organization, organization, organization_row, organizations};
 pub use sealing::{SealedRow, key_rewrap, node_keys, scan_sealed};
-pub use sink::{all_sinks, cursor, sink, sink_credentials, sinks};
+pub use sink::{all_sinks, cursor, sink, sink_credentials, sink_history, sinks};
 
 use crate::codec;
 use crate::keys::KeyRange;

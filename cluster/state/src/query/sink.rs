@@ -3,7 +3,7 @@
 use super::{record, records};
 use crate::ids::{OrgId, SinkId};
 use crate::keys;
-use crate::record::{Cursor, SealedSecret, Sink};
+use crate::record::{Cursor, SealedSecret, Sink, SinkHistory};
 use crate::space::{ReadError, Reader, Space};
 
 /// Returns a sink.
@@ -46,4 +46,13 @@ pub fn cursor(
     sink: &SinkId,
 ) -> Result<Option<Cursor>, ReadError> {
     record(reader, Space::Cursor, &keys::sink(org, sink))
+}
+
+/// Returns what a sink tried last.
+pub fn sink_history(
+    reader: &dyn Reader,
+    org: &OrgId,
+    sink: &SinkId,
+) -> Result<SinkHistory, ReadError> {
+    Ok(record(reader, Space::SinkHistory, &keys::sink(org, sink))?.unwrap_or_default())
 }

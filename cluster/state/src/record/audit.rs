@@ -122,6 +122,12 @@ pub enum AuditAction {
     /// Refused events were given up; the target ends with the reason.
     #[n(36)]
     DiscardLetters,
+    /// A sink's cursor was set; the target ends with where to.
+    #[n(37)]
+    SeekSink,
+    /// The leader suspended a sink or switched it off; the target ends with the cause.
+    #[n(38)]
+    HaltSink,
 }
 
 /// One entry. `hash` = SHA-256(previous hash ‖ CBOR of all other fields).

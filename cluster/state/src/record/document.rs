@@ -33,6 +33,10 @@ pub struct Document {
     /// Document sequence up to which the base covers the changes.
     #[n(7)]
     pub base_sequence: u64,
+    /// The newest event's place in the organisation's journal: sinks catch up by content in this order. Every document has
+    /// one from cluster version 6 on.
+    #[n(8)]
+    pub sequence: Option<u64>,
 }
 
 /// What one event has added after the base: an Automerge change, or several.

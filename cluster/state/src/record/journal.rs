@@ -108,6 +108,20 @@ pub struct RunEvent {
 }
 
 impl JournalRow {
+    /// Returns a row that holds one event.
+    pub fn of(sequence: u64, event: JournalEvent) -> Self {
+        let run = EventRun {
+            app_id: event.app_id,
+            document: event.document,
+            kind: event.kind,
+            actor: event.actor,
+            observed_at: event.observed_at,
+            document_sequence: event.document_sequence,
+            events: vec![RunEvent { change_hash: event.change_hash, patches: event.patches }],
+        };
+        Self { first_sequence: sequence, unused: [], runs: vec![run] }
+    }
+
     /// Returns a row that holds one of these events alone; `None` where it isn't one of them.
     pub fn alone(&self, sequence: u64) -> Option<JournalRow> {
         let mut first = self.first_sequence;

@@ -3,6 +3,7 @@
 mod audit;
 mod certificate;
 mod cluster;
+mod delivery;
 mod document;
 mod enrollment;
 mod formation;
@@ -23,6 +24,7 @@ pub use certificate::{
 pub use cluster::{
     ClusterClock, ClusterEpoch, ClusterKey, ClusterOrigin, ClusterSettings, Upgrade,
 };
+pub use delivery::{ATTEMPTS_KEPT, Attempt, Halt, HaltCause, SinkHistory, Trouble};
 pub use document::{ChangeRow, Document, DocumentSummary, StoredChange};
 pub use enrollment::{
     DENIED_PER_FORMATION_MAX, Due, EnrollmentCounters, EnrollmentMinute, EnrollmentRequest,
@@ -46,6 +48,6 @@ pub use organization::{Organization, OrganizationCounters, OrganizationQuotas, O
 pub use sealing::{KeyRewrap, NodeKeys};
 pub use secret::SealedSecret;
 pub use sink::{
-    CURSOR_RANGES_MAX, Cursor, DeliveryOrder, FILTER_ENTRIES_MAX, SINK_TEXT_BYTES_MAX, Sink,
-    SinkFilter, SinkKind, SinkStart,
+    CURSOR_RANGES_MAX, Cursor, DeliveryOrder, FILTER_ENTRIES_MAX, SINK_SETTINGS_BYTES_MAX,
+    SINK_TEXT_BYTES_MAX, Sink, SinkFilter, SinkKind, SinkStart,
 };

@@ -117,4 +117,8 @@ pub struct OrganizationCounters {
     /// Bytes of the journal rows that are left.
     #[n(4)]
     pub journal_bytes: u64,
+    /// The journal's end when the cluster reached version 6, where there were documents then. Up to here
+    /// [`super::Document::sequence`] is only a number that no other document has.
+    #[n(5)]
+    pub numbered_through: Option<u64>,
 }

@@ -3,8 +3,8 @@
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
-use super::LetterCount;
-use crate::ids::{AppId, Epoch, OrgId, SinkId};
+use super::{EventKind, Halt, LetterCount, Trouble};
+use crate::ids::{AppId, DocumentKey, Epoch, OrgId, SinkId};
 
 /// Most acknowledged ranges above the watermark that a cursor holds.
 pub const CURSOR_RANGES_MAX: usize = 256;
@@ -13,6 +13,8 @@ pub const CURSOR_RANGES_MAX: usize = 256;
 pub const FILTER_ENTRIES_MAX: usize = 256;
 /// Most bytes of a sink's URL or subject prefix; more are refused with `invalid_sink_type`.
 pub const SINK_TEXT_BYTES_MAX: usize = 2048;
+/// Most bytes of the settings in [`SinkKind::Described`]; more are refused with `invalid_sink_type`.
+pub const SINK_SETTINGS_BYTES_MAX: usize = 16 << 10;
 
 /// A destination of an organisation's events.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
@@ -41,6 +43,12 @@ pub struct Sink {
     /// What happens behind an event that the destination refuses; `None` is [`DeliveryOrder::Strict`]. Since version 6.
     #[n(7)]
     pub order: Option<DeliveryOrder>,
+    /// After how many failed tries an event becomes a dead letter; `None` leaves that to delivery. Since version 6.
+    #[n(8)]
+    pub attempts_max: Option<u32>,
+    /// Why and since when the sink isn't enabled. Since version 6.
+    #[n(9)]
+    pub halt: Option<Halt>,
 }
 
 /// What happens to later events of a document of which the destination refused one.
@@ -84,6 +92,32 @@ pub enum SinkKind {
         #[n(1)]
         subject_prefix: String,
     },
+    /// Any kind, with settings that only the gateway reads: a new kind changes no stored format. The variants above remain
+    /// for the sinks that the first release understands. Since version 6.
+    #[n(3)]
+    Described {
+        /// The kind's name in the API, such as `Kafka`.
+        #[n(0)]
+        kind: String,
+        /// The kind's settings as the API shows them: a JSON object.
+        #[n(1)]
+        settings: String,
+        /// The cluster version from which on every node understands these settings.
+        #[n(2)]
+        version: u16,
+    },
+}
+
+impl SinkKind {
+    /// Returns the kind's name in the API.
+    pub fn name(&self) -> &str {
+        match self {
+            SinkKind::File { .. } => "File",
+            SinkKind::Webhook { .. } => "Webhook",
+            SinkKind::Nats { .. } => "Nats",
+            SinkKind::Described { kind, .. } => kind,
+        }
+    }
 }
 
 /// Which of an organisation's events a sink gets. Empty lists match everything.
@@ -95,14 +129,23 @@ pub struct SinkFilter {
     /// Collections: the part of a document key before the first `:`.
     #[n(1)]
     pub collections: Vec<String>,
+    /// Kinds of events; `None` for all. Since version 6.
+    #[n(2)]
+    pub kinds: Option<Vec<EventKind>>,
+    /// Texts of which a document's key begins with one; `None` for all keys. Since version 6.
+    #[n(3)]
+    pub key_prefixes: Option<Vec<String>>,
 }
 
 impl SinkFilter {
-    /// Whether an event of this formation and document key matches.
-    pub fn matches(&self, app: &AppId, document: &crate::ids::DocumentKey) -> bool {
+    /// Whether an event of this formation, document key and kind matches.
+    pub fn matches(&self, app: &AppId, document: &DocumentKey, kind: EventKind) -> bool {
+        let begins = |prefix: &String| document.as_str().starts_with(prefix);
         (self.app_ids.is_empty() || self.app_ids.contains(app))
             && (self.collections.is_empty()
                 || self.collections.iter().any(|c| c == document.collection()))
+            && self.kinds.as_ref().is_none_or(|kinds| kinds.contains(&kind))
+            && self.key_prefixes.as_ref().is_none_or(|prefixes| prefixes.iter().any(begins))
     }
 }
 
@@ -117,9 +160,12 @@ pub enum SinkStart {
     /// With the oldest event that the journal still holds.
     #[n(1)]
     Earliest,
+    /// With each document as it is now, and then with what changes. Since version 6.
+    #[n(2)]
+    Snapshot,
 }
 
-/// How far a sink has acknowledged. Never moves backwards; written only by the leader of `epoch`.
+/// How far a sink has acknowledged. Written by the leader of `epoch`; moves backwards only when a new `round` begins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode, Serialize)]
 pub struct Cursor {
     /// Every event up to and including this sequence is acknowledged (or doesn't match the filter).
@@ -137,7 +183,35 @@ pub struct Cursor {
     /// Its dead letters; `None` where it has none. Since version 6.
     #[n(4)]
     pub letters: Option<LetterCount>,
-    /// The first and last sequence of what was trimmed while the sink was paused last, and never delivered. Since version 6.
+    /// The first and last sequence of what was trimmed while the sink stood still last. The sink got the documents instead of
+    /// these events. Since version 6.
     #[n(5)]
     pub missed: Option<(u64, u64)>,
+    /// Up to this sequence the sink gets documents as they are, instead of the journal's events. Since version 6.
+    #[n(6)]
+    pub by_content_through: Option<u64>,
+    /// Log index of the last seek. What a worker of an earlier round still reports is dropped. Since version 6.
+    #[n(7)]
+    pub round: Option<u64>,
+    /// Why the destination takes nothing, as the leader reported last. Since version 6.
+    #[n(8)]
+    pub trouble: Option<Trouble>,
+}
+
+impl Cursor {
+    /// Whether the sink is catching up by content.
+    pub fn is_catching_up(&self) -> bool {
+        self.acknowledged < self.needs_journal_after()
+    }
+
+    /// Returns the sequence up to which the journal may be trimmed, as far as this sink is concerned.
+    pub fn needs_journal_after(&self) -> u64 {
+        self.acknowledged.max(self.by_content_through.unwrap_or(0))
+    }
+
+    /// Returns how many sequences up to `head` aren't acknowledged.
+    pub fn lag(&self, head: u64) -> u64 {
+        let ahead: u64 = self.ahead.iter().map(|(first, last)| last - first + 1).sum();
+        head.saturating_sub(self.acknowledged).saturating_sub(ahead)
+    }
 }

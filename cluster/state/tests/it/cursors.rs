@@ -142,8 +142,8 @@ fn one_trim_deletes_a_bounded_number_of_rows() {
 }
 
 #[test]
-fn a_disabled_sink_does_not_hold_the_journal_and_resumes_at_the_oldest_event_left() {
-    let mut cluster = journalled(9);
+fn before_version_6_a_disabled_sink_resumes_at_the_oldest_event_left() {
+    let mut cluster = crate::letters::journalled_in(Cluster::with_acme_at(5));
     commit(&mut cluster, 1, &[(4, 6), (8, 8)]);
     cluster.done(make::enable_sink("acme", "S1", false));
     cluster.done(make::trim(cluster.fence(), "acme", 3));

@@ -10,8 +10,11 @@ use crate::support::Cluster;
 use crate::support::make::{self, app, doc, org, refused, sink_id};
 
 /// Nine events of the documents `a`, `b` and `c` in turn; three share a row.
-fn journalled() -> Cluster {
-    let mut cluster = Cluster::with_acme();
+pub(crate) fn journalled() -> Cluster {
+    journalled_in(Cluster::with_acme())
+}
+
+pub(crate) fn journalled_in(mut cluster: Cluster) -> Cluster {
     for row in 0..3 {
         let batches = ["a", "b", "c"].map(|document| {
             make::batch("alpha", document, vec![make::change(&format!("{document}{row}"), &[])])
@@ -30,7 +33,7 @@ fn letters(cluster: &Cluster) -> Vec<DeadLetter> {
         .expect("rows in memory are read")
 }
 
-fn cursor(cluster: &Cluster) -> Cursor {
+pub(crate) fn cursor(cluster: &Cluster) -> Cursor {
     query::cursor(&cluster.rows, &org("acme"), &sink_id("S1"))
         .expect("rows in memory are read")
         .expect("every sink has a cursor")
@@ -134,7 +137,8 @@ fn a_full_sink_sets_nothing_aside_and_what_it_missed_while_paused_is_named() {
     cluster.done(make::enable_sink("acme", "S1", false));
     cluster.done(make::trim(cluster.fence(), "acme", 6));
     cluster.done(make::enable_sink("acme", "S1", true));
-    assert_eq!((cursor(&cluster).acknowledged, cursor(&cluster).missed), (6, Some((1, 6))));
+    assert_eq!((cursor(&cluster).acknowledged, cursor(&cluster).missed), (0, Some((1, 6))));
+    assert_eq!(cursor(&cluster).by_content_through, Some(9));
     let full = LetterCount { letters: LETTERS_MAX, bytes: 1 };
     assert!(!full.has_room(1) && !LetterCount { letters: 1, bytes: LETTER_BYTES_MAX }.has_room(1));
     let key = peat_gateway_state::keys::sink(&org("acme"), &sink_id("S1"));
@@ -143,7 +147,7 @@ fn a_full_sink_sets_nothing_aside_and_what_it_missed_while_paused_is_named() {
     let report = LetterReport { set_aside: vec![refused(7, 1, "x")], ..report() };
     let command = make::settle(cluster.fence(), report);
     assert_eq!(cluster.refused(command), code::DEAD_LETTERS_FULL);
-    assert_eq!(cursor(&cluster).acknowledged, 6);
+    assert_eq!(cursor(&cluster).acknowledged, 0);
 }
 
 fn report() -> LetterReport {

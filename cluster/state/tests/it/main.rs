@@ -3,6 +3,7 @@
 mod access;
 mod chains;
 mod cursors;
+mod delivery;
 mod documents;
 mod enrollment;
 mod envelopes;

@@ -105,15 +105,26 @@ fn requests() -> Vec<Case> {
             Invalid,
             kind(SinkKind::Webhook { url: format!("https://{}", "x".repeat(3000)) }),
         ),
+        (code::INVALID_POSITION, Invalid, make::seek(SeekTarget::Sequence(0))),
         (
             code::INVALID_FILTER,
             Invalid,
-            filter(SinkFilter { app_ids: vec![app("")], collections: vec![] }),
+            filter(SinkFilter {
+                app_ids: vec![app("")],
+                collections: vec![],
+                key_prefixes: None,
+                kinds: None,
+            }),
         ),
         (
             code::INVALID_FILTER,
             Invalid,
-            filter(SinkFilter { app_ids: vec![], collections: vec!["c".into(); 257] }),
+            filter(SinkFilter {
+                app_ids: vec![],
+                collections: vec!["c".into(); 257],
+                key_prefixes: None,
+                kinds: None,
+            }),
         ),
         (
             code::SINK_TYPE_IMMUTABLE,

@@ -137,6 +137,8 @@ pub(crate) fn commands(fence: Fence) -> Vec<(&'static str, Command)> {
                 ..make::sink_change("acme", "S1")
             }),
         ),
+        ("SeekSink", make::seek(SeekTarget::Start(SinkStart::Earliest))),
+        ("ReportSink", make::report(fence, 5, SinkNews::CatchesUp(300))),
         ("RedriveLetters", make::redrive(choice())),
         ("DiscardLetters", make::discard(choice(), "the unit is gone")),
         (

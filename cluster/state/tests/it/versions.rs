@@ -95,6 +95,8 @@ fn forms_of_commands_that_the_first_release_does_not_know_need_more() {
         ("CreateFormation-access", 6),
         ("CreateSink-order", 6),
         ("UpdateSink-order", 6),
+        ("SeekSink", 6),
+        ("ReportSink", 6),
         ("RedriveLetters", 6),
         ("DiscardLetters", 6),
         ("SettleLetters", 6),

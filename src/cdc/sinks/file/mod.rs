@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  <root>/<org>/<name>/00000000000000000042-00000000.ndjson    the epoch's first file
-//!                      00000000000000000042-00000001.ndjson    after 256 MiB, a failed write, or
+//!                      00000000000000000042-00000001.ndjson    when the first is large or old, after a failed write, or
 //!                                                              when the first was moved or removed
 //! ```
 //!
@@ -10,18 +10,20 @@
 //! file's directory is synced before its first batch. The epoch in the name keeps leaders apart, even
 //! where several nodes share a directory. Readers take whole lines and deduplicate by `event_id`.
 
+mod config;
 mod writer;
 
 #[cfg(test)]
 pub(crate) mod tests;
 
-use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use peat_gateway_state::ids::{Epoch, OrgId};
+use peat_gateway_state::ids::OrgId;
 
-use super::{BuildError, Delivery, Destination, Failure, FailureClass, Receipt, Shape};
+use super::{Delivery, Destination, Failure, Invalid, Open, Opening, Receipt, Shape};
+pub(crate) use config::FileSink;
 use writer::Writer;
 
 /// Most events that are written before one `fdatasync`.
@@ -34,24 +36,22 @@ pub(crate) struct FileDestination {
     writer: Arc<Mutex<Writer>>,
 }
 
-impl FileDestination {
-    /// Checks the name. Nothing is opened before the first batch.
-    ///
-    /// # Errors
-    /// The name is no single safe path component.
-    pub(crate) fn new(
-        root: &Path,
-        org: &OrgId,
-        name: &str,
-        epoch: Epoch,
-    ) -> Result<Self, BuildError> {
-        // Both become path components: the id rules exclude separators and dots.
-        OrgId::parse(org.as_str()).map_err(|error| BuildError(error.to_string()))?;
-        OrgId::parse(name).map_err(|error| BuildError(format!("file sink name: {error}")))?;
-        let directory = root.join(org.as_str()).join(name);
-        Ok(Self::over(Writer::new(directory, epoch)))
+impl Open for FileSink {
+    fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+        let mut directory = opening.node.file_sink_root.clone();
+        for component in [opening.org.as_str(), &self.name] {
+            // The rules of ids exclude separators and dots.
+            OrgId::parse(component)
+                .map_err(|error| Invalid::new("name", format!("file sink name: {error}")))?;
+            directory.push(component);
+        }
+        let writer = Writer::new(directory, opening.epoch)
+            .rotating(self.rotate_bytes, self.rotate_ms.map(Duration::from_millis));
+        Ok(Arc::new(FileDestination::over(writer)))
     }
+}
 
+impl FileDestination {
     fn over(writer: Writer) -> Self {
         Self { writer: Arc::new(Mutex::new(writer)) }
     }
@@ -80,12 +80,12 @@ impl Destination for FileDestination {
                 writer.lock().unwrap_or_else(PoisonError::into_inner).append(&lines)
             });
             let reason = match writing.await {
-                Ok(Ok(())) => return Ok(Receipt::default()),
+                Ok(Ok(file)) => return Ok(Receipt::new(0, format!("synced in {file}"))),
                 Ok(Err(error)) => error.to_string(),
                 Err(error) => error.to_string(),
             };
             // Whatever a disk refuses, it refuses for all events alike.
-            Err(Failure::new(FailureClass::Down, reason))
+            Err(Failure::down(reason))
         })
     }
 }

@@ -8,12 +8,14 @@ use std::sync::mpsc;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, OrgId};
+use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32};
+use serde_json::json;
 use tempfile::TempDir;
 
 use super::writer::{Writer, file_name, parse_file_name};
 use super::{Delivery, Destination, FileDestination};
-use crate::cdc::tests::{Received, Target, check_contract};
+use crate::cdc::sinks::NodeSettings;
+use crate::cdc::tests::{Received, Target, check_contract, open};
 
 /// All whole lines of a directory, file by file in the order in which they were begun.
 pub(crate) fn read_lines(directory: &Path) -> Vec<Received> {
@@ -37,8 +39,9 @@ struct Files(TempDir);
 
 impl Target for Files {
     fn destination(&self, epoch: Epoch) -> Arc<dyn Destination> {
-        let org = OrgId::from_trusted("acme");
-        Arc::new(FileDestination::new(self.0.path(), &org, "all", epoch).unwrap())
+        let node =
+            NodeSettings { file_sink_root: self.0.path().to_owned(), ..NodeSettings::default() };
+        open(json!({ "File": { "name": "all" } }), None, epoch, &node).unwrap()
     }
 
     fn received(&self) -> BoxFuture<'_, Vec<Received>> {
@@ -60,6 +63,8 @@ fn delivery(sequence: u64) -> Delivery {
         observed_at: 0,
         body: format!("{{\"n\":{sequence}}}").into(),
         is_letter: false,
+        kind: "change",
+        unjournalled: None,
     }
 }
 
@@ -104,7 +109,7 @@ fn file_that_another_writer_holds_is_neither_cut_nor_written() {
 #[test]
 fn full_file_is_left_for_the_next() {
     let directory = tempfile::tempdir().unwrap();
-    let mut writer = writer(&directory, 5).with_file_bytes_max(10);
+    let mut writer = writer(&directory, 5).rotating(Some(10), None);
     for line in ["12345\n", "1234567890123\n", "1\n", "2\n"] {
         writer.append(line.as_bytes()).unwrap();
     }
@@ -201,8 +206,32 @@ async fn batch_is_acknowledged_only_after_its_sync() {
 
 #[test]
 fn names_that_leave_the_directory_are_refused() {
-    let org = OrgId::from_trusted("acme");
     for name in ["..", "a/b", "", "a.b", "/tmp"] {
-        assert!(FileDestination::new(Path::new("/x"), &org, name, Epoch(1)).is_err(), "{name}");
+        assert!(
+            open(json!({ "File": { "name": name } }), None, Epoch(1), &NodeSettings::default())
+                .is_err(),
+            "{name}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn files_are_rotated_at_the_size_and_age_that_the_sink_names() {
+    let directory = tempfile::tempdir().unwrap();
+    let node =
+        NodeSettings { file_sink_root: directory.path().to_owned(), ..NodeSettings::default() };
+    for (name, setting, limit, files) in
+        [("a", "rotate_bytes", 10, 2), ("b", "rotate_ms", 0, 2), ("c", "rotate_ms", 3_600_000, 1)]
+    {
+        let destination =
+            open(json!({ "File": { "name": name, setting: limit } }), None, Epoch(1), &node)
+                .unwrap();
+        destination.deliver(&[delivery(1)]).await.unwrap();
+        destination.deliver(&[delivery(2)]).await.unwrap();
+        assert_eq!(
+            fs::read_dir(directory.path().join("acme").join(name)).unwrap().count(),
+            files,
+            "{name}"
+        );
     }
 }

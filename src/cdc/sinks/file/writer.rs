@@ -4,6 +4,7 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use peat_gateway_state::ids::Epoch;
 use thiserror::Error;
@@ -56,6 +57,7 @@ pub(crate) struct Writer {
     number: Option<u64>,
     open: Option<Open>,
     file_bytes_max: u64,
+    file_age_max: Option<Duration>,
     sync: Sync,
 }
 
@@ -65,6 +67,7 @@ struct Open {
     path: PathBuf,
     /// Bytes of whole lines.
     bytes: u64,
+    opened: Instant,
 }
 
 impl Open {
@@ -86,6 +89,7 @@ impl Writer {
             number: None,
             open: None,
             file_bytes_max: FILE_BYTES_MAX,
+            file_age_max: None,
             sync: Box::new(File::sync_data),
         }
     }
@@ -96,29 +100,30 @@ impl Writer {
         self
     }
 
-    #[cfg(test)]
-    pub(crate) fn with_file_bytes_max(mut self, bytes: u64) -> Self {
-        self.file_bytes_max = bytes;
-        self
+    /// Sets at which size and age a file is followed by a new one.
+    pub(crate) fn rotating(self, bytes: Option<u64>, file_age_max: Option<Duration>) -> Self {
+        Self { file_bytes_max: bytes.unwrap_or(FILE_BYTES_MAX), file_age_max, ..self }
     }
 
-    /// Appends whole lines and syncs them.
+    /// Appends whole lines and syncs them; returns the file's name.
     ///
     /// A file that somebody moved or removed is left for a new one, and lines that went into such a
     /// file meanwhile are written again: whoever moved the file may have finished reading.
     ///
     /// # Errors
     /// The lines count as not written.
-    pub(crate) fn append(&mut self, lines: &[u8]) -> Result<(), WriteError> {
+    pub(crate) fn append(&mut self, lines: &[u8]) -> Result<String, WriteError> {
         for _ in 0..MOVES_MAX {
             let is_over = |open: &Open| open.bytes + lines.len() as u64 > self.file_bytes_max;
-            let is_full = |open: &Open| open.bytes > 0 && is_over(open);
+            let is_old =
+                |open: &Open| self.file_age_max.is_some_and(|age| open.opened.elapsed() >= age);
+            let is_full = |open: &Open| open.bytes > 0 && (is_over(open) || is_old(open));
             if self.open.as_ref().is_some_and(|open| is_full(open) || !open.is_in_place()) {
                 self.leave_file();
             }
             self.append_once(lines)?;
             if self.open.as_ref().is_some_and(Open::is_in_place) {
-                return Ok(());
+                return Ok(file_name(self.epoch, self.number.unwrap_or(0)));
             }
         }
         Err(WriteError::Moved { directory: self.directory.display().to_string() })
@@ -172,7 +177,7 @@ impl Writer {
             sync_directory(&self.directory)?;
         }
         self.number = Some(number);
-        Ok(Open { file, path, bytes })
+        Ok(Open { file, path, bytes, opened: Instant::now() })
     }
 
     /// Finds the newest file of this epoch, and cuts torn lines that crashed leaders left.

@@ -10,14 +10,18 @@ use async_nats::jetstream::context::{
     Context, ContextBuilder, CreateStreamErrorKind, GetStreamErrorKind,
 };
 use async_nats::jetstream::stream::{Config, StorageType};
-use async_nats::{Client, Event, ServerError};
+use async_nats::{Client, ConnectOptions, Event, ServerError};
 use tokio::sync::watch;
 
-use super::credentials::Credentials;
-use super::{ACK_TIMEOUT, LANES, Target, subject};
+use super::client::{ACK_TIMEOUT, LANES, Target};
+use super::subject;
+use crate::cdc::sinks::Invalid;
+use crate::cdc::sinks::credentials::SinkCredentials;
+use crate::cdc::sinks::destination::CONNECT_TIMEOUT;
+use crate::cdc::sinks::tls::Tls;
 
-/// How long connecting may take.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The description of the streams that a gateway creates.
+const DESCRIPTION: &str = "Document changes of Peat meshes";
 /// How long a stream that we create remembers message ids; covers a failover with a long outage.
 const DUPLICATE_WINDOW: Duration = Duration::from_secs(10 * 60);
 
@@ -46,13 +50,14 @@ impl Connection {
     ///
     /// # Errors
     /// Says why, for people; without credentials.
-    pub(super) async fn open(target: &Target, credentials: &Credentials) -> Result<Self, String> {
-        // Another part of the process may have installed it already.
-        rustls::crypto::ring::default_provider().install_default().ok();
+    pub(super) async fn open(
+        target: &Target,
+        credentials: &SinkCredentials,
+    ) -> Result<Self, String> {
         let (count_loss, losses) = watch::channel(0);
         let (deny, denied) = watch::channel(Vec::new());
-        let options = credentials.options().map_err(|error| error.to_string())?;
-        let servers: Vec<&str> = target.url.split(',').map(str::trim).collect();
+        let options = options(credentials).map_err(|error| error.to_string())?;
+        let servers: Vec<&str> = target.url.split_terminator(',').map(str::trim).collect();
         let connecting = options
             .name(format!("peat-gateway {}", target.org))
             .connection_timeout(CONNECT_TIMEOUT)
@@ -138,7 +143,7 @@ impl Connection {
         }
         if !self.stream_checked.load(Ordering::Relaxed) {
             // Lanes that come here side by side do the same harmless check.
-            self.find_or_create_stream(target).await?;
+            Box::pin(self.find_or_create_stream(target)).await?;
             self.stream_checked.store(true, Ordering::Relaxed);
         }
         Ok(())
@@ -160,6 +165,12 @@ impl Connection {
                 let subjects = &stream.cached_info().config.subjects;
                 if subjects.iter().any(|pattern| subject::covers(pattern, &wanted)) {
                     return Ok(());
+                }
+                if stream.cached_info().config.description.as_deref() == Some(DESCRIPTION) {
+                    // The usual name belongs to another organisation or prefix.
+                    return self
+                        .create_stream(target, subject::own_stream_name(target), wanted)
+                        .await;
                 }
                 Err(format!(
                     "the stream {name} holds the subjects {subjects:?}, not {wanted}; add it to the \
@@ -189,7 +200,7 @@ impl Connection {
             storage: StorageType::File,
             num_replicas: target.replicas,
             duplicate_window: DUPLICATE_WINDOW,
-            description: Some("Document changes of Peat meshes".into()),
+            description: Some(DESCRIPTION.into()),
             ..Config::default()
         };
         let Err(error) = self.context.create_stream(config).await else {
@@ -199,7 +210,8 @@ impl Connection {
         match error.kind() {
             // An operator's own stream has these subjects, under a name of theirs.
             CreateStreamErrorKind::JetStream(answer)
-                if answer.error_code() == ErrorCode::STREAM_SUBJECT_OVERLAP =>
+                if [ErrorCode::STREAM_SUBJECT_OVERLAP, ErrorCode::STREAM_NAME_EXIST]
+                    .contains(&answer.error_code()) =>
             {
                 self.accept_stream_of_subject(&name, &wanted).await
             }
@@ -229,6 +241,28 @@ impl Connection {
             "the stream {name} can't be created: {found} holds {subjects:?}, which overlaps with \
              {wanted} without covering it; change one of them"
         ))
+    }
+}
+
+/// Returns the options of a connection with these credentials. Certificates make TLS a must.
+pub(super) fn options(credentials: &SinkCredentials) -> Result<ConnectOptions, Invalid> {
+    let mut options = ConnectOptions::new();
+    let tls = Tls::read(credentials)?;
+    if tls.is_given() {
+        options = options.require_tls(true).tls_client_config(tls.rustls());
+    }
+    if let Some((user, password)) = credentials.login()? {
+        options = options.user_and_password(user.to_owned(), password.to_owned());
+    }
+    if let Some(token) = &credentials.token {
+        options = options.token(token.expose().to_owned());
+    }
+    match &credentials.creds {
+        // The library's own message may quote the text.
+        Some(creds) => options
+            .credentials(creds.expose())
+            .map_err(|_| Invalid::of("creds", "must hold a JWT and an nkey seed")),
+        None => Ok(options),
     }
 }
 

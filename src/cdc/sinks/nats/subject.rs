@@ -3,8 +3,9 @@
 use std::fmt::Write;
 
 use peat_gateway_state::ids::{AppId, DocumentKey};
+use sha2::{Digest, Sha256};
 
-use super::Target;
+use super::client::Target;
 
 /// Returns the subject of a document's events. The document's key is one token.
 pub(super) fn subject(target: &Target, app: &AppId, document: &DocumentKey) -> String {
@@ -24,19 +25,11 @@ pub(super) fn stream_name(target: &Target) -> String {
     text.chars().map(clean).collect()
 }
 
-/// Checks a prefix: `[A-Za-z0-9_-]+` tokens joined by dots.
-///
-/// # Errors
-/// Says what is wrong.
-pub(super) fn check_prefix(prefix: &str) -> Result<(), String> {
-    let is_token = |token: &str| {
-        !token.is_empty() && token.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c))
-    };
-    if prefix.split('.').all(is_token) {
-        return Ok(());
-    }
-    Err("NATS subject prefix: must be tokens of letters, digits, '_' and '-', joined by dots"
-        .into())
+/// Returns a name that no other organisation or prefix has. The usual one is the same for `a-b` with the prefix `c` and for
+/// `a` with `b-c`; it stays the first choice, because consumers know their streams by it.
+pub(super) fn own_stream_name(target: &Target) -> String {
+    let digest = Sha256::digest(wildcard(target));
+    format!("peat-gw-cdc_{}_{}", target.org, hex::encode(&digest[..8]))
 }
 
 /// Writes text as one subject token, reversibly: what may not stand in a token, and `%` itself, as

@@ -7,14 +7,15 @@ use std::time::Duration;
 use async_nats::jetstream;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, OrgId};
+use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32};
 use peat_gateway_state::record::SinkKind;
+use serde_json::json;
 use tempfile::TempDir;
 
-use super::{FailureClass, NatsDestination, Target as NatsTarget, subject};
-use crate::cdc::sinks::{Delivery, Destination};
-use crate::cdc::tests::{MemoryJournal, Received, Run, Target, check_contract, eventually};
-use crate::service::credentials::{SecretText, SinkCredentials};
+use super::subject;
+use crate::cdc::sinks::credentials::{SecretText, SinkCredentials};
+use crate::cdc::sinks::{Delivery, Destination, FailureClass, NodeSettings};
+use crate::cdc::tests::{MemoryJournal, Received, Run, Target, check_contract, eventually, open};
 
 /// A `nats-server` with JetStream on a free port; its data outlives a restart.
 pub(crate) struct Server {
@@ -95,13 +96,13 @@ impl Drop for Server {
     }
 }
 
-fn target(server: &Server) -> NatsTarget {
-    let org = OrgId::from_trusted("acme");
-    NatsTarget { url: server.url(), org, prefix: "changes".into(), replicas: 1 }
+fn signing_in(server: &Server, credentials: Option<&[u8]>) -> Result<Arc<dyn Destination>, String> {
+    let sink_type = json!({ "Nats": { "url": server.url(), "subject_prefix": "changes" } });
+    open(sink_type, credentials, Epoch(1), &NodeSettings::default())
 }
 
-fn destination(server: &Server) -> Arc<NatsDestination> {
-    Arc::new(NatsDestination::new(target(server), None).unwrap())
+fn destination(server: &Server) -> Arc<dyn Destination> {
+    signing_in(server, None).unwrap()
 }
 
 const STREAM: &str = "peat-gw-cdc-acme-changes";
@@ -145,6 +146,8 @@ fn delivery(document: &str) -> Delivery {
         observed_at: 0,
         body: r#"{"event_id":"x","document_id":"y","sequence":1}"#.into(),
         is_letter: false,
+        kind: "change",
+        unjournalled: None,
     }
 }
 
@@ -270,7 +273,7 @@ async fn credentials_authenticate() {
     let server = Server::start(&["--user", "gateway", "--pass", "pa55"]).await;
     let deliver = async |credentials: Option<&str>| {
         let credentials = credentials.map(str::as_bytes);
-        let destination = NatsDestination::new(target(&server), credentials).unwrap();
+        let destination = signing_in(&server, credentials).unwrap();
         destination.deliver(&[delivery("a:1")]).await
     };
     let sealed = SinkCredentials {
@@ -285,8 +288,8 @@ async fn credentials_authenticate() {
         assert!(!failure.reason.contains("wr0ng"), "{failure}");
     }
     for credentials in [r#"{"creds":"s3cret"}"#, r#"{"user":"s3cret"}"#, "s3cret"] {
-        let built = NatsDestination::new(target(&server), Some(credentials.as_bytes()));
-        let reason = built.err().unwrap().to_string();
+        let built = signing_in(&server, Some(credentials.as_bytes()));
+        let reason = built.err().unwrap();
         assert!(!reason.contains("s3cret"), "{reason}");
     }
 }
@@ -316,22 +319,18 @@ fn subject_patterns_cover_what_they_take() {
     ] {
         assert_eq!(subject::covers(pattern, wanted), covers, "{pattern}");
     }
-    assert!(subject::check_prefix("a.b-c_d").is_ok());
-    for prefix in ["", ".", "a..b", "a.*", "a b", "a.>", "ä"] {
-        assert!(subject::check_prefix(prefix).is_err(), "{prefix}");
-    }
     assert_eq!(subject::token("ü\n"), "%C3%BC%0A");
 }
 
 /// A server with these rules, and a sink that signs in as `peat`.
-async fn with_rules(rules: &str) -> (Server, Arc<NatsDestination>, TempDir) {
+async fn with_rules(rules: &str) -> (Server, Arc<dyn Destination>, TempDir) {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("rules.conf");
     std::fs::write(&file, rules).unwrap();
     let server = Server::start(&["-c", file.to_str().unwrap()]).await;
     let credentials = br#"{"user":"peat","password":"peat"}"#;
-    let destination = NatsDestination::new(target(&server), Some(credentials)).unwrap();
-    (server, Arc::new(destination), directory)
+    let destination = signing_in(&server, Some(credentials)).unwrap();
+    (server, destination, directory)
 }
 
 #[tokio::test]
@@ -356,7 +355,7 @@ async fn user_who_may_only_publish_delivers_into_the_operators_stream() {
     assert_eq!(state.messages, 1);
     // Without the right to hear answers nothing works, and the reason names the right.
     let deaf = br#"{"user":"deaf","password":"deaf"}"#;
-    let deaf = NatsDestination::new(target(&server), Some(deaf)).unwrap();
+    let deaf = signing_in(&server, Some(deaf)).unwrap();
     let failure = deaf.deliver(&[delivery("units:1")]).await.unwrap_err();
     assert!(failure.reason.contains("Subscription to"), "{failure}");
 }
@@ -371,4 +370,22 @@ async fn account_that_wants_sizes_is_answered_with_the_command_that_creates_the_
     let (_server, destination, _directory) = with_rules(rules).await;
     let failure = destination.deliver(&[delivery("units:1")]).await.unwrap_err();
     assert!(failure.reason.contains("nats stream add peat-gw-cdc-acme-changes"), "{failure}");
+}
+
+#[tokio::test]
+async fn sinks_whose_usual_stream_names_are_equal_get_a_stream_each_with_cloudevents_headers() {
+    let server = Server::start(&[]).await;
+    let context = server.context().await;
+    for prefix in ["a.b", "a-b", "a-b"] {
+        let sink_type = json!({ "Nats": { "url": server.url(), "subject_prefix": prefix, "cloudevents": true } });
+        open(sink_type, None, Epoch(1), &NodeSettings::default())
+            .unwrap()
+            .deliver(&[delivery("a:ü 1")])
+            .await
+            .unwrap();
+        let name = context.stream_by_subject(format!("acme.{prefix}.>")).await.unwrap();
+        assert_eq!(name == "peat-gw-cdc-acme-a-b", prefix == "a.b", "{name}");
+        let message = context.get_stream(name).await.unwrap().get_raw_message(1).await.unwrap();
+        assert_eq!(message.headers.get("ce-subject").unwrap().as_str(), "a:%C3%BC%201");
+    }
 }

@@ -11,21 +11,34 @@ use axum::response::{IntoResponse, Response};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32};
+use serde_json::{Value, json};
 use standardwebhooks::Webhook;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-use super::{FailureClass, Way, WebhookDestination, retry_after};
-use crate::cdc::sinks::{Delivery, Destination, Failure};
-use crate::cdc::tests::{Received, Target, check_contract};
-use crate::service::credentials::{SecretText, SinkCredentials};
+use super::retry_after;
+use crate::cdc::sinks::credentials::{SecretText, SinkCredentials};
+use crate::cdc::sinks::{Delivery, Destination, Failure, FailureClass, NodeSettings};
+use crate::cdc::tests::{Received, Target, check_contract, open};
+use crate::config::Secret;
 
 const FIRST_SECRET: &str = "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIz";
 const SECOND_SECRET: &str = "whsec_YWJjZGVmZ2hpamFiY2RlZmdoaWphYmNk";
 
 /// Receivers in tests are on loopback.
-const PRIVATE: Way<'static> = Way { allow_private: true, proxy: None };
+fn private() -> NodeSettings {
+    NodeSettings { webhook_allow_private: true, ..NodeSettings::default() }
+}
+
+fn webhook(
+    url: &str,
+    credentials: Option<&[u8]>,
+    epoch: Epoch,
+    node: &NodeSettings,
+) -> Result<Arc<dyn Destination>, String> {
+    open(json!({ "Webhook": { "url": url } }), credentials, epoch, node)
+}
 
 /// One request as it arrived.
 #[derive(Clone, Debug)]
@@ -82,7 +95,7 @@ async fn record(
 
 impl Target for Receiver {
     fn destination(&self, epoch: Epoch) -> Arc<dyn Destination> {
-        Arc::new(WebhookDestination::new(&self.url(), None, epoch, PRIVATE).unwrap())
+        webhook(&self.url(), None, epoch, &private()).unwrap()
     }
 
     fn received(&self) -> BoxFuture<'_, Vec<Received>> {
@@ -101,11 +114,13 @@ fn delivery() -> Delivery {
         observed_at: 0,
         body: Bytes::from_static("{\"text\":\"grüße\"}".as_bytes()),
         is_letter: false,
+        kind: "change",
+        unjournalled: None,
     }
 }
 
-fn destination(url: &str, credentials: Option<&str>) -> WebhookDestination {
-    WebhookDestination::new(url, credentials.map(str::as_bytes), Epoch(42), PRIVATE).unwrap()
+fn destination(url: &str, credentials: Option<&str>) -> Arc<dyn Destination> {
+    webhook(url, credentials.map(str::as_bytes), Epoch(42), &private()).unwrap()
 }
 
 async fn failure(url: &str) -> Failure {
@@ -155,7 +170,7 @@ async fn credentials_as_the_service_seals_them_are_understood() {
     for credentials in [sealed, SinkCredentials::default()] {
         let json = credentials.encode();
         let url = receiver.url();
-        let built = WebhookDestination::new(&url, Some(&json), Epoch(1), PRIVATE).unwrap();
+        let built = webhook(&url, Some(&json), Epoch(1), &private()).unwrap();
         built.deliver(&[delivery()]).await.unwrap();
     }
     let requests = receiver.requests.lock().unwrap().clone();
@@ -178,13 +193,12 @@ fn credentials_that_cannot_be_used_are_refused_without_showing_them() {
         r#"{"bearer":"s3cret\n"}"#,
     ] {
         let url = "https://example.com/";
-        let built =
-            WebhookDestination::new(url, Some(credentials.as_bytes()), Epoch(1), Way::default());
-        let reason = built.err().unwrap().to_string();
+        let built = webhook(url, Some(credentials.as_bytes()), Epoch(1), &NodeSettings::default());
+        let reason = built.err().unwrap();
         assert!(!reason.contains("s3cret"), "{reason}");
     }
     for url in ["ftp://example.com/", "example.com", ""] {
-        assert!(WebhookDestination::new(url, None, Epoch(1), Way::default()).is_err(), "{url}");
+        assert!(webhook(url, None, Epoch(1), &NodeSettings::default()).is_err(), "{url}");
     }
 }
 
@@ -280,7 +294,7 @@ async fn private_hosts_get_no_request() {
     // Literal addresses in several notations, and a name that resolves to loopback.
     for host in ["127.0.0.1", "[::1]", "[::ffff:127.0.0.1]", "0x7f.1", "2130706433", "localhost"] {
         let url = format!("http://{host}:{port}/hook");
-        let guarded = WebhookDestination::new(&url, None, Epoch(1), Way::default()).unwrap();
+        let guarded = webhook(&url, None, Epoch(1), &NodeSettings::default()).unwrap();
         let failure = guarded.deliver(&[delivery()]).await.unwrap_err();
         assert_eq!(failure.class, FailureClass::Down);
         assert!(failure.reason.contains("no public address"), "{host}: {failure}");
@@ -348,16 +362,51 @@ async fn answer_that_stays_open_counts_by_its_status() {
 async fn webhooks_go_through_the_operators_proxy_and_no_endpoint_is_the_proxy() {
     let proxy = Receiver::start(|_| StatusCode::OK.into_response()).await;
     let url = format!("http://localhost:{}", proxy.address.port());
-    let way = Way { allow_private: false, proxy: Some(&url) };
-    let new = |endpoint: &str| WebhookDestination::new(endpoint, None, Epoch(1), way).unwrap();
+    let through = |proxy: &str| NodeSettings {
+        webhook_proxy: Secret::saved(proxy).ok(),
+        ..NodeSettings::default()
+    };
+    let new = |endpoint: &str| webhook(endpoint, None, Epoch(1), &through(&url)).unwrap();
     // Nobody resolves this name here: the proxy does.
     new("http://hooks.example/in").deliver(&[delivery()]).await.unwrap();
     assert_eq!(proxy.requests.lock().unwrap()[0].headers["host"], "hooks.example");
     let failure = new(&format!("{url}/in")).deliver(&[delivery()]).await.unwrap_err();
     assert!(failure.reason.contains("no public address"), "{failure}");
     assert_eq!(proxy.requests.lock().unwrap().len(), 1);
-    let broken = Way { proxy: Some("http://user:canary@:0"), ..way };
-    let refused = WebhookDestination::new("http://hooks.example/", None, Epoch(1), broken);
-    let reason = refused.err().unwrap().to_string();
+    let broken = &through("http://user:canary@:0");
+    let refused = webhook("http://hooks.example/", None, Epoch(1), broken);
+    let reason = refused.err().unwrap();
     assert!(reason.contains("PEAT_WEBHOOK_PROXY") && !reason.contains("canary"), "{reason}");
+}
+
+#[tokio::test]
+async fn each_format_has_its_content_type_and_body_and_is_signed() {
+    let receiver = Receiver::start(|_| StatusCode::OK.into_response()).await;
+    let credentials = json!({ "signing_secrets": [FIRST_SECRET] }).to_string();
+    let data = json!({ "text": "grüße" });
+    let event = json!({
+        "specversion": "1.0", "id": "ab".repeat(32), "source": "/orgs/acme/formations/alpha",
+        "type": "dev.peat.document.change.v1", "subject": "a:1", "time": "1970-01-01T00:00:00Z", "partitionkey": "a:1",
+        "sequence": "00000000000000000001", "datacontenttype": "application/json", "data": data,
+    });
+    for (format, batch_max, content_type, body) in [
+        ("plain", Some(1), "application/json", json!([data])),
+        ("cloudevents", None, "application/cloudevents+json", json!(event)),
+        ("cloudevents", Some(2), "application/cloudevents-batch+json", json!([event, event])),
+        ("cloudevents_binary", None, "application/json", json!(data)),
+    ] {
+        let sink_type = json!({ "Webhook": { "url": receiver.url(), "format": format, "batch_max": batch_max } });
+        let destination =
+            open(sink_type, Some(credentials.as_bytes()), Epoch(1), &private()).unwrap();
+        destination.deliver(&vec![delivery(); batch_max.unwrap_or(1)]).await.unwrap();
+        let request = receiver.requests.lock().unwrap().pop().unwrap();
+        Webhook::new(FIRST_SECRET).unwrap().verify(&request.body, &request.headers).unwrap();
+        assert_eq!(request.headers["content-type"], content_type);
+        assert_eq!(serde_json::from_slice::<Value>(&request.body).unwrap(), body);
+        for name in ["specversion", "id", "source", "type"] {
+            let header =
+                request.headers.get(format!("ce-{name}")).map(|value| value.to_str().unwrap());
+            assert_eq!(header, event[name].as_str().filter(|_| format == "cloudevents_binary"));
+        }
+    }
 }

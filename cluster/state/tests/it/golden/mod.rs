@@ -5,6 +5,7 @@
 //! `UPDATE=1` writes what is missing and never changes what is there.
 
 mod coverage;
+mod delivery;
 mod enrollment;
 mod letters;
 mod sealing;
@@ -103,7 +104,12 @@ pub(crate) fn kinds() -> Vec<SinkKind> {
 }
 
 pub(crate) fn filter() -> SinkFilter {
-    SinkFilter { app_ids: vec![app("alpha")], collections: vec!["notes".into()] }
+    SinkFilter {
+        app_ids: vec![app("alpha")],
+        collections: vec!["notes".into()],
+        key_prefixes: None,
+        kinds: None,
+    }
 }
 
 fn sink() -> Sink {
@@ -116,6 +122,8 @@ fn sink() -> Sink {
         revision: 2,
         filter: filter(),
         order: None,
+        attempts_max: None,
+        halt: None,
     }
 }
 
@@ -137,12 +145,13 @@ fn samples() -> Samples {
     records(&mut samples);
     enrollment::add(&mut samples);
     letters::add(&mut samples);
+    delivery::add(&mut samples);
     sealing::add(&mut samples);
     samples.add_variants(&[
         Outcome::Done,
         Outcome::Organization(organization()),
         Outcome::Formation(formation()),
-        Outcome::Sink(sink()),
+        Outcome::Sink(Box::new(sink())),
         Outcome::EpochClaimed(Epoch(300)),
         Outcome::Appended { first: 1, last: 2, known: 3 },
         Outcome::Refused(refusal()),
@@ -196,6 +205,8 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
                 samples.add("full", &c.report);
                 samples.add("full", &c.report.set_aside[0]);
             }
+            Command::SeekSink(c) => samples.add("full", &c),
+            Command::ReportSink(c) => samples.add("full", &c),
             Command::DeleteSink(c) => samples.add("full", &c),
             Command::UpdateSettings(c) if c.upgrade.is_some() => samples.add("upgrade", &c),
             Command::UpdateSettings(c) if c.releases_restored.is_some() => {
@@ -296,6 +307,7 @@ fn records(samples: &mut Samples) {
             journal_last: 300,
             journal_trimmed: 4,
             journal_bytes: 70_000,
+            numbered_through: None,
         },
     );
     samples.add("full", &formation());
@@ -405,6 +417,7 @@ fn records(samples: &mut Samples) {
             deleted: false,
             last_modified: 9,
             base_sequence: 3,
+            sequence: None,
         },
     );
     samples.add("full", &StoredChange { hash: hash("c1"), bytes: vec![1, 2] });

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use peat_gateway_state::command::SinkNews;
 use peat_gateway_state::ids::{AppId, Hash32, OrgId};
 use peat_gateway_state::query::{self, AuditVerdict};
 use peat_gateway_state::record::*;
@@ -42,6 +43,7 @@ impl Checks {
         for id in ORGS.map(org) {
             counters_equal_a_recount(rows, &id);
             journal_is_gapless(before, rows, &id);
+            each_document_has_a_sequence_of_its_own(rows, &id);
             quotas_hold_where_something_grew(before, rows, &id);
             cursors_do_not_go_back(before, rows, &id);
             for app_id in APPS.map(app) {
@@ -136,6 +138,7 @@ fn audit_has_its_entries(before: &Rows, envelope: &Envelope, applied: &Applied, 
         _ if repeated => 0,
         Command::RecordRefusals(c) if !refused => c.refusals.len(),
         Command::ClaimEpoch(_) | Command::RecordMembership(_) => usize::from(!refused),
+        Command::ReportSink(c) => usize::from(!refused && matches!(c.news, SinkNews::Halted(_))),
         Command::RewrapSecrets(_) => usize::from(sealing::finished(before, &cluster.rows)),
         Command::RaiseVersion(c) => {
             let settings = query::settings(before).expect("rows in memory are read");
@@ -247,9 +250,25 @@ fn journal_is_gapless(before: &Rows, rows: &Rows, id: &OrgId) {
     assert_eq!(sequences, (new.journal_trimmed + 1..=new.journal_last).collect::<Vec<_>>());
     for sink in sinks(rows, id).iter().filter(|sink| sink.enabled) {
         let cursor = cursor(rows, id, sink).expect("every sink has a cursor");
-        assert!(cursor.acknowledged >= new.journal_trimmed, "{sink:?} lost events: {cursor:?}");
+        assert!(
+            cursor.needs_journal_after() >= new.journal_trimmed,
+            "{sink:?} lost events: {cursor:?}"
+        );
         assert!(cursor.acknowledged <= new.journal_last);
     }
+}
+
+/// Else catching up by content would leave a document out.
+fn each_document_has_a_sequence_of_its_own(rows: &Rows, id: &OrgId) {
+    let version =
+        query::settings(rows).expect("rows in memory are read").expect("are there").version;
+    let numbered =
+        query::documents_changed_after(rows, id, 0, usize::MAX).expect("rows in memory are read");
+    assert_eq!(
+        numbered.len(),
+        if version < 6 { 0 } else { of_org(rows, Space::Document, id).len() }
+    );
+    assert!(numbered.keys().all(|sequence| *sequence <= counters(rows, id).journal_last));
 }
 
 fn quotas_hold_where_something_grew(before: &Rows, rows: &Rows, id: &OrgId) {
@@ -268,13 +287,16 @@ fn quotas_hold_where_something_grew(before: &Rows, rows: &Rows, id: &OrgId) {
     }
 }
 
-/// INV-4, for cursors of sinks that were there before.
+/// INV-4, for cursors of sinks that were there before and stay in their round.
 fn cursors_do_not_go_back(before: &Rows, rows: &Rows, id: &OrgId) {
     for sink in sinks(before, id) {
         let Some(new) = cursor(rows, id, &sink) else {
             continue;
         };
         let old = cursor(before, id, &sink).expect("every sink has a cursor");
+        if old.round < new.round {
+            continue;
+        }
         assert!(old.acknowledged <= new.acknowledged, "{old:?} became {new:?}");
         assert!(old.epoch <= new.epoch);
         let covered = |cursor: &Cursor, sequence: u64| {

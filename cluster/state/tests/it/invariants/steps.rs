@@ -56,6 +56,8 @@ pub(crate) enum Action {
     Commit(Vec<(u64, u64)>),
     Trim,
     Letters,
+    Seek,
+    Report,
     Peers,
     Members,
     Enrolling(enrolling::Action),
@@ -99,6 +101,8 @@ fn step() -> impl Strategy<Value = Step> {
         5 => ranges.prop_map(Action::Commit),
         3 => Just(Action::Trim),
         4 => Just(Action::Letters),
+        1 => Just(Action::Seek),
+        1 => Just(Action::Report),
         1 => Just(Action::Peers),
         1 => Just(Action::Members),
         14 => enrolling::actions().prop_map(Action::Enrolling),
@@ -262,6 +266,36 @@ impl Step {
             }
             Action::Trim => {
                 make::trim(fence, org_id, self.position(cluster) + u64::from(number > 12))
+            }
+            Action::Seek => {
+                let starts = [SinkStart::Now, SinkStart::Earliest, SinkStart::Snapshot];
+                let to = starts
+                    .get(number as usize % 4)
+                    .copied()
+                    .map_or(SeekTarget::Sequence(number), SeekTarget::Start);
+                Command::SeekSink(SeekSink {
+                    org_id: org(org_id),
+                    sink_id: sink_id(sink),
+                    expected_revision: None,
+                    to,
+                })
+            }
+            Action::Report => {
+                let (org_id, sink_id) = (org(org_id), sink_id(sink));
+                let stored =
+                    query::sink(&cluster.rows, &org_id, &sink_id).expect("rows in memory are read");
+                let news = match number % 3 {
+                    0 => SinkNews::Tried { attempts: vec![make::attempt(number)], trouble: None },
+                    1 => SinkNews::CatchesUp(number),
+                    _ => SinkNews::Halted(HaltCause::LettersFull),
+                };
+                Command::ReportSink(ReportSink {
+                    fence,
+                    org_id,
+                    sink_id,
+                    revision: stored.map_or(0, |sink| sink.revision),
+                    news,
+                })
             }
             Action::Letters => {
                 let next = self.position(cluster) + 1;

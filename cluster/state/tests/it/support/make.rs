@@ -139,6 +139,7 @@ pub(crate) fn new_sink(org_id: &str, id: &str) -> CreateSink {
         start: SinkStart::Now,
         credentials: None,
         order: None,
+        attempts_max: None,
     }
 }
 
@@ -156,6 +157,7 @@ pub(crate) fn sink_change(org_id: &str, id: &str) -> UpdateSink {
         filter: None,
         credentials: None,
         order: None,
+        attempts_max: None,
     }
 }
 
@@ -249,7 +251,13 @@ pub(crate) fn advance(
     acknowledged: u64,
     ahead: &[(u64, u64)],
 ) -> CursorAdvance {
-    CursorAdvance { org_id: org(org_id), sink_id: sink_id(id), acknowledged, ahead: ahead.to_vec() }
+    CursorAdvance {
+        org_id: org(org_id),
+        sink_id: sink_id(id),
+        acknowledged,
+        ahead: ahead.to_vec(),
+        round: None,
+    }
 }
 
 pub(crate) fn commit(fence: Fence, advances: Vec<CursorAdvance>) -> Command {
@@ -264,7 +272,7 @@ pub(crate) fn settle(fence: Fence, report: LetterReport) -> Command {
 
 /// An event that was refused after so many attempts; with none, it waits.
 pub(crate) fn refused(sequence: u64, attempts: u32, answer: &str) -> Refused {
-    Refused { sequence, attempts, answer: answer.into() }
+    Refused { sequence, attempts, answer: answer.into(), staged: None }
 }
 
 pub(crate) fn redrive(choice: LetterChoice) -> Command {
@@ -341,5 +349,38 @@ pub(crate) fn rewrap_step(fence: Fence, rewrap: u64) -> RewrapSecrets {
         looked_at: 1,
         failed: 0,
         failure: None,
+    }
+}
+
+pub(crate) fn seek(to: SeekTarget) -> Command {
+    Command::SeekSink(SeekSink {
+        org_id: org("acme"),
+        sink_id: sink_id("S1"),
+        expected_revision: None,
+        to,
+    })
+}
+
+pub(crate) fn report(fence: Fence, revision: u64, news: SinkNews) -> Command {
+    Command::ReportSink(ReportSink {
+        fence,
+        org_id: org("acme"),
+        sink_id: sink_id("S1"),
+        revision,
+        news,
+    })
+}
+
+pub(crate) fn attempt(sequence: u64) -> Attempt {
+    Attempt {
+        at: 1_700_000_000_000,
+        duration_ms: 12,
+        sequence,
+        events: 2,
+        bytes: 900,
+        request: "POST https://example.com/".into(),
+        delivered: false,
+        status: Some(503),
+        answer: "later".into(),
     }
 }

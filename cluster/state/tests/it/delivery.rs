@@ -1,0 +1,113 @@
+//! Seeks, halts, reports, and what catching up by content rests on.
+
+use peat_gateway_state::command::*;
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::query;
+use peat_gateway_state::record::*;
+
+use crate::letters::{cursor, journalled, journalled_in};
+use crate::support::Cluster;
+use crate::support::make::{self, org, sink_id};
+
+fn sink(cluster: &Cluster) -> Sink {
+    query::sink(&cluster.rows, &org("acme"), &sink_id("S1"))
+        .expect("rows in memory are read")
+        .expect("the sink")
+}
+
+fn report(cluster: &mut Cluster, news: SinkNews) {
+    cluster.done(make::report(cluster.fence(), sink(cluster).revision, news));
+}
+
+fn advance(cluster: &mut Cluster, to: u64, round: Option<u64>) {
+    let advance = CursorAdvance { round, ..make::advance("acme", "S1", to, &[]) };
+    cluster.done(make::commit(cluster.fence(), vec![advance]));
+}
+
+fn changed_after(cluster: &Cluster, after: u64, limit: usize) -> Vec<String> {
+    let found = query::documents_changed_after(&cluster.rows, &org("acme"), after, limit);
+    found
+        .expect("rows in memory are read")
+        .iter()
+        .map(|(sequence, (_, key))| format!("{sequence}:{key}"))
+        .collect()
+}
+
+#[test]
+fn progress_from_before_a_seek_does_not_undo_the_seek() {
+    let mut cluster = journalled();
+    advance(&mut cluster, 8, None);
+    let round = cluster.done(make::seek(SeekTarget::Sequence(3))).index;
+    advance(&mut cluster, 9, None);
+    assert_eq!(cursor(&cluster).acknowledged, 2);
+    advance(&mut cluster, 4, Some(round));
+    assert_eq!(cursor(&cluster).acknowledged, 4);
+    cluster.done(make::trim(cluster.fence(), "acme", 3));
+    for outside in [0, 3, 11, u64::MAX] {
+        assert_eq!(
+            cluster.refused(make::seek(SeekTarget::Sequence(outside))),
+            code::INVALID_POSITION
+        );
+    }
+}
+
+#[test]
+fn a_sink_that_catches_up_by_content_holds_only_the_journal_behind_its_documents() {
+    let mut cluster = journalled();
+    cluster.done(make::seek(SeekTarget::Start(SinkStart::Snapshot)));
+    assert!(cursor(&cluster).is_catching_up());
+    cluster.done(make::trim(cluster.fence(), "acme", 9));
+    let batch = make::batch("alpha", "a", vec![make::change("late", &[])]);
+    cluster.done(make::append(cluster.fence(), "acme", vec![batch]));
+    assert_eq!(cluster.refused(make::trim(cluster.fence(), "acme", 10)), code::JOURNAL_IN_USE);
+    assert_eq!(changed_after(&cluster, 0, 2), ["8:b", "9:c"]);
+    assert_eq!(changed_after(&cluster, 9, 2), ["10:a"]);
+    report(&mut cluster, SinkNews::CatchesUp(10));
+    cluster.done(make::trim(cluster.fence(), "acme", 10));
+}
+
+#[test]
+fn a_sink_that_was_paused_before_the_upgrade_gets_all_documents() {
+    let mut cluster = journalled_in(Cluster::with_acme_at(FIRST_VERSION));
+    advance(&mut cluster, 5, None);
+    cluster.done(make::enable_sink("acme", "S1", false));
+    cluster.done(make::trim(cluster.fence(), "acme", 9));
+    cluster.done(Command::RaiseVersion(RaiseVersion {
+        fence: cluster.fence(),
+        version: DELIVERY_FROM,
+    }));
+    cluster.done(make::enable_sink("acme", "S1", true));
+    assert!(cursor(&cluster).is_catching_up());
+    assert_eq!(changed_after(&cluster, cursor(&cluster).acknowledged, 9), ["1:a", "2:b", "3:c"]);
+}
+
+#[test]
+fn a_sink_that_was_suspended_for_its_letters_goes_on_when_some_are_discarded() {
+    let mut cluster = journalled();
+    let set_aside = vec![make::refused(1, 1, "no")];
+    cluster
+        .done(make::settle(cluster.fence(), LetterReport { set_aside, ..LetterReport::default() }));
+    let halt = make::report(
+        cluster.fence(),
+        sink(&cluster).revision,
+        SinkNews::Halted(HaltCause::LettersFull),
+    );
+    cluster.done(halt.clone());
+    assert!(!sink(&cluster).enabled);
+    cluster.done(make::discard(LetterChoice::default(), "over"));
+    assert_eq!(cluster.refused(halt), code::PRECONDITION_FAILED, "the news is about an older sink");
+    assert_eq!((sink(&cluster).enabled, sink(&cluster).halt), (true, None));
+}
+
+#[test]
+fn only_the_last_attempts_are_kept() {
+    let mut cluster = journalled();
+    for sequences in [0..70, 70..140] {
+        report(
+            &mut cluster,
+            SinkNews::Tried { attempts: sequences.map(make::attempt).collect(), trouble: None },
+        );
+    }
+    let kept = query::sink_history(&cluster.rows, &org("acme"), &sink_id("S1")).unwrap().attempts;
+    assert_eq!(kept, (40..140).map(make::attempt).collect::<Vec<_>>());
+}

@@ -1,0 +1,57 @@
+//! Samples of what is stored about the state of sinks, seeks and catching up.
+
+use peat_gateway_state::command::*;
+use peat_gateway_state::record::*;
+
+use super::{Samples, sink};
+use crate::support::make::{self, app, doc, hash};
+
+/// Adds them.
+pub(super) fn add(samples: &mut Samples) {
+    use HaltCause::{Behind, Failing, Gone, LettersFull, Paused};
+    let halt = Halt { cause: Behind, since: 1_700_000_000_000 };
+    let trouble = Trouble { since: 1, status: Some(503), reason: "later".into(), next_try_at: 300 };
+    let staged =
+        StagedLetter { app_id: app("alpha"), document: doc("notes:1"), id: hash("row"), parts: 2 };
+    let attempts = vec![make::attempt(300)];
+    samples.add("full", &halt);
+    samples.add("full", &trouble);
+    samples.add("full", &staged);
+    samples.add("full", &attempts[0]);
+    samples.add("full", &SinkHistory { attempts: attempts.clone(), recovered_at: Some(7) });
+    samples.add("staged", &Refused { staged: Some(staged), ..make::refused(3, 1, "no") });
+    samples.add("halted", &Sink { attempts_max: Some(3), halt: Some(halt), ..sink() });
+    samples.add("attempts", &CreateSink { attempts_max: Some(3), ..make::new_sink("acme", "S2") });
+    samples
+        .add("attempts", &UpdateSink { attempts_max: Some(3), ..make::sink_change("acme", "S1") });
+    samples.add("round", &CursorAdvance { round: Some(9), ..make::advance("acme", "S1", 3, &[]) });
+    samples.add("sequence", &Document { sequence: Some(300), ..Document::default() });
+    samples.add(
+        "numbered",
+        &OrganizationCounters { numbered_through: Some(300), ..OrganizationCounters::default() },
+    );
+    let (kinds, key_prefixes) =
+        (Some(vec![EventKind::Tombstone]), Some(vec!["notes:a".to_owned()]));
+    samples.add("kinds", &SinkFilter { kinds, key_prefixes, ..SinkFilter::default() });
+    let trouble = Some(trouble);
+    samples.add(
+        "round",
+        &Cursor {
+            by_content_through: Some(300),
+            round: Some(9),
+            trouble: trouble.clone(),
+            ..Cursor::default()
+        },
+    );
+    samples.add_variants(&[Paused, Behind, LettersFull, Gone, Failing]);
+    samples.add_variants(&[
+        SinkNews::Tried { attempts, trouble },
+        SinkNews::CatchesUp(300),
+        SinkNews::Halted(Gone),
+    ]);
+    samples.add_variants(&[SeekTarget::Start(SinkStart::Now), SeekTarget::Sequence(300)]);
+    samples.add_variants(&[SinkStart::Snapshot]);
+    samples.add_variants(&[AuditAction::SeekSink, AuditAction::HaltSink]);
+    let (kind, settings) = ("Kafka".to_owned(), r#"{"topic":"t"}"#.to_owned());
+    samples.add_variants(&[SinkKind::Described { kind, settings, version: 6 }]);
+}

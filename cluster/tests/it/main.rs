@@ -1,0 +1,12 @@
+//! Several real nodes in one process, on loopback. One binary: each further one would compile and link the same code again.
+
+#![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
+
+mod admission;
+mod backup;
+mod membership;
+mod nodes;
+mod set_back;
+mod stop;
+mod support;
+mod versions;

@@ -1,0 +1,119 @@
+//! A disk that is set back in time: an old copy of the data directory comes back in the place of the newest.
+
+use std::fs;
+use std::path::PathBuf;
+
+use crate::support::{Cluster, TIMEOUT, closed, copy_directory, has, wait, write};
+use peat_gateway_cluster::{Consistency, MembershipOrder, Role};
+
+/// A cluster whose second follower has stopped, and the first one's data directory as it was before the last writes.
+struct Prepared {
+    cluster: Cluster,
+    leader: usize,
+    set_back: usize,
+    away: usize,
+    copy: PathBuf,
+}
+
+/// Writes while only the leader and the follower run whose disk is to be set back.
+async fn prepared() -> Prepared {
+    let mut cluster = Cluster::of_three().await;
+    let leader = cluster.leader().await;
+    let (set_back, away) = ((leader + 1) % 3, (leader + 2) % 3);
+    write(&cluster.handle(leader), "early").await.unwrap();
+    cluster.stop(set_back).await;
+    let data_dir = cluster.configs[set_back].data_dir.clone();
+    closed(&data_dir).await;
+    let copy = data_dir.with_extension("copy");
+    copy_directory(&data_dir, &copy);
+    cluster.start(set_back).await;
+    cluster.wait_ready().await;
+    cluster.stop(away).await;
+    for number in 0..20 {
+        write(&cluster.handle(leader), &format!("late{number}")).await.unwrap();
+    }
+    Prepared { cluster, leader, set_back, away, copy }
+}
+
+impl Prepared {
+    /// Puts the old copy in the place of the data directory.
+    async fn put_back(&mut self) {
+        self.cluster.stop(self.set_back).await;
+        let data_dir = &self.cluster.configs[self.set_back].data_dir;
+        closed(data_dir).await;
+        fs::remove_dir_all(data_dir).unwrap();
+        fs::rename(&self.copy, data_dir).unwrap();
+    }
+
+    /// Waits until the node says that it is out of service, and why.
+    async fn wait_out_of_service(&self) {
+        let handle = self.cluster.handle(self.set_back);
+        let reason = wait("the node is out of service", || {
+            let alarms = handle.health().alarms;
+            let damaged = alarms.iter().find(|alarm| alarm.code == "damaged");
+            damaged.map(|alarm| alarm.detail.clone()).ok_or_else(|| handle.ready())
+        })
+        .await;
+        assert!(reason.contains("set back in time"), "{reason}");
+        assert!(reason.contains("empty its data directory, and let it join again"), "{reason}");
+        assert!(handle.ready().unwrap_err().contains("set back in time"));
+    }
+
+    async fn assert_nothing_lost(&self) {
+        let handle = self.cluster.handle(self.away);
+        let view = handle.read(Consistency::default(), TIMEOUT).await.unwrap();
+        for number in 0..20 {
+            assert!(has(&view, &format!("late{number}")), "late{number} is lost");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_whose_disk_was_set_back_takes_itself_out_and_harms_nobody() {
+    let mut prepared = prepared().await;
+    prepared.put_back().await;
+    prepared.cluster.start(prepared.set_back).await;
+    prepared.wait_out_of_service().await;
+    // The leader is what it was, and the third node has everything once it is back.
+    let leading = prepared.cluster.handle(prepared.leader);
+    prepared.cluster.start(prepared.away).await;
+    wait("the third node is ready", || prepared.cluster.handle(prepared.away).ready()).await;
+    prepared.assert_nothing_lost().await;
+    assert_eq!(leading.local_status().role, Role::Leader);
+    write(&leading, "later").await.unwrap();
+
+    // As the message says: removed, emptied, taken in again.
+    let node = prepared.cluster.handle(prepared.set_back).node_id();
+    let remove = MembershipOrder::Remove { node, forced: None };
+    prepared.cluster.order(prepared.leader, remove).await.unwrap();
+    prepared.cluster.stop(prepared.set_back).await;
+    let started =
+        peat_gateway_cluster::Node::start(prepared.cluster.configs[prepared.set_back].clone());
+    let refused = started.await.err().unwrap().to_string();
+    assert!(refused.contains("set back in time"), "{refused}");
+    prepared.cluster.join(&[prepared.leader]).await;
+    prepared.cluster.wait_members(3, 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copied_disk_elects_nobody_before_all_members_have_confirmed_it() {
+    let mut prepared = prepared().await;
+    prepared.put_back().await;
+    // Only the leader knows of the last writes, and it goes before the others come.
+    prepared.cluster.kill(prepared.leader);
+    prepared.cluster.start(prepared.set_back).await;
+    prepared.cluster.start(prepared.away).await;
+    let waits = wait("the copy waits for the third node", || {
+        let reason = prepared.cluster.handle(prepared.set_back).ready().unwrap_err();
+        if reason.contains("is a copy") { Ok(reason) } else { Err(reason) }
+    })
+    .await;
+    let missing = &prepared.cluster.configs[prepared.leader].peer_address;
+    assert!(waits.contains(missing), "{waits}");
+    let early = write(&prepared.cluster.handle(prepared.away), "early").await;
+    assert!(early.is_err(), "two nodes that lack acknowledged writes took a write: {early:?}");
+
+    prepared.cluster.start(prepared.leader).await;
+    prepared.wait_out_of_service().await;
+    prepared.assert_nothing_lost().await;
+}

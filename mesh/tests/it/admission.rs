@@ -1,0 +1,376 @@
+//! Enrolment over real QUIC on loopback: every device gets its response, and none holds up another.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use crate::support::vectors::{bytes, list, vector_file};
+use crate::support::wait::until;
+use ed25519_dalek::SigningKey;
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use iroh::endpoint::{Connection, RecvStream, SendStream, presets};
+use iroh::{Endpoint, EndpointAddr, RelayMode, SecretKey, TransportAddr};
+use peat_gateway_mesh::admission::{Enroll, FAREWELL_TIMEOUT, NoResponse, REQUEST_TIMEOUT};
+use peat_gateway_mesh::bundle::CertificateBundle;
+use peat_gateway_mesh::certificate::{Permissions, Tier};
+use peat_gateway_mesh::dialect::Dialect;
+use peat_gateway_mesh::endpoint::{
+    CLOSE_CERTIFICATE_REQUIRED, LinkError, MeshEndpoint, PeerAddress, STRANGER_WINDOW_BYTES,
+};
+use peat_gateway_mesh::enrollment::{
+    Application, Decision, ENROLL_ALPN, EnrollmentError, EnrollmentRequest, EnrollmentResponse,
+    MESSAGE_BYTES_MAX,
+};
+use peat_gateway_mesh::formation_key::FormationKey;
+use peat_gateway_mesh::genesis::Genesis;
+use peat_gateway_mesh::identity::endpoint_secret;
+use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig};
+use peat_gateway_mesh::policy::Policy;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+use zeroize::Zeroizing;
+
+const NOW_MS: u64 = 1_700_000_000_000;
+/// What the device wants certified.
+const DEVICE_KEY: [u8; 32] = [5; 32];
+/// Longer than anything here takes.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Admits whoever knows the token.
+#[derive(Debug)]
+struct Desk {
+    genesis: Genesis,
+    asked: AtomicUsize,
+    refused: Mutex<Vec<EnrollmentError>>,
+}
+
+impl Desk {
+    fn open() -> Arc<Self> {
+        let (asked, refused) = (AtomicUsize::new(0), Mutex::default());
+        Arc::new(Self { genesis: genesis(), asked, refused })
+    }
+}
+
+impl Enroll for Desk {
+    fn enroll(
+        &self,
+        request: EnrollmentRequest,
+        from: Option<SocketAddr>,
+    ) -> BoxFuture<'_, EnrollmentResponse> {
+        assert!(from.is_some_and(|from| from.ip().is_loopback()));
+        self.asked.fetch_add(1, Ordering::Relaxed);
+        let application = request.application();
+        let decision = if *application.token == b"let me in" {
+            let (key, node_id) = (request.subject_key(), &application.node_id);
+            let issued = self.genesis.issue_certificate(
+                key,
+                node_id,
+                Tier::Edge,
+                Permissions::STANDARD,
+                NOW_MS,
+                0,
+            );
+            let formation_secret = Some(self.genesis.formation_secret());
+            Decision::Approved { certificate: Box::new(issued.unwrap()), formation_secret }
+        } else {
+            Decision::Denied { reason: "unknown token".to_owned() }
+        };
+        let timestamp_ms = application.timestamp_ms;
+        async move { EnrollmentResponse { decision, timestamp_ms } }.boxed()
+    }
+
+    fn refused(&self, why: &EnrollmentError, from: Option<SocketAddr>) {
+        assert!(from.is_some_and(|from| from.ip().is_loopback()));
+        self.refused.lock().unwrap().push(why.clone());
+    }
+}
+
+/// Answers everybody alike.
+#[derive(Debug)]
+struct Recorded(EnrollmentResponse);
+
+impl Enroll for Recorded {
+    fn enroll(
+        &self,
+        _request: EnrollmentRequest,
+        _from: Option<SocketAddr>,
+    ) -> BoxFuture<'_, EnrollmentResponse> {
+        async { self.0.clone() }.boxed()
+    }
+
+    fn refused(&self, why: &EnrollmentError, _from: Option<SocketAddr>) {
+        panic!("a recorded request was refused: {why}");
+    }
+}
+
+/// A member that admits, and what it counts the links with members in.
+struct Office {
+    address: PeerAddress,
+    endpoint: MeshEndpoint,
+    links: Arc<AtomicUsize>,
+    serving: JoinHandle<()>,
+}
+
+impl Drop for Office {
+    fn drop(&mut self) {
+        self.serving.abort();
+    }
+}
+
+fn loopback() -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], 0))
+}
+
+fn genesis() -> Genesis {
+    Genesis::create("acme", Policy::Controlled, NOW_MS, Zeroizing::new([7; 32])).unwrap()
+}
+
+fn formation_key() -> FormationKey {
+    FormationKey::from_secret("acme", &genesis().formation_secret()).unwrap()
+}
+
+async fn endpoint(name: &str) -> MeshEndpoint {
+    let secret = endpoint_secret(genesis().formation_secret().as_slice(), name);
+    MeshEndpoint::bind(secret, loopback()).await.unwrap()
+}
+
+async fn office(desk: Arc<dyn Enroll>) -> Office {
+    let endpoint = endpoint("office").await;
+    let address = PeerAddress { id: endpoint.id(), sockets: endpoint.local_addrs() };
+    let links = Arc::new(AtomicUsize::new(0));
+    let mut acceptor = endpoint.acceptor(formation_key()).admitting(desk);
+    let counted = Arc::clone(&links);
+    let serving = tokio::spawn(async move {
+        let mut open = Vec::new();
+        while let Some(accepted) = acceptor.accept().await {
+            open.extend(accepted.ok());
+            counted.store(open.len(), Ordering::Relaxed);
+        }
+    });
+    Office { address, endpoint, links, serving }
+}
+
+fn request(token: &str) -> EnrollmentRequest {
+    let application = Application {
+        mesh_id: genesis().mesh_id(),
+        node_id: "unit-1".to_owned(),
+        requested_tier: Tier::Enterprise,
+        token: Zeroizing::new(token.as_bytes().to_vec()),
+        timestamp_ms: NOW_MS,
+    };
+    EnrollmentRequest::sign(application, &SigningKey::from_bytes(&DEVICE_KEY)).unwrap()
+}
+
+/// QUIC without anything of ours, as other implementations use it.
+async fn raw_endpoint() -> Endpoint {
+    Endpoint::builder(presets::Minimal)
+        .relay_mode(RelayMode::Disabled)
+        .clear_ip_transports()
+        .bind_addr(loopback())
+        .unwrap()
+        .secret_key(SecretKey::from_bytes(&[9; 32]))
+        .alpns(vec![ENROLL_ALPN.to_vec()])
+        .bind()
+        .await
+        .unwrap()
+}
+
+/// A device of another implementation.
+async fn raw_device(office: &Office) -> (Connection, SendStream, RecvStream, Endpoint) {
+    let endpoint = raw_endpoint().await;
+    let sockets = office.address.sockets.iter().copied().map(TransportAddr::Ip);
+    let address = EndpointAddr::from_parts(office.address.id, sockets);
+    let connection = endpoint.connect(address, ENROLL_ALPN).await.unwrap();
+    let (send, receive) = connection.open_bi().await.unwrap();
+    (connection, send, receive, endpoint)
+}
+
+fn framed(message: &[u8]) -> Vec<u8> {
+    [&u32::try_from(message.len()).unwrap().to_le_bytes(), message].concat()
+}
+
+async fn read_response(receive: &mut RecvStream) -> EnrollmentResponse {
+    let read = timeout(PATIENCE, receive.read_to_end(MESSAGE_BYTES_MAX)).await.unwrap().unwrap();
+    let (length, response) = read.split_first_chunk::<4>().unwrap();
+    assert_eq!(u32::from_le_bytes(*length) as usize, response.len());
+    EnrollmentResponse::decode(response).unwrap()
+}
+
+fn reason(response: EnrollmentResponse) -> String {
+    match response.decision {
+        Decision::Denied { reason } => reason,
+        other => panic!("expected a refusal, got {other:?}"),
+    }
+}
+
+#[tokio::test]
+async fn a_device_without_the_secret_enrols_and_joins_with_what_it_was_given() {
+    let office = office(Desk::open()).await;
+    let stranger = MeshEndpoint::bind(SecretKey::from_bytes(&[1; 32]), loopback()).await.unwrap();
+    let denied = stranger.enroll(&office.address, &request("hello")).await.unwrap();
+    assert_eq!(denied.timestamp_ms, NOW_MS);
+    assert_eq!(reason(denied), "unknown token");
+
+    let response = stranger.enroll(&office.address, &request("let me in")).await.unwrap();
+    let Decision::Approved { certificate, formation_secret } = response.decision else {
+        panic!("not admitted: {response:?}")
+    };
+    let mut bundle = CertificateBundle::new([genesis().authority_public_key()]);
+    bundle.add(*certificate, NOW_MS).unwrap();
+    assert_eq!(bundle.validate_node_id("unit-1", NOW_MS).unwrap().claims().tier, Tier::Edge);
+
+    let secret = formation_secret.unwrap();
+    let member =
+        MeshEndpoint::bind(endpoint_secret(secret.as_slice(), "unit-1"), loopback()).await.unwrap();
+    let key = FormationKey::from_secret("acme", &secret).unwrap();
+    let link = member.connect(&office.address, &key, Dialect::Versioned).await.unwrap();
+    assert_eq!(link.peer_id(), office.endpoint.id());
+    until("the link", async || office.links.load(Ordering::Relaxed), |links| *links == 1).await;
+}
+
+#[tokio::test]
+async fn a_node_that_demands_certificates_syncs_with_the_certified_key_and_closes_on_any_other() {
+    let office = office(Desk::open()).await;
+    let response = endpoint("any").await.enroll(&office.address, &request("let me in")).await;
+    let Decision::Approved { certificate, formation_secret } = response.unwrap().decision else {
+        panic!("not admitted")
+    };
+    let mut bundle = CertificateBundle::new([genesis().authority_public_key()]);
+    bundle.add(*certificate, NOW_MS).unwrap();
+    let secret = formation_secret.unwrap();
+    let mut config = NodeConfig::new("strict", "acme", secret.clone());
+    config.certified = Some(Arc::new(bundle));
+    let strict = MeshNode::start(config).await.unwrap();
+
+    let mut config = NodeConfig::new("unit-1", "acme", secret);
+    config.endpoint_key = Some(SecretKey::from_bytes(&DEVICE_KEY));
+    config.peers = vec![strict.address()];
+    let certified = MeshNode::start(config).await.unwrap();
+    let fields = serde_json::Map::from_iter([("x".to_owned(), 1.into())]);
+    let key = "docs:1".to_owned();
+    certified.write(&Change::Put { key, fields }).unwrap();
+    until("the document", async || strict.document("docs:1"), Option::is_some).await;
+
+    // The same name with the key that every member can derive from it.
+    let derived = endpoint("unit-1").await;
+    let refused =
+        derived.connect(&strict.address(), &formation_key(), Dialect::Versioned).await.unwrap_err();
+    let LinkError::Refused { code, reason } = refused else { panic!("{refused:?}") };
+    assert_eq!(code, u64::from(CLOSE_CERTIFICATE_REQUIRED));
+    assert_eq!(reason, "certificate required");
+    assert_eq!(strict.connected_peers(), [certified.id()]);
+}
+
+#[tokio::test]
+async fn what_travels_is_what_published_nodes_and_devices_send() {
+    let file = vector_file("enrollment");
+    let (device, service) = (endpoint("device").await, raw_endpoint().await);
+    let address = PeerAddress { id: service.id(), sockets: service.bound_sockets() };
+    let responses = list(&file, "responses");
+    assert!(responses.len() >= list(&file, "requests").len());
+    for (response, request) in responses.iter().zip(list(&file, "requests").iter().cycle()) {
+        let answer = EnrollmentResponse::decode(&bytes(response, "encoded")).unwrap();
+        // We ask.
+        let serving = async {
+            let connection = service.accept().await.unwrap().await.unwrap();
+            let (mut send, mut receive) = connection.accept_bi().await.unwrap();
+            let asked = receive.read_to_end(MESSAGE_BYTES_MAX).await.unwrap();
+            assert_eq!(asked, bytes(request, "stream_frame"));
+            send.write_all(&bytes(response, "stream_frame")).await.unwrap();
+            send.finish().unwrap();
+            connection.closed().await;
+        };
+        let recorded = EnrollmentRequest::decode(&bytes(request, "encoded")).unwrap();
+        let (answered, ()) = tokio::join!(device.enroll(&address, &recorded), serving);
+        assert_eq!(answered.unwrap(), answer);
+        // We are asked.
+        let office = office(Arc::new(Recorded(answer))).await;
+        let (connection, mut send, mut receive, _endpoint) = raw_device(&office).await;
+        send.write_all(&bytes(request, "stream_frame")).await.unwrap();
+        send.finish().unwrap();
+        let read = timeout(PATIENCE, receive.read_to_end(MESSAGE_BYTES_MAX)).await.unwrap();
+        assert_eq!(read.unwrap(), bytes(response, "stream_frame"));
+        connection.close(0_u32.into(), b"");
+    }
+}
+
+#[tokio::test]
+async fn a_device_that_reads_late_still_gets_its_response_and_may_close_at_once() {
+    let office = office(Desk::open()).await;
+    let (connection, mut send, mut receive, _endpoint) = raw_device(&office).await;
+    send.write_all(&framed(&request("let me in").encode())).await.unwrap();
+    send.finish().unwrap();
+    // Long after it was sent: whoever closed when it had written would have closed by now.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert!(connection.close_reason().is_none());
+    let response = read_response(&mut receive).await;
+    assert!(matches!(response.decision, Decision::Approved { .. }), "{response:?}");
+    connection.close(0_u32.into(), b"");
+}
+
+#[tokio::test]
+async fn devices_that_never_ask_never_read_or_never_close_are_ended_and_delay_nobody() {
+    let office = office(Desk::open()).await;
+    let (silent, ..) = &raw_device(&office).await;
+    let (deaf, mut send, _receive, _endpoint) = raw_device(&office).await;
+    send.write_all(&framed(&request("let me in").encode())).await.unwrap();
+    let other = endpoint("other").await;
+    let request = request("hello");
+    let asked = timeout(Duration::from_secs(5), other.enroll(&office.address, &request));
+    assert_eq!(reason(asked.await.unwrap().unwrap()), "unknown token");
+    assert!(silent.close_reason().is_none() && deaf.close_reason().is_none());
+    let patience = PATIENCE + REQUEST_TIMEOUT.max(FAREWELL_TIMEOUT);
+    timeout(patience, async { tokio::join!(silent.closed(), deaf.closed()) }).await.unwrap();
+}
+
+#[tokio::test]
+async fn what_is_no_valid_request_is_denied_with_the_reason_and_noted_but_not_decided() {
+    let desk = Desk::open();
+    let office = office(Arc::clone(&desk) as _).await;
+    let mut forged = request("let me in").encode();
+    forged[40] ^= 1;
+    let huge = vec![0; 600_000];
+    for (message, expected) in [
+        (framed(&forged), "its signature is not that of its key"),
+        (framed(b"hello"), "it ends inside its subject key"),
+        (framed(b"hello")[..7].to_vec(), "it ends inside its announced length"),
+        (framed(&huge), "600000 bytes are over the limit of 65536"),
+    ] {
+        let (_connection, mut send, mut receive, _endpoint) = raw_device(&office).await;
+        // The whole of it, before anything is read: so do most devices.
+        send.write_all(&message).await.unwrap();
+        send.finish().unwrap();
+        let reason = reason(read_response(&mut receive).await);
+        assert!(reason.contains(expected), "{reason}");
+        let noted = desk.refused.lock().unwrap().pop();
+        assert_eq!(noted.map(|why| why.to_string()), Some(reason));
+    }
+    assert_eq!(desk.asked.load(Ordering::Relaxed), 0);
+}
+
+#[tokio::test]
+async fn a_stranger_can_send_only_little_that_nobody_reads() {
+    let office = office(Desk::open()).await;
+    let (connection, ..) = &raw_device(&office).await;
+    let (mut unread, _receive) = connection.open_bi().await.unwrap();
+    let much = vec![0; STRANGER_WINDOW_BYTES as usize * 2];
+    let written = timeout(Duration::from_secs(1), unread.write_all(&much)).await;
+    assert!(written.is_err(), "{written:?}");
+}
+
+#[tokio::test]
+async fn a_member_that_does_not_admit_is_not_reached_for_enrolment() {
+    let member = endpoint("member").await;
+    let address = PeerAddress { id: member.id(), sockets: member.local_addrs() };
+    let mut acceptor = member.acceptor(formation_key());
+    let device = endpoint("device").await;
+    let request = request("let me in");
+    tokio::select! {
+        outcome = device.enroll(&address, &request) => {
+            assert!(matches!(outcome, Err(NoResponse::NotReached(_))), "{outcome:?}");
+        }
+        Some(Ok(link)) = acceptor.accept() => panic!("{link:?}"),
+    }
+}

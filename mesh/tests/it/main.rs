@@ -1,0 +1,14 @@
+//! The mesh protocol against recorded vectors, and mesh nodes over real QUIC. One binary: each further one would compile and link the same code again.
+
+#![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
+
+mod admission;
+mod certificates;
+mod devices;
+mod handshake;
+mod hostile_input;
+mod link;
+mod nodes;
+mod published;
+mod support;
+mod vectors;

@@ -1,0 +1,257 @@
+//! Nodes that treat their peers as those of peat-mesh 0.6 do.
+
+use std::time::Duration;
+
+use crate::support::nodes::{SECRET, config, converged, pair, put};
+use crate::support::raw::{self, Inbox, document, message, snapshot};
+use crate::support::wait::until;
+use iroh::Endpoint;
+use iroh::endpoint::Connection;
+use peat_gateway_mesh::dialect::Dialect;
+use peat_gateway_mesh::endpoint::{CLOSE_AUTH_FAILED, LinkError, MeshEndpoint, PeerAddress};
+use peat_gateway_mesh::identity::endpoint_secret;
+use peat_gateway_mesh::negentropy;
+use peat_gateway_mesh::node::habits::{Habits, PUBLISHED_STREAMS_MAX, PeatMesh};
+use peat_gateway_mesh::node::{Change, MeshNode, Pacing};
+use serde_json::json;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// A node of peat-mesh 0.6 to which raw peers needn't authenticate.
+async fn keyless(change: impl FnOnce(&mut PeatMesh)) -> MeshNode {
+    let mut habits = PeatMesh { dialect: Dialect::Keyless, ..PeatMesh::default() };
+    change(&mut habits);
+    let mut config = config("node-a");
+    config.habits = Habits::PeatMesh(habits);
+    config.pacing = Pacing::Unlimited;
+    MeshNode::start(config).await.unwrap()
+}
+
+fn delete(key: &str) -> Change {
+    Change::Delete { key: key.to_owned(), reason: None }
+}
+
+#[tokio::test]
+async fn they_sync_with_one_another_and_with_gentle_nodes() {
+    let published = Habits::PeatMesh(PeatMesh::default());
+    for habits in [[published; 2], [Habits::Gentle, published], [published, Habits::Gentle]] {
+        let (first, second) = pair(|config| {
+            config.pacing = Pacing::Unlimited;
+            config.habits = habits[usize::from(config.node_name == "node-b")];
+        })
+        .await;
+        for number in 0..3 {
+            for (node, name) in [(&first, "a"), (&second, "b")] {
+                put(node, &format!("sensors:{name}"), json!({"reading": number}));
+                put(node, &format!("platforms:{name}"), json!({"position": [number, 2]}));
+                put(node, &format!("messages:{name}-{number}"), json!({"text": "hi"}));
+            }
+        }
+        converged(&first, &second).await;
+        first.write(&delete("messages:a-0")).unwrap();
+        let documents = converged(&first, &second).await;
+        assert_eq!(documents.len(), 9, "{habits:?}: {documents:?}");
+        for name in ["a", "b"] {
+            assert_eq!(documents[&format!("sensors:{name}")].json, json!({"reading": 2}));
+            assert_eq!(documents[&format!("platforms:{name}")].json, json!({"position": [2, 2]}));
+        }
+        assert_eq!(first.status().malformed + second.status().malformed, 0);
+        first.stop().await;
+        second.stop().await;
+    }
+}
+
+/// Sends sync messages about as many documents, and reports how many are on their way.
+fn questions(connection: &Connection, count: usize) -> watch::Receiver<usize> {
+    let (sent, progress) = watch::channel(0);
+    let connection = connection.clone();
+    tokio::spawn(async move {
+        for number in 0..count {
+            let question = message(&format!("docs:{number}"), &mut document(1));
+            raw::send(&connection, &question).await;
+            sent.send_replace(number + 1);
+        }
+    });
+    progress
+}
+
+#[tokio::test]
+async fn a_peer_that_reads_no_answers_can_ask_no_more_after_a_hundred_questions() {
+    const ANSWERS_MAX: u32 = 10;
+    const QUESTIONS: usize = 300;
+    let node = keyless(|_| {}).await;
+    let peer = raw::endpoint([1; 32], ANSWERS_MAX).await;
+    let connection = raw::connect(&peer, &node.address()).await;
+    let mut asked = questions(&connection, QUESTIONS);
+    while timeout(Duration::from_secs(2), asked.changed()).await.is_ok() {}
+    // The node also begins streams of its own, which take the place of answers.
+    let most = PUBLISHED_STREAMS_MAX + ANSWERS_MAX;
+    let stopped_at = *asked.borrow() as u32;
+    assert!((PUBLISHED_STREAMS_MAX..=most).contains(&stopped_at), "{stopped_at} questions");
+    // Reading is all it takes.
+    let inbox = Inbox::of(&connection);
+    let last = format!("docs:{}", QUESTIONS - 1);
+    inbox.until(&last, 1).await;
+    assert_eq!(node.documents().len(), QUESTIONS);
+}
+
+#[tokio::test]
+async fn only_the_first_frame_of_a_stream_is_read() {
+    let node = keyless(|_| {}).await;
+    let peer = raw::endpoint([1; 32], 100).await;
+    let connection = raw::connect(&peer, &node.address()).await;
+    let (mut send, _receive) = connection.open_bi().await.unwrap();
+    for key in ["beacons:1", "beacons:2"] {
+        send.write_all(&snapshot(key, &mut document(1)).encode().unwrap()).await.unwrap();
+    }
+    timeout(Duration::from_secs(20), send.stopped()).await.unwrap().unwrap();
+    raw::send(&connection, &snapshot("beacons:3", &mut document(1))).await;
+    let keys = async || node.documents().into_keys().collect::<Vec<_>>();
+    let keys = until("a later stream", keys, |keys| keys.len() >= 2).await;
+    assert_eq!(keys, ["beacons:1", "beacons:3"]);
+}
+
+#[tokio::test]
+async fn every_snapshot_is_stored_again_and_bytes_are_counted() {
+    let node = keyless(|_| {}).await;
+    let peer = raw::endpoint([1; 32], 100).await;
+    let connection = raw::connect(&peer, &node.address()).await;
+    let frame = snapshot("beacons:1", &mut document(1));
+    for _ in 0..3 {
+        raw::send(&connection, &frame).await;
+    }
+    let status = until("storing", async || node.status(), |status| status.stored == 3).await;
+    assert_eq!(status.bytes_received, 3 * frame.encode().unwrap().len() as u64);
+    // It sends the document itself at its next poll.
+    until("a poll", async || node.status(), |status| status.bytes_sent > 0).await;
+}
+
+#[tokio::test]
+async fn a_request_for_everything_is_answered_with_one_batch() {
+    let node = keyless(|_| {}).await;
+    for number in 0..300 {
+        let collection = if number % 2 == 0 { "beacons" } else { "docs" };
+        put(&node, &format!("{collection}:{number}"), json!({"number": number}));
+    }
+    let peer = raw::endpoint([1; 32], 1000).await;
+    let connection = raw::connect(&peer, &node.address()).await;
+    let inbox = Inbox::of(&connection);
+    raw::send(&connection, &negentropy::empty_init()).await;
+    let batches = until("an answer", async || inbox.batches(), |batches| !batches.is_empty()).await;
+    assert_eq!(batches, [300]);
+}
+
+#[tokio::test]
+async fn snapshots_revive_deleted_documents_and_sync_messages_do_not() {
+    let node = keyless(|_| {}).await;
+    let peer = raw::endpoint([1; 32], 100).await;
+    let connection = raw::connect(&peer, &node.address()).await;
+    let keys = ["tracks:1", "docs:1"];
+    for key in keys {
+        put(&node, key, json!({"value": 1}));
+        node.write(&delete(key)).unwrap();
+    }
+    raw::send(&connection, &message("docs:1", &mut document(2))).await;
+    raw::send(&connection, &snapshot("tracks:1", &mut document(2))).await;
+    let documents = async || node.documents();
+    let documents = until("revival", documents, |documents| !documents.is_empty()).await;
+    assert_eq!(documents.into_keys().collect::<Vec<_>>(), ["tracks:1"]);
+    assert_eq!(node.tombstones().len(), 2);
+}
+
+#[tokio::test]
+async fn a_peer_that_answers_nothing_is_offered_nothing_any_more() {
+    let node = keyless(|_| {}).await;
+    for number in 0..5 {
+        put(&node, &format!("docs:{number}"), json!({"number": number}));
+    }
+    let peer = raw::endpoint([1; 32], 1000).await;
+    let connection = raw::connect(&peer, &node.address()).await;
+    let inbox = Inbox::of(&connection);
+    until("failures", async || node.status(), |status| status.blocked_peers == 1).await;
+    put(&node, "beacons:late", json!({"number": 5}));
+    let dropped = node.status().dropped;
+    // Each poll leaves out six documents.
+    until("two polls", async || node.status(), |status| status.dropped >= dropped + 12).await;
+    assert!(inbox.about("beacons:late").is_empty());
+    // It still answers, but not to requests for everything.
+    raw::send(&connection, &negentropy::empty_init()).await;
+    raw::send(&connection, &message("beacons:late", &mut document(1))).await;
+    inbox.until("beacons:late", 1).await;
+    assert!(inbox.batches().is_empty());
+}
+
+/// Connects from a runtime that is then killed: nobody tells the node.
+async fn connect_and_die(secret: [u8; 32], node: PeerAddress) -> (Connection, Endpoint) {
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
+    let connecting = runtime.spawn(async move {
+        let peer = raw::endpoint(secret, 100).await;
+        (raw::connect(&peer, &node).await, peer)
+    });
+    let dead = connecting.await.unwrap();
+    runtime.shutdown_background();
+    dead
+}
+
+#[tokio::test]
+async fn when_a_dead_connection_is_noticed_the_peer_is_forgotten_with_its_new_one() {
+    let node = keyless(|habits| habits.idle_timeout = Duration::from_secs(3)).await;
+    let _dead = connect_and_die([1; 32], node.address()).await;
+    let peer = raw::endpoint([1; 32], 100).await;
+    let alive = raw::connect(&peer, &node.address()).await;
+    let inbox = Inbox::of(&alive);
+    raw::send(&alive, &message("docs:before", &mut document(1))).await;
+    inbox.until("docs:before", 1).await;
+
+    until("forgetting", async || node.connected_peers(), Vec::is_empty).await;
+    assert_eq!(alive.close_reason(), None);
+    // What arrives is read, but the answer is dropped.
+    let dropped = node.status().dropped;
+    raw::send(&alive, &message("docs:between", &mut document(1))).await;
+    until("a dropped answer", async || node.status(), |status| status.dropped > dropped).await;
+    assert!(node.document("docs:between").is_some());
+    assert!(inbox.about("docs:between").is_empty());
+
+    let again = raw::connect(&peer, &node.address()).await;
+    inbox.read(&again);
+    raw::send(&again, &message("docs:after", &mut document(1))).await;
+    inbox.until("docs:after", 1).await;
+    assert_eq!(alive.close_reason(), None);
+}
+
+async fn member() -> MeshEndpoint {
+    let loopback = ([127, 0, 0, 1], 0).into();
+    MeshEndpoint::bind(endpoint_secret(&SECRET, "member"), loopback).await.unwrap()
+}
+
+#[tokio::test]
+async fn each_accepts_its_own_dialect_only() {
+    let dialects = [Dialect::Versioned, Dialect::Unversioned, Dialect::Named];
+    let member = member().await;
+    for theirs in dialects {
+        let node = keyless(|habits| habits.dialect = theirs).await;
+        let (address, key) = (node.address(), raw::key());
+        let speak = |ours| member.connect(&address, &key, ours);
+        speak(theirs).await.unwrap();
+        if theirs == Dialect::Unversioned {
+            // It takes our version for a part of a length.
+            let error = speak(Dialect::Versioned).await.unwrap_err();
+            let refused = matches!(error, LinkError::Refused { code, .. } if code == u64::from(CLOSE_AUTH_FAILED));
+            assert!(refused, "{error:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn in_the_unversioned_dialect_it_dials_and_says_nothing() {
+    let member = member().await;
+    let mut acceptor = member.acceptor(raw::key());
+    let mut config = config("node-a");
+    let habits = PeatMesh { dialect: Dialect::Unversioned, ..PeatMesh::default() };
+    config.habits = Habits::PeatMesh(habits);
+    config.peers = vec![PeerAddress { id: member.id(), sockets: member.local_addrs() }];
+    let node = MeshNode::start(config).await.unwrap();
+    let error = timeout(Duration::from_secs(30), acceptor.accept()).await.unwrap().unwrap();
+    let error = error.unwrap_err();
+    assert!(matches!(error, LinkError::Mute { peer, .. } if peer == node.id()), "{error:?}");
+}

@@ -1,0 +1,44 @@
+//! An event as CloudEvents 1.0 describes it; the event's own JSON is the `data`.
+
+use peat_gateway_state::ids::OrgId;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use serde_json::json;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+
+use super::Delivery;
+
+/// What the bindings for HTTP and NATS encode in a header's value, besides all that isn't ASCII.
+const ENCODED_IN_HEADERS: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'%');
+
+/// Returns the headers of the binary mode, without the type of the content: each binding has its own header for that.
+pub(super) fn headers(org: &OrgId, delivery: &Delivery) -> [(String, String); 8] {
+    attributes(org, delivery).map(|(name, value)| {
+        (format!("ce-{name}"), utf8_percent_encode(&value, ENCODED_IN_HEADERS).to_string())
+    })
+}
+
+/// Returns the JSON object of the structured mode.
+pub(super) fn structured(org: &OrgId, delivery: &Delivery) -> Vec<u8> {
+    let fields = attributes(org, delivery)
+        .map(|(name, value)| format!("\"{name}\":{}", json!(value)))
+        .join(",");
+    let head = format!("{{{fields},\"datacontenttype\":\"application/json\",\"data\":");
+    [head.as_bytes(), &delivery.body, b"}"].concat()
+}
+
+fn attributes(org: &OrgId, delivery: &Delivery) -> [(&'static str, String); 8] {
+    let observed =
+        OffsetDateTime::from_unix_timestamp_nanos(i128::from(delivery.observed_at) * 1_000_000);
+    [
+        ("specversion", "1.0".to_owned()),
+        ("id", delivery.event_id.to_string()),
+        ("source", format!("/orgs/{org}/formations/{}", delivery.app)),
+        ("type", format!("dev.peat.document.{}.v1", delivery.kind)),
+        ("subject", delivery.document.to_string()),
+        ("time", observed.ok().and_then(|at| at.format(&Rfc3339).ok()).unwrap_or_default()),
+        ("partitionkey", delivery.document.to_string()),
+        // The extension orders sequences as texts.
+        ("sequence", format!("{:020}", delivery.sequence)),
+    ]
+}

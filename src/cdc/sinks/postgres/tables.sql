@@ -1,0 +1,35 @@
+CREATE TABLE IF NOT EXISTS {schema}.events (
+    sequence          bigint      NOT NULL,
+    event_id          text        NOT NULL,
+    org_id            text        NOT NULL,
+    app_id            text        NOT NULL,
+    document_id       text        NOT NULL,
+    document_sequence bigint      NOT NULL,
+    kind              text        NOT NULL,
+    change_hash       text        NOT NULL,
+    actor_id          text        NOT NULL,
+    observed_at       timestamptz NOT NULL,
+    patches           jsonb,
+    -- The sequence comes first, so that new rows go to the end of the index.
+    PRIMARY KEY (sequence, event_id)
+);
+
+CREATE TABLE IF NOT EXISTS {schema}.documents (
+    org_id           text        NOT NULL,
+    app_id           text        NOT NULL,
+    document_id      text        NOT NULL,
+    -- The document's newest row in `events`.
+    sequence         bigint      NOT NULL,
+    event_id         text        NOT NULL,
+    -- The newest event that the content contains: above `sequence` while the sink is behind.
+    content_sequence bigint      NOT NULL,
+    modified_at      timestamptz NOT NULL,
+    deleted          boolean     NOT NULL,
+    content          jsonb,
+    PRIMARY KEY (org_id, app_id, document_id)
+);
+
+CREATE TABLE IF NOT EXISTS {schema}.positions (
+    writer   text   PRIMARY KEY,
+    sequence bigint NOT NULL
+);

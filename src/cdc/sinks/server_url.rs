@@ -1,0 +1,87 @@
+//! The setting `url` of a sink.
+
+use peat_gateway_cluster::saved_text::trim;
+use peat_gateway_state::record::SINK_TEXT_BYTES_MAX;
+use percent_encoding::percent_decode_str;
+use reqwest::Url;
+
+use super::Invalid;
+use super::credentials::{SecretText, SinkCredentials};
+
+/// Reads an absolute URL of one of these schemes, with a host and without a password.
+pub(super) fn parse_with_user(text: &str, schemes: &[&str]) -> Result<Url, Invalid> {
+    check_length(text)?;
+    let url = Url::parse(text).map_err(|error| refuse(&format!("must be absolute: {error}")))?;
+    if !schemes.contains(&url.scheme()) {
+        return Err(refuse(&format!("must begin with {}://", schemes.join(":// or "))));
+    }
+    // An encoded host would be the path of a socket on the gateway's own machine.
+    if url.host_str().is_none_or(|host| host.is_empty() || host.contains(['%', ','])) {
+        return Err(refuse("must name one host"));
+    }
+    match (url.password(), url.fragment()) {
+        (Some(_), _) => Err(holds_credentials()),
+        (_, Some(_)) => Err(refuse("must not have a fragment")),
+        (None, None) => Ok(url),
+    }
+}
+
+/// As [`parse_with_user`], for servers that take the user's place for a token.
+pub(super) fn parse(text: &str, schemes: &[&str]) -> Result<Url, Invalid> {
+    let url = parse_with_user(text, schemes)?;
+    if url.username().is_empty() { Ok(url) } else { Err(holds_credentials()) }
+}
+
+/// Refuses a URL, or a list of them, that is too long to be stored.
+pub(super) fn check_length(text: &str) -> Result<(), Invalid> {
+    match text.len() <= SINK_TEXT_BYTES_MAX {
+        true => Ok(()),
+        false => Err(refuse(&format!("must have at most {SINK_TEXT_BYTES_MAX} bytes"))),
+    }
+}
+
+/// Returns a URL without its password, which moves to the credentials unless they have one.
+pub(super) fn without_password(text: &str, credentials: &mut Option<SinkCredentials>) -> String {
+    if let Ok(mut url) = Url::parse(trim(text))
+        && let Some(password) = url.password().map(decoded).map(SecretText::new)
+        && url.set_password(None).is_ok()
+    {
+        credentials.get_or_insert_default().password.get_or_insert(password);
+        return url.into();
+    }
+    trim(text).to_owned()
+}
+
+/// Returns the user that the credentials name, else the URL's.
+pub(super) fn user(url: &Url, credentials: &SinkCredentials) -> Option<String> {
+    let given = credentials.user.as_ref().map(|user| user.expose().to_owned());
+    given.or_else(|| Some(decoded(url.username())).filter(|user| !user.is_empty()))
+}
+
+/// Returns a part of a URL without its percent signs.
+pub(super) fn decoded(part: &str) -> String {
+    percent_decode_str(part).decode_utf8_lossy().into_owned()
+}
+
+/// Returns a URL's host, an IPv6 address without its brackets.
+pub(super) fn host(url: &Url) -> &str {
+    url.host_str().unwrap_or_default().trim_matches(['[', ']'])
+}
+
+/// Returns scheme, host and port of a URL; a text that is no URL stands for itself.
+pub(super) fn origin(text: &str) -> String {
+    Url::parse(text.trim()).map_or_else(
+        |_| text.to_owned(),
+        |url| format!("{} {} {:?}", url.scheme(), host(&url), url.port_or_known_default()),
+    )
+}
+
+/// Refuses the URL.
+pub(super) fn refuse(predicate: &str) -> Invalid {
+    Invalid::new("url", format!("the URL {predicate}"))
+}
+
+/// The URL stands in clear in the state and in answers.
+fn holds_credentials() -> Invalid {
+    refuse("must not hold credentials; use the field credentials")
+}

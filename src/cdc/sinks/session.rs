@@ -1,0 +1,74 @@
+//! Destinations with one lane and one connection, which is made anew after every failure.
+
+use std::future::Future;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use tokio::sync::Mutex;
+
+use super::destination::ANSWER_TIMEOUT;
+use super::{Delivery, Destination, Failure, Receipt, Shape};
+
+/// A server that takes batches over one connection.
+pub(super) trait Server: Send + Sync + Sized + 'static {
+    /// Most events of one batch.
+    const BATCH_EVENTS_MAX: usize;
+
+    /// What is kept from one successful batch to the next.
+    type Connection: Send;
+
+    /// Connects and signs in.
+    fn connect(&self) -> impl Future<Output = Result<Self::Connection, Failure>> + Send;
+
+    /// Stores a batch.
+    fn write(
+        &self,
+        connection: &mut Self::Connection,
+        batch: &[Delivery],
+    ) -> impl Future<Output = Result<Receipt, Failure>> + Send;
+
+    /// Returns the destination that delivers to this server.
+    fn into_destination(self) -> Arc<dyn Destination> {
+        Arc::new(Session { server: self, connection: Mutex::default() })
+    }
+}
+
+/// Most bytes of one batch.
+const BATCH_BYTES_MAX: usize = 4 << 20;
+
+struct Session<S: Server> {
+    server: S,
+    connection: Mutex<Option<S::Connection>>,
+}
+
+impl<S: Server> Destination for Session<S> {
+    fn shape(&self) -> Shape {
+        Shape {
+            lanes: 1,
+            attempts_max: 1,
+            batch_events: S::BATCH_EVENTS_MAX,
+            batch_bytes: BATCH_BYTES_MAX,
+        }
+    }
+
+    fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
+        Box::pin(async move {
+            // An attempt that fails or is dropped takes the connection along: nothing of the attempt may be sent later.
+            let kept = self.connection.lock().await.take();
+            let mut connection = match kept {
+                Some(connection) => connection,
+                None => in_time(Box::pin(self.server.connect())).await?,
+            };
+            let receipt = self.server.write(&mut connection, batch).await?;
+            *self.connection.lock().await = Some(connection);
+            Ok(receipt)
+        })
+    }
+}
+
+/// Waits for a server's answer, for [`ANSWER_TIMEOUT`] at most.
+pub(super) async fn in_time<T>(
+    answer: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    tokio::time::timeout(ANSWER_TIMEOUT, answer).await.map_err(|_| Failure::silence())?
+}

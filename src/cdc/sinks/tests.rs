@@ -1,0 +1,181 @@
+//! Tests of the kinds' rules; no server takes part.
+
+use peat_gateway_state::record::SinkKind;
+use serde_json::{Value, json};
+
+use super::{Invalid, NodeSettings, SinkType};
+
+fn check(kind: &SinkKind, node: &NodeSettings) -> Result<(), Invalid> {
+    SinkType::read(kind)?.check(node)
+}
+
+fn stays_with_server(new: &SinkKind, old: &SinkKind) -> bool {
+    SinkType::read(new).unwrap().stays_with_servers_of(&SinkType::read(old).unwrap())
+}
+
+fn described(kind: &str, settings: Value) -> SinkKind {
+    serde_json::from_value::<SinkType>(json!({ kind: settings })).unwrap().stored()
+}
+
+fn kafka(brokers: &str, tls: bool, sasl: &str) -> SinkKind {
+    described("Kafka", json!({ "topic": "t", "brokers": brokers, "tls": tls, "sasl": sasl }))
+}
+
+fn redis(url: &str) -> SinkKind {
+    described("Redis", json!({ "url": url, "stream": "s" }))
+}
+
+fn postgres(url: &str) -> SinkKind {
+    described("Postgres", json!({ "url": url }))
+}
+
+fn webhook(url: &str) -> SinkKind {
+    SinkKind::Webhook { url: url.to_owned() }
+}
+
+#[test]
+fn webhooks_may_not_name_the_gateways_own_surroundings() {
+    let allowed = NodeSettings { webhook_allow_private: true, ..NodeSettings::default() };
+    for url in [
+        "http://127.0.0.1/",
+        "http://127.1/",
+        "http://2130706433/",
+        "http://0x7f.1/",
+        "http://0177.0.0.1/",
+        "http://localhost:8080/",
+        "http://LOCALHOST./",
+        "http://a.localhost/",
+        "http://0.0.0.0/",
+        "http://10.1.2.3/",
+        "http://172.16.0.1/",
+        "http://192.168.1.1/",
+        "http://169.254.169.254/latest/meta-data/",
+        "http://100.64.0.1/",
+        "http://224.0.0.1/",
+        "http://[::1]/",
+        "http://[::]/",
+        "http://[::ffff:127.0.0.1]/",
+        "http://[64:ff9b::7f00:1]/",
+        "http://[2002:7f00:1::]/",
+        "http://[fe80::1]/",
+        "http://[fc00::1]/",
+        "http://[ff02::1]/",
+    ] {
+        let error = check(&webhook(url), &NodeSettings::default()).unwrap_err();
+        assert_eq!(error.field, "url", "{url}");
+        assert!(check(&webhook(url), &allowed).is_ok(), "{url}");
+    }
+    for url in ["https://example.com/a?b=c", "http://93.184.216.34:8080/", "http://[2606:4700::1]/"]
+    {
+        assert!(check(&webhook(url), &NodeSettings::default()).is_ok(), "{url}");
+    }
+}
+
+#[test]
+fn malformed_destinations_are_refused_whatever_is_allowed() {
+    let nats = |url: &str, prefix: &str| SinkKind::Nats {
+        url: url.to_owned(),
+        subject_prefix: prefix.to_owned(),
+    };
+    let long = format!("https://example.com/{}", "a".repeat(2048));
+    for kind in [
+        webhook(""),
+        webhook("example.com"),
+        webhook("ftp://example.com/"),
+        webhook("file:///etc/passwd"),
+        webhook("https://user:password@example.com/"),
+        webhook("https://example.com/#fragment"),
+        webhook(&long),
+        described("Webhook", json!({ "url": "https://example.com/", "batch_max": 0 })),
+        described(
+            "Webhook",
+            json!({ "url": "https://example.com/", "batch_max": 2, "format": "cloudevents_binary" }),
+        ),
+        described("File", json!({ "name": "a", "rotate_ms": 1 })),
+        described("Kafka", json!({ "topic": "a b", "brokers": "a:1" })),
+        described("Postgres", json!({ "url": "postgres://u@a/d", "schema": "a\"; DROP" })),
+        kafka("", false, "PLAIN"),
+        kafka("a", false, "PLAIN"),
+        kafka("u:s3cret@a:1", false, "PLAIN"),
+        redis("unix:///run/redis"),
+        redis("rediss://a/#insecure"),
+        redis("redis://a,redis://b"),
+        postgres("postgres://u@%2Frun%2Fpostgresql/d"),
+        postgres("postgres://u@a/d?host=/run"),
+        postgres("postgres://u@a/d?password=s3cret"),
+        nats("http://example.com:4222", "cdc"),
+        nats("nats://user:password@example.com:4222", "cdc"),
+        nats("nats://example.com:4222/path", "cdc"),
+        nats("nats://a.example:4222,http://b.example:4222", "cdc"),
+        nats("", ""),
+        nats("", "a..b"),
+        nats("", ".a"),
+        nats("", "a.*"),
+        nats("", "a.>"),
+        nats("", "a b"),
+        SinkKind::File { name: "../escape".to_owned() },
+        SinkKind::File { name: String::new() },
+    ] {
+        let error =
+            check(&kind, &NodeSettings { webhook_allow_private: true, ..NodeSettings::default() })
+                .unwrap_err();
+        assert!(!error.field.is_empty() && !error.why.contains("s3cret"), "{kind:?}: {error}");
+    }
+    let list = nats("nats://a.example:4222, nats://b.example:4222", "cdc");
+    for kind in [nats("", "cdc"), nats("tls://10.0.0.1:4222", "a.b-c_d"), list] {
+        assert!(check(&kind, &NodeSettings::default()).is_ok(), "{kind:?}");
+    }
+}
+
+#[test]
+fn credentials_stay_with_the_servers_that_have_them() {
+    let nats = |url: &str| SinkKind::Nats { url: url.to_owned(), subject_prefix: "cdc".to_owned() };
+    let file = || SinkKind::File { name: "out".to_owned() };
+    for (new, old) in [
+        (webhook("https://a.example/new"), webhook("https://A.example:443/old")),
+        (nats("nats://b:4222"), nats("nats://a:4222, nats://b:4222")),
+        (nats(""), nats("")),
+        (file(), file()),
+        (kafka("b:1", true, "PLAIN"), kafka("a:1,b:1", true, "PLAIN")),
+        (redis("redis://a/1"), redis("redis://a")),
+        (postgres("postgres://a/new"), postgres("postgres://a/old")),
+    ] {
+        assert!(stays_with_server(&new, &old), "{new:?} {old:?}");
+    }
+    for (new, old) in [
+        (webhook("http://a.example/"), webhook("https://a.example/")),
+        (webhook("https://b.example/"), webhook("https://a.example/")),
+        (nats("nats://a:4222,nats://c:4222"), nats("nats://a:4222,nats://b:4222")),
+        (nats("nats://a:4222"), nats("")),
+        (nats("nats://a:4222"), webhook("https://a.example/")),
+        (webhook("https://a.example/"), file()),
+        (kafka("a:1,b:1", true, "PLAIN"), kafka("a:1", true, "PLAIN")),
+        (kafka("a:1", true, "PLAIN"), kafka("", true, "PLAIN")),
+        (kafka("a:1", false, "PLAIN"), kafka("a:1", true, "PLAIN")),
+        (kafka("a:1", false, "PLAIN"), kafka("a:1", false, "SCRAM-SHA-512")),
+        (redis("redis://a:1"), redis("rediss://a:1")),
+        (redis("redis://b"), redis("redis://a")),
+        (postgres("postgres://b/d"), postgres("postgres://a/d")),
+        (postgres("postgres://a/d"), postgres("postgres://a/d?sslmode=require")),
+    ] {
+        assert!(!stays_with_server(&new, &old), "{new:?} {old:?}");
+    }
+}
+
+#[test]
+fn settings_are_stored_tidy_and_a_password_in_a_url_moves_to_the_credentials() {
+    for (given, stored, password) in [
+        (postgres(" postgres://u:p%40ss@a/d\r\n"), postgres("postgres://u@a/d"), Some("p@ss")),
+        (redis("redis://:pass@a:1"), redis("redis://a:1"), Some("pass")),
+        (kafka("a:1; b:1,", false, "plain"), kafka("a:1,b:1", false, "PLAIN"), None),
+        (webhook("https://a.example/ "), webhook("https://a.example/"), None),
+    ] {
+        let (mut settings, mut credentials) = (SinkType::read(&given).unwrap(), None);
+        settings.kind_mut().tidy(&mut credentials);
+        assert_eq!(settings.stored(), stored);
+        assert_eq!(
+            credentials.unwrap_or_default().password.as_ref().map(|text| text.expose()),
+            password
+        );
+    }
+}

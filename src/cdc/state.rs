@@ -1,0 +1,50 @@
+//! The state of a sink, as any node reads it from the replicated records.
+
+use peat_gateway_state::record::{Cursor, HaltCause, Sink};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// How delivery to a sink goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum SinkState {
+    /// The destination takes what it is sent.
+    Running,
+    /// The sink has dead letters; all other documents go on.
+    Refusing,
+    /// The destination takes nothing now, and is tried again.
+    Waiting,
+    /// An operator paused the sink.
+    Paused,
+    /// The gateway stopped the sink before it could hold up others.
+    Suspended,
+    /// The destination is gone, or failed for five days.
+    Off,
+}
+
+impl SinkState {
+    /// Returns the state of a sink.
+    pub fn of(sink: &Sink, cursor: &Cursor) -> Self {
+        match sink.halt.map(|halt| halt.cause) {
+            Some(HaltCause::Behind | HaltCause::LettersFull) => Self::Suspended,
+            Some(HaltCause::Gone | HaltCause::Failing) => Self::Off,
+            Some(HaltCause::Paused) => Self::Paused,
+            None if !sink.enabled => Self::Paused,
+            None if cursor.trouble.is_some() => Self::Waiting,
+            None if cursor.letters.is_some() => Self::Refusing,
+            None => Self::Running,
+        }
+    }
+
+    /// Returns the state's name in the API and in metrics.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Refusing => "refusing",
+            Self::Waiting => "waiting",
+            Self::Paused => "paused",
+            Self::Suspended => "suspended",
+            Self::Off => "off",
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! What a sink's settings and credentials go through before they are proposed.
+
+use peat_gateway_state::command::DELIVERY_FROM;
+use peat_gateway_state::ids::{OrgId, SinkId};
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::query;
+use peat_gateway_state::record::{SealedSecret, Sink, SinkKind};
+
+use crate::cdc::sinks::credentials::{SecretText, SinkCredentials, fresh_signing_secret};
+use crate::cdc::sinks::{Invalid, SinkType};
+use crate::keys::SecretKind;
+use crate::service::{Call, Error, Kind, Service, binding, seal_domain};
+
+impl Service {
+    /// Tidies and checks a sink's settings. A password among them moves to the credentials.
+    pub(super) fn checked_type(
+        &self,
+        given: &SinkKind,
+        credentials: &mut Option<SinkCredentials>,
+    ) -> Result<SinkType, Error> {
+        let refuse = |invalid| {
+            refusal(code::INVALID_SINK_TYPE, &format!("/sink_type/{}", given.name()), invalid)
+        };
+        let mut settings = SinkType::read(given).map_err(refuse)?;
+        settings.kind_mut().tidy(credentials);
+        settings.check(&self.settings.sinks).map_err(refuse)?;
+        Ok(settings)
+    }
+
+    /// Reads a sink and its sealed credentials.
+    pub(super) async fn stored(
+        &self,
+        call: &Call,
+        org: &OrgId,
+        sink: &SinkId,
+    ) -> Result<Option<Stored>, Error> {
+        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        let Some(sink) = query::sink(snapshot.reader(), org, sink)? else {
+            return Ok(None);
+        };
+        let sealed = query::sink_credentials(snapshot.reader(), org, &sink.sink_id)?;
+        Ok(Some(Stored { sink, sealed, seal_domain: seal_domain(&snapshot)? }))
+    }
+
+    /// Seals what an update makes of the stored credentials; `None` where they stay.
+    pub(super) async fn new_credentials(
+        &self,
+        call: &Call,
+        stored: &Stored,
+        kind: Option<&SinkType>,
+        given: Option<SinkCredentials>,
+    ) -> Result<(Option<SealedSecret>, Option<SecretText>), Error> {
+        let old = self.open(stored).await?;
+        let before = SinkType::read(&stored.sink.sink_type).map_err(Error::internal)?;
+        let kind = kind.unwrap_or(&before);
+        let Some(given) = given else {
+            if !kind.stays_with_servers_of(&before)
+                && old.as_ref().is_some_and(SinkCredentials::are_sent)
+            {
+                // Else whoever may change a sink, but doesn't know its token, could have it sent to them.
+                return Err(Error::field(
+                    "credentials_required",
+                    "/credentials",
+                    "the sink moves to another server, or reaches it in another way: give its credentials again",
+                ));
+            }
+            if old.is_none() {
+                // The new settings may need credentials.
+                complete(None, Vec::new(), kind)?;
+            }
+            return Ok((None, None));
+        };
+        let had_some = old.is_some();
+        let old_secrets = old.map(|old| old.signing_secrets).unwrap_or_default();
+        let (credentials, made) = complete(Some(given), old_secrets, kind)?;
+        let Some(credentials) = credentials else {
+            if had_some {
+                // A command can replace a sealed row, not delete it.
+                return Err(Error::field(
+                    "invalid_credentials",
+                    "/credentials",
+                    "credentials can be replaced but not taken away; create a new sink",
+                ));
+            }
+            return Ok((None, None));
+        };
+        let version = stored.sealed.as_ref().map_or(0, |sealed| sealed.record_version) + 1;
+        let Sink { org_id, sink_id, .. } = &stored.sink;
+        let sealed = self.seal(call, org_id, sink_id, version, &credentials).await?;
+        Ok((Some(sealed), made))
+    }
+
+    /// Seals credentials for one version of a sink's record.
+    pub(super) async fn seal(
+        &self,
+        call: &Call,
+        org: &OrgId,
+        sink: &SinkId,
+        record_version: u64,
+        credentials: &SinkCredentials,
+    ) -> Result<SealedSecret, Error> {
+        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        let seal_domain = seal_domain(&snapshot)?;
+        // `apply` can't look into what is sealed, so the version is checked here.
+        let version = query::settings(snapshot.reader())?.map(|settings| settings.version);
+        if credentials.have_certificates() && version < Some(DELIVERY_FROM) {
+            let detail = format!(
+                "a sink's certificates need cluster version {DELIVERY_FROM}: finish the upgrade"
+            );
+            return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
+        }
+        drop(snapshot);
+        let kind = SecretKind::SinkCredentials;
+        let bound = binding(seal_domain, org, kind, sink.as_str(), record_version);
+        let envelope = self.keyring.seal(&bound, &credentials.encode()).await?;
+        Ok(SealedSecret { envelope, record_version })
+    }
+
+    /// Opens a sink's credentials; `None` where it has none.
+    pub(super) async fn open(&self, stored: &Stored) -> Result<Option<SinkCredentials>, Error> {
+        let Some(sealed) = &stored.sealed else {
+            return Ok(None);
+        };
+        let Sink { org_id, sink_id, .. } = &stored.sink;
+        let kind = SecretKind::SinkCredentials;
+        let bound =
+            binding(stored.seal_domain, org_id, kind, sink_id.as_str(), sealed.record_version);
+        let opened = self.keyring.open(&bound, &sealed.envelope).await?;
+        SinkCredentials::decode(&opened).map(Some).map_err(Error::internal)
+    }
+
+    /// The signing secret that a sink was created with; `None` once it was changed or deleted.
+    pub(super) async fn first_secret(
+        &self,
+        sink: &Sink,
+        index: u64,
+    ) -> Result<Option<SecretText>, Error> {
+        let snapshot = self.read_newest(index).await?;
+        let sealed = query::sink_credentials(snapshot.reader(), &sink.org_id, &sink.sink_id)?;
+        let Some(sealed) = sealed.filter(|sealed| sealed.record_version == 1) else {
+            return Ok(None);
+        };
+        let seal_domain = seal_domain(&snapshot)?;
+        drop(snapshot);
+        let stored = Stored { sink: sink.clone(), sealed: Some(sealed), seal_domain };
+        let opened = self.open(&stored).await?.unwrap_or_default();
+        Ok(opened.signing_secrets.into_iter().next())
+    }
+}
+
+/// A sink as an update finds it.
+pub(super) struct Stored {
+    pub(super) sink: Sink,
+    sealed: Option<SealedSecret>,
+    seal_domain: [u8; 16],
+}
+
+/// Checks credentials for a sink. A sink that signs gets its secret: the given one, else the old one, else a new one, which is
+/// returned too.
+pub(super) fn complete(
+    given: Option<SinkCredentials>,
+    old_secrets: Vec<SecretText>,
+    settings: &SinkType,
+) -> Result<(Option<SinkCredentials>, Option<SecretText>), Error> {
+    let checked = given.unwrap_or_default().checked(settings.kind());
+    let mut credentials =
+        checked.map_err(|invalid| refusal("invalid_credentials", "/credentials", invalid))?;
+    let mut made = None;
+    if settings.kind().credential_fields().contains(&"signing_secret")
+        && credentials.signing_secrets.is_empty()
+    {
+        if old_secrets.is_empty() {
+            made =
+                Some(fresh_signing_secret().map_err(|error| Error::internal(error.to_string()))?);
+        }
+        credentials.signing_secrets = old_secrets.into_iter().chain(made.clone()).collect();
+    }
+    Ok((Some(credentials).filter(|credentials| *credentials != SinkCredentials::default()), made))
+}
+
+fn refusal(code: &'static str, object: &str, Invalid { field, why }: Invalid) -> Error {
+    Error::field(code, format!("{object}/{field}").trim_end_matches('/'), why)
+}

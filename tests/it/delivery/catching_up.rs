@@ -1,0 +1,144 @@
+//! Sinks that begin or go on elsewhere than at their cursor: by content, after a seek, through a filter.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::{LIMIT, noise, play};
+use crate::support::deliveries::text;
+use crate::support::wait_for;
+use crate::support::webhook::Receiver;
+
+/// Replays events as a receiver would, and returns each document's value. No event may be older than what the receiver has,
+/// and no change may follow a gap.
+pub(super) fn replayed(events: &[Value]) -> BTreeMap<String, Value> {
+    let (mut seen, mut positions, mut values) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    for event in events {
+        if let Some(first) = seen.insert(text(event, "event_id"), event) {
+            assert_eq!(first, event, "a repetition differs");
+            continue;
+        }
+        let (document, position) =
+            (text(event, "document_id"), event["document_sequence"].as_u64().expect("a number"));
+        let before = positions.insert(document.clone(), position).unwrap_or(0);
+        assert!(before <= position, "{event} is older than {before}");
+        match text(event, "kind").as_str() {
+            "snapshot" => values.insert(document, event["patches"]["value"].clone()),
+            "tombstone" => values.remove(&document),
+            _ => {
+                assert_eq!(position, before + 1, "a gap before {event}");
+                values.insert(document, event["patches"][0]["value"].clone())
+            }
+        };
+    }
+    values
+}
+
+#[test]
+fn a_new_sink_gets_each_document_and_goes_on_without_a_gap_while_the_leader_dies() {
+    play(3, async |mut scene| {
+        scene.any.patch("/cluster/settings", &json!({ "journal_retention_ms": 0 })).await;
+        let witness = scene.create(json!({ "sink_type": { "File": { "name": "events" } } })).await;
+        scene.write(300, 1);
+        scene.write(300, 2);
+        scene.reaches(&witness, 600, 0).await;
+        let receiver = Receiver::start().await;
+        receiver.hold_after(100);
+        let sink = scene.webhook(&receiver, "--from-snapshot");
+        scene
+            .until(&sink, "cursor", |cursor| {
+                cursor["acknowledged"].as_u64() > Some(0) && receiver.waiting() > 0
+            })
+            .await;
+        assert_eq!(scene.sink(&format!("status {sink}")).json()["catching_up"], true);
+        scene.write(150, 3);
+        scene.field.delete("sensors:299");
+        scene.reaches(&witness, 751, 0).await;
+        let leader = scene.cluster.leader().await;
+        scene.cluster.nodes[leader].kill();
+        receiver.release();
+        scene.reaches(&sink, 751, 0).await;
+        scene.write(50, 4);
+        scene.reaches(&sink, 801, 0).await;
+        let value = |number| 2 + u64::from(number < 150) + u64::from(number < 50);
+        let expected =
+            (0..299).map(|number| (format!("sensors:{number}"), json!(value(number)))).collect();
+        assert_eq!(replayed(&receiver.events()), expected);
+    });
+}
+
+#[test]
+fn a_refused_snapshot_that_is_larger_than_a_command_becomes_a_dead_letter() {
+    play(1, async |scene| {
+        let witness = scene.create(json!({ "sink_type": { "File": { "name": "events" } } })).await;
+        let poison = format!("poison {}", noise(1_200_000));
+        scene.write(3, 1);
+        scene.field.put("sensors:1", poison.as_str());
+        scene.reaches(&witness, 4, 0).await;
+        let receiver = Receiver::start().await;
+        receiver.refuse(Some("poison"));
+        let sink = scene.webhook(&receiver, "--from-snapshot");
+        scene.reaches(&sink, 4, 1).await;
+        scene.write(3, 2);
+        scene.reaches(&sink, 7, 2).await;
+        receiver.refuse(None);
+        scene.sink(&format!("letters redrive {sink} --all")).json();
+        scene.reaches(&sink, 7, 0).await;
+        assert!(receiver.events().iter().any(|event| event["patches"]["value"] == poison));
+        assert_eq!(replayed(&receiver.events()).into_values().collect::<Vec<_>>(), [2, 2, 2]);
+    });
+}
+
+#[test]
+fn a_seek_repeats_or_skips_and_a_filter_chooses_by_kind_and_key() {
+    play(1, async |scene| {
+        let (receiver, filtered) = (Receiver::start().await, Receiver::start().await);
+        let sink = scene.webhook(&receiver, "--requests-max 1");
+        let deletions = scene.webhook(&filtered, "--kind Tombstone --key-prefix sensors:1");
+        for value in 1..=4 {
+            scene.write(1, value);
+            scene.reaches(&sink, value, 0).await;
+        }
+        let second = receiver.events()[1]["timestamp_ms"].clone();
+        for (to, expected) in [
+            (json!({ "sequence": 3 }), &[3, 4][..]),
+            (json!({ "time_ms": second }), &[2, 3, 4]),
+            (json!("beginning"), &[1, 2, 3, 4]),
+            (json!("snapshot"), &[4]),
+        ] {
+            let before = receiver.events().len();
+            scene.any.create(&format!("/orgs/acme/sinks/{sink}/seek"), &json!({ "to": to })).await;
+            scene.reaches(&sink, 4, 0).await;
+            let again: Vec<_> =
+                receiver.events()[before..].iter().map(|event| event["sequence"].clone()).collect();
+            assert_eq!(again, expected, "{to}");
+        }
+        assert!(scene.sink(&format!("seek {sink} --sequence 99")).failed(4).contains("1 to 5"));
+
+        scene.sink(&format!("pause {sink}")).json();
+        wait_for("the end of the sink's worker", LIMIT, || async {
+            let metrics = scene.any.get("/metrics").await?.body;
+            let cursor = metrics
+                .lines()
+                .find(|line| line.starts_with("peat_cdc_cursor") && line.contains(&sink));
+            cursor.map_or(Ok(()), |line| Err(line.to_owned()))
+        })
+        .await;
+        scene.write(2, 5);
+        scene.reaches(&deletions, 6, 0).await;
+        scene.sink(&format!("seek {sink} --to end")).json();
+        scene.sink(&format!("resume {sink}")).json();
+        let before = receiver.events().len();
+        scene.field.delete("sensors:0");
+        scene.field.delete("sensors:1");
+        scene.reaches(&sink, 8, 0).await;
+        scene.reaches(&deletions, 8, 0).await;
+        assert_eq!(receiver.events().len(), before + 2);
+        let chosen: Vec<_> = filtered
+            .events()
+            .iter()
+            .map(|event| text(event, "kind") + " " + &text(event, "document_id"))
+            .collect();
+        assert_eq!(chosen, ["tombstone sensors:1"]);
+    });
+}

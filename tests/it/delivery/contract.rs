@@ -1,0 +1,178 @@
+//! What every kind of sink promises, with all of them side by side against their real servers (INV-3).
+
+use std::collections::BTreeMap;
+
+use axum::http::StatusCode;
+use serde_json::{Value, json};
+
+use super::{Scene, noise, play};
+use crate::support::deliveries::{check_sink, file_lines, text};
+use crate::support::sink_servers::{Kind, Server};
+use crate::support::webhook::Receiver;
+
+const DOCUMENTS: u64 = 20;
+/// More than the servers take in one event at first.
+const POISON_BYTES: usize = 1_500_000;
+
+/// What a sink delivers to.
+enum Target {
+    Server(Server),
+    Webhook(Receiver),
+}
+
+impl Target {
+    fn go_down(&mut self) {
+        match self {
+            Target::Server(server) => server.kill(),
+            Target::Webhook(receiver) => receiver.fail(Some(StatusCode::FORBIDDEN)),
+        }
+    }
+
+    /// Makes the target refuse the poison, as Kafka and NATS do by themselves; returns what its refusal names.
+    fn become_strict(&self) -> &'static str {
+        let server = match self {
+            Target::Server(server) => server,
+            Target::Webhook(receiver) => {
+                receiver.refuse(Some("poison"));
+                return "422";
+            }
+        };
+        match server.kind {
+            Kind::Kafka => "max.message.bytes",
+            Kind::Nats => "max payload",
+            Kind::Redis => {
+                server.ask(&["CONFIG", "SET", "proto-max-bulk-len", "1mb"]);
+                "proto-max-bulk-len"
+            }
+            Kind::Postgres => {
+                server.ask(&["ALTER TABLE peat.events ADD CONSTRAINT small CHECK (length(patches::text) < 1000)"]);
+                "small"
+            }
+        }
+    }
+
+    /// Brings the target back, such that it takes the poison.
+    async fn come_back(&mut self) {
+        let server = match self {
+            Target::Server(server) => server,
+            Target::Webhook(receiver) => {
+                receiver.refuse(None);
+                return receiver.fail(None);
+            }
+        };
+        match server.kind {
+            Kind::Kafka => server.write("settings", "message.max.bytes=4000000"),
+            Kind::Nats => server.write("settings", "max_payload: 4MB"),
+            Kind::Redis | Kind::Postgres => {}
+        }
+        server.restart().await;
+        if server.kind == Kind::Postgres {
+            server.ask(&["ALTER TABLE peat.events DROP CONSTRAINT small"]);
+        }
+    }
+
+    async fn events(&self) -> Vec<Vec<u8>> {
+        match self {
+            Target::Server(server) => server.events().await,
+            Target::Webhook(receiver) => {
+                receiver.events().iter().map(|event| event.to_string().into()).collect()
+            }
+        }
+    }
+}
+
+type Sinks = [(String, Target)];
+
+#[test]
+fn every_kind_of_sink_keeps_the_contract() {
+    play(3, async |scene| {
+        let file = scene.create(json!({ "sink_type": { "File": { "name": "events" } } })).await;
+        let mut sinks = create_all(&scene).await;
+        scene.write(DOCUMENTS, 1);
+        all_reach(&scene, &sinks, DOCUMENTS, 0).await;
+        poison_holds_up_its_document_only(&scene, &sinks).await;
+        an_outage_of_a_minute_is_shown_and_waited_for(&scene, &mut sinks).await;
+        for (sink, _) in &sinks {
+            scene.sink(&format!("pause {sink}")).json();
+            scene.becomes(sink, "paused").await;
+        }
+        scene.write(DOCUMENTS, 4);
+        for (sink, _) in &sinks {
+            scene.sink(&format!("resume {sink}")).json();
+            assert_eq!(scene.sink(&format!("letters redrive {sink} --all")).json()["letters"], 1);
+        }
+        all_reach(&scene, &sinks, 4 * DOCUMENTS + 1, 0).await;
+        scene.reaches(&file, 4 * DOCUMENTS + 1, 0).await;
+
+        let journal = scene.any.journal("acme").await;
+        let expected = journal
+            .iter()
+            .map(|event| (text(event, "event_id"), text(event, "document_id")))
+            .collect();
+        check_sink("file", &file_lines(&scene.cluster.sinks), &expected, &mut BTreeMap::new());
+        for (sink, target) in &sinks {
+            scene.becomes(sink, "running").await;
+            check_sink(sink, &target.events().await, &expected, &mut BTreeMap::new());
+            assert_eq!(scene.sink(&format!("test {sink}")).json()["delivered"], true);
+            let last: Value = serde_json::from_slice(&target.events().await.pop().expect("events"))
+                .expect("JSON");
+            assert_eq!(last["kind"], "test");
+        }
+    });
+}
+
+async fn create_all(scene: &Scene) -> Vec<(String, Target)> {
+    let mut sinks = Vec::new();
+    for options in ["", "--batch-max 100"] {
+        let receiver = Receiver::start().await;
+        sinks.push((scene.webhook(&receiver, options), Target::Webhook(receiver)));
+    }
+    for kind in Kind::ALL {
+        let settings = if kind == Kind::Redis { "appendfsync always" } else { "" };
+        let Some(server) = Server::prepare(kind).started(settings).await else { continue };
+        sinks.push((
+            scene.create(json!({ "sink_type": kind.sink_type(server.port) })).await,
+            Target::Server(server),
+        ));
+    }
+    sinks
+}
+
+async fn all_reach(scene: &Scene, sinks: &Sinks, sequence: u64, letters: u64) {
+    for (sink, _) in sinks {
+        scene.reaches(sink, sequence, letters).await;
+    }
+}
+
+async fn poison_holds_up_its_document_only(scene: &Scene, sinks: &Sinks) {
+    let reasons: Vec<_> = sinks.iter().map(|(_, target)| target.become_strict()).collect();
+    scene.field.put("sensors:7", format!("poison {}", noise(POISON_BYTES)));
+    scene.write(DOCUMENTS, 2);
+    all_reach(scene, sinks, 2 * DOCUMENTS + 1, 2).await;
+    for ((sink, _), reason) in sinks.iter().zip(reasons) {
+        let status = scene.becomes(sink, "refusing").await;
+        assert!(text(&status, "reason").contains(reason), "{status}");
+        assert_eq!([&status["refused_letters"], &status["documents_waiting"]], [1, 1]);
+    }
+}
+
+async fn an_outage_of_a_minute_is_shown_and_waited_for(scene: &Scene, sinks: &mut Sinks) {
+    sinks.iter_mut().for_each(|(_, target)| target.go_down());
+    scene.write(DOCUMENTS, 3);
+    for (sink, _) in &*sinks {
+        scene.sink(&format!("test {sink}")).failed(1);
+    }
+    for (sink, _) in &*sinks {
+        let status = scene
+            .until(sink, "status", |status| status["behind_seconds"].as_u64() >= Some(60))
+            .await;
+        println!("during the outage: {}", status["reason"]);
+        assert_eq!(status["state"], "waiting", "{status}");
+        assert!(status["since"].as_u64() < status["next_try_at"].as_u64(), "{status}");
+        assert_eq!(scene.sink(&format!("attempts {sink}")).json()[0]["delivered"], false);
+    }
+    for (_, target) in &mut *sinks {
+        target.come_back().await;
+    }
+    all_reach(scene, sinks, 3 * DOCUMENTS + 1, 3).await;
+}

@@ -1,0 +1,120 @@
+//! Delivery from a real mesh node through a real cluster to real servers.
+
+mod catching_up;
+mod contract;
+mod dead_letters;
+mod isolation;
+mod protected;
+mod servers;
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::support::api::Api;
+use crate::support::cluster::Cluster;
+use crate::support::deliveries::text;
+use crate::support::field::Field;
+use crate::support::webhook::Receiver;
+use crate::support::{self, cli, wait_for};
+
+/// How long delivery may take.
+const LIMIT: Duration = Duration::from_secs(120);
+const SIGNING_SECRET: &str = "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIz";
+
+/// A cluster with the organisation acme and one mesh node.
+struct Scene {
+    cluster: Cluster,
+    any: Api,
+    field: Field,
+}
+
+/// Runs a scenario with so many gateway nodes.
+fn play(nodes: usize, scenario: impl AsyncFnOnce(Scene)) {
+    let _alone = support::alone();
+    support::runtime().block_on(async {
+        let cluster = Cluster::start(nodes).await;
+        let any = cluster.any();
+        let field = Field::start(&any, 1, 0, 1).await;
+        any.patch("/orgs/acme", &json!({ "quotas": { "max_cdc_sinks": 20 } })).await;
+        Box::pin(scenario(Scene { cluster, any, field })).await;
+    });
+}
+
+impl Scene {
+    /// Creates a sink and returns its id.
+    async fn create(&self, sink: Value) -> String {
+        text(&self.any.create("/orgs/acme/sinks", &sink).await, "sink_id")
+    }
+
+    /// Creates a webhook to a receiver from the command line, with further options.
+    fn webhook(&self, receiver: &Receiver, options: &str) -> String {
+        receiver.trust(SIGNING_SECRET);
+        // The receiver still has the secret that is being replaced.
+        let secrets = json!({ "signing_secret": SIGNING_SECRET.replace('M', "N"), "previous_signing_secret": SIGNING_SECRET });
+        let file = self.file("secrets", &secrets.to_string());
+        text(
+            &self
+                .sink(&format!(
+                    "create --webhook {} --credentials-file {file} {options}",
+                    receiver.url
+                ))
+                .json(),
+            "sink_id",
+        )
+    }
+
+    /// Writes a file and returns its path.
+    fn file(&self, name: &str, content: &str) -> String {
+        let path = self.cluster.directory().join(name);
+        std::fs::write(&path, content).expect("a file");
+        cli::text(&path).to_owned()
+    }
+
+    /// Runs `peat-gateway sink …`.
+    fn sink(&self, line: &str) -> cli::Ended {
+        let line = format!("sink {line} --org acme -o json --url {}", self.cluster.nodes[0].url());
+        cli::run(&line.split_whitespace().collect::<Vec<_>>())
+    }
+
+    /// Waits until a part of a sink (`status`, `cursor`, `attempts`) is as wanted, and returns the part.
+    async fn until(&self, sink: &str, part: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
+        wait_for(&format!("the {part} of {sink}"), LIMIT, || async {
+            let found = self.any.get_json(&format!("/orgs/acme/sinks/{sink}/{part}")).await?;
+            if is_wanted(&found) {
+                return Ok(found);
+            }
+            Err(format!(
+                "{found}; {}",
+                self.any.get_json(&format!("/orgs/acme/sinks/{sink}/status")).await?
+            ))
+        })
+        .await
+    }
+
+    /// Waits until a sink is in a state, and returns its status.
+    async fn becomes(&self, sink: &str, state: &str) -> Value {
+        self.until(sink, "status", |status| status["state"] == state).await
+    }
+
+    /// Waits until a sink has acknowledged up to a sequence, and has so many dead letters.
+    async fn reaches(&self, sink: &str, sequence: u64, letters: u64) {
+        self.until(sink, "cursor", |cursor| {
+            cursor["acknowledged"] == sequence && cursor["dead_letters"] == letters
+        })
+        .await;
+    }
+
+    /// Gives each of the documents `sensors:0` and so on a value.
+    fn write(&self, documents: u64, value: impl Into<Value> + Clone) {
+        (0..documents)
+            .for_each(|number| self.field.put(&format!("sensors:{number}"), value.clone()));
+    }
+}
+
+/// A text that no compression makes small.
+fn noise(bytes: usize) -> String {
+    let mut random = vec![0; bytes / 2];
+    getrandom::fill(&mut random).expect("randomness");
+    hex::encode(random)
+}

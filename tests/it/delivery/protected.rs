@@ -1,0 +1,181 @@
+//! Servers that demand TLS, a client certificate and a password. Each is refused where it is wrong, and never shown (INV-7).
+
+use std::sync::Arc;
+
+use peat_gateway_cluster::pem;
+use rustls::server::WebPkiClientVerifier;
+use serde_json::json;
+use tokio::net::{TcpListener, TcpStream};
+
+use super::{SIGNING_SECRET, Scene, play};
+use crate::support::certificates::Authority;
+use crate::support::deliveries::text;
+use crate::support::ports;
+use crate::support::sink_servers::{Kind, Server};
+use crate::support::webhook::Receiver;
+
+const PASSWORD: &str = "c4nary-right";
+const WRONG_PASSWORD: &str = "c4nary-wrong";
+
+/// Starts a protected server; returns it with the options of sinks that deliver to it.
+async fn start(kind: Kind, authority: &Authority) -> Option<(Server, Vec<String>)> {
+    let (server, own) = (Server::prepare(kind), authority.sign(2100));
+    let (port, controller, internal) = (server.port, server.second_port, ports::free());
+    server.write("ca.pem", &authority.pem);
+    server.write("own.pem", &(own.key + &own.cert));
+    let (settings, sinks) = match kind {
+        Kind::Kafka => {
+            let mechanisms = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"];
+            let users = [256, 512].map(|bits| format!("--add-scram SCRAM-SHA-{bits}=[name=peat,password={PASSWORD}]"));
+            server.write("users", &users.join("\n"));
+            let (listener, modules) = ("listener.name.sasl_ssl", "sasl.jaas.config=org.apache.kafka.common.security");
+            let settings = format!(
+                "listeners=SASL_SSL://127.0.0.1:{port},PLAINTEXT://127.0.0.1:{internal},CONTROLLER://127.0.0.1:{controller}
+                 listener.security.protocol.map=SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
+                 ssl.keystore.type=PEM\nssl.keystore.location=own.pem\nssl.truststore.type=PEM\nssl.truststore.location=ca.pem
+                 sasl.enabled.mechanisms={}
+                 {listener}.ssl.client.auth=required
+                 {listener}.plain.{modules}.plain.PlainLoginModule required user_peat=\"{PASSWORD}\";
+                 {listener}.scram-sha-256.{modules}.scram.ScramLoginModule required;
+                 {listener}.scram-sha-512.{modules}.scram.ScramLoginModule required;",
+                mechanisms.join(",")
+            );
+            (settings, mechanisms.map(|sasl| format!("--kafka t --brokers 127.0.0.1:{port} --sasl {sasl}")).into())
+        }
+        Kind::Nats => (
+            format!(
+                "tls {{ cert_file: own.pem, key_file: own.pem, ca_file: ca.pem, verify: true }}
+                 authorization {{ user: peat, password: \"{PASSWORD}\" }}"
+            ),
+            vec![format!("--nats t --nats-url tls://127.0.0.1:{port}")],
+        ),
+        Kind::Redis => (
+            format!(
+                "port 0\ntls-port {port}\ntls-cert-file own.pem\ntls-key-file own.pem\ntls-ca-cert-file ca.pem
+                 user default off\nuser peat on >{PASSWORD} ~t +eval +exists +xinfo +xrevrange +xadd +xtrim"
+            ),
+            vec![format!("--redis rediss://127.0.0.1:{port} --stream t")],
+        ),
+        Kind::Postgres => {
+            server.write("hba", "host all postgres all trust\nhostssl all peat all scram-sha-256 clientcert=verify-ca\n");
+            let at = server.directory().display();
+            (
+                format!("ssl=on\nssl_cert_file='{at}/own.pem'\nssl_key_file='{at}/own.pem'\nssl_ca_file='{at}/ca.pem'\nhba_file='{at}/hba'"),
+                vec![format!("--postgres postgres://127.0.0.1:{port}/postgres")],
+            )
+        }
+    };
+    let server = server.started(&settings).await?;
+    if kind == Kind::Postgres {
+        server.ask(&[&format!(
+            "CREATE USER peat PASSWORD '{PASSWORD}'; CREATE SCHEMA AUTHORIZATION peat"
+        )]);
+    }
+    Some((server, sinks))
+}
+
+/// Puts TLS with client certificates before a receiver; returns the URL.
+async fn behind_tls(receiver: &Receiver, authority: &Authority) -> String {
+    let (own, mut roots) = (authority.sign(2100), rustls::RootCertStore::empty());
+    roots.add_parsable_certificates(pem::certificates(authority.pem.as_bytes()).expect("PEM"));
+    let (chain, key) = (
+        pem::certificates(own.cert.as_bytes()).expect("PEM"),
+        pem::private_key(own.key.as_bytes()).expect("PEM"),
+    );
+    let clients = WebPkiClientVerifier::builder(roots.into()).build().expect("a verifier");
+    let tls = rustls::ServerConfig::builder()
+        .with_client_cert_verifier(clients)
+        .with_single_cert(chain, key);
+    let acceptor =
+        tokio_rustls::TlsAcceptor::from(Arc::new(tls.expect("a certificate with its key")));
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let url = format!("https://{}/events", listener.local_addr().expect("its address"));
+    let behind = receiver.url.split('/').nth(2).expect("a host").to_owned();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let (client, server) = (acceptor.accept(client), TcpStream::connect(behind.clone()));
+            tokio::spawn(async move {
+                tokio::io::copy_bidirectional(&mut client.await?, &mut server.await?).await
+            });
+        }
+    });
+    url
+}
+
+/// Delivers with the right credentials, and fails with each wrong one; returns all that the gateway said.
+async fn try_out(
+    scene: &Scene,
+    authority: &Authority,
+    sink: &str,
+    [right, wrong]: [String; 2],
+) -> String {
+    let own = authority.sign(2100);
+    // As an editor on Windows saves them.
+    let saved =
+        |name: &str, pem: &str| scene.file(name, &format!("\u{feff}{}", pem.replace('\n', "\r\n")));
+    let identity = format!(
+        "--client-certificate {} --client-key {}",
+        saved("cert", &own.cert),
+        saved("key", &own.key)
+    );
+    let create = |login: &str, ca: &str, more: &str| {
+        scene.sink(&format!(
+            "create {sink} --credentials-file {} --server-ca {} {more}",
+            saved("login", login),
+            saved("ca", ca)
+        ))
+    };
+    let id = text(
+        &create(&right, &authority.pem, &format!("{identity} --from-earliest")).json(),
+        "sink_id",
+    );
+    scene.reaches(&id, 1, 0).await;
+    let tested = format!("{identity} --test");
+    let refusals = [
+        create(&wrong, &authority.pem, &tested).failed(1),
+        create(&right, &Authority::new("another").pem, &tested).failed(1),
+        create(&right, &authority.pem, "--test").failed(1),
+    ];
+    println!("{sink}:\n{}", refusals.concat());
+    assert!(
+        ["auth", "password"].iter().any(|word| refusals[0].contains(word))
+            && refusals[1].contains("certificate"),
+        "{refusals:?}"
+    );
+    let said = ["get", "status", "attempts", "test"]
+        .map(|verb| scene.sink(&format!("{verb} {id}")).json().to_string());
+    scene.sink(&format!("delete {id}"));
+    refusals.concat() + &said.concat()
+}
+
+#[test]
+fn every_kind_of_sink_verifies_its_server_signs_in_and_never_shows_its_credentials() {
+    play(1, async |scene| {
+        let (authority, receiver) = (Authority::new("sinks"), Receiver::start().await);
+        scene.write(1, 1);
+        receiver.trust(SIGNING_SECRET);
+        let webhook = format!("--webhook {}", behind_tls(&receiver, &authority).await);
+        let logins =
+            [json!({ "signing_secret": SIGNING_SECRET, "bearer_token": PASSWORD }), json!({})];
+        let mut said =
+            try_out(&scene, &authority, &webhook, logins.map(|login| login.to_string())).await;
+        for kind in Kind::ALL {
+            let Some((_server, sinks)) = start(kind, &authority).await else { continue };
+            for sink in sinks {
+                let logins = [PASSWORD, WRONG_PASSWORD]
+                    .map(|password| json!({ "user": "peat", "password": password }).to_string());
+                said += &try_out(&scene, &authority, &sink, logins).await;
+            }
+        }
+        assert_eq!(scene.sink("list").json(), json!([]), "a sink whose test failed was saved");
+        said += &scene
+            .sink(&format!(
+                "create --postgres postgres://peat:{PASSWORD}@127.0.0.1:{}/d",
+                ports::free()
+            ))
+            .json()
+            .to_string();
+        said += &std::fs::read_to_string(&scene.cluster.nodes[0].log).expect("the log");
+        assert!(!said.contains("c4nary") && !said.contains("PRIVATE KEY"), "{said}");
+    });
+}

@@ -1,0 +1,145 @@
+//! What is particular to Kafka, Redis and Postgres.
+
+use serde_json::{Value, json};
+
+use super::{noise, play};
+use crate::support::cutter::Cutter;
+use crate::support::deliveries::text;
+use crate::support::sink_servers::{Kind, Server};
+use crate::support::{ports, root};
+
+#[test]
+fn kafka_stores_nothing_behind_a_record_that_it_refuses_within_a_batch() {
+    play(1, async |scene| {
+        let Some(kafka) = Server::prepare(Kind::Kafka).started("message.max.bytes=20000").await
+        else {
+            return;
+        };
+        let witness = scene.create(json!({ "sink_type": { "File": { "name": "events" } } })).await;
+        scene.write(3, 1);
+        scene.field.put("sensors:1", noise(100_000));
+        scene.write(3, 2);
+        scene.reaches(&witness, 7, 0).await;
+        let sink = scene
+            .create(json!({ "sink_type": Kind::Kafka.sink_type(kafka.port), "start": "earliest" }))
+            .await;
+        scene.reaches(&sink, 7, 2).await;
+        let records = kafka.ask(&["-t", "peat.field", "-f", "%k %h|%s\n"]);
+        assert!(records.lines().count() >= 5, "{records}");
+        for (head, event) in records.lines().map(|line| line.split_once('|').expect("two parts")) {
+            let event: Value = serde_json::from_str(event).expect("JSON");
+            let (document, id, sequence) =
+                (text(&event, "document_id"), text(&event, "event_id"), &event["sequence"]);
+            assert_eq!(
+                head,
+                format!(
+                    "{document} event_id={id},sequence={sequence},content-type=application/json"
+                )
+            );
+            assert!(document != "sensors:1" || event["document_sequence"] == 1, "{event}");
+        }
+    });
+}
+
+#[test]
+fn redis_entries_have_their_sequence_as_id_and_entries_of_others_cost_no_event() {
+    play(1, async |scene| {
+        let Some(redis) = Server::prepare(Kind::Redis).started("proto-max-bulk-len 1mb").await
+        else {
+            return;
+        };
+        let port = ports::free();
+        let cutter = Cutter::start(port, redis.port, b"EVAL").await;
+        let sink = scene.create(json!({ "sink_type": Kind::Redis.sink_type(port) })).await;
+        scene.write(3, 1);
+        scene.reaches(&sink, 3, 0).await;
+        assert!(redis.ask(&["XRANGE", "peat", "2-0", "2-0"]).contains("\"sequence\":2,"));
+        redis.ask(&["XADD", "peat", "*", "from", "another program"]);
+        cutter.arm();
+        scene.write(3, 2);
+        scene.field.put("sensors:1", noise(1_100_000));
+        scene.reaches(&sink, 7, 1).await;
+        redis.ask(&["CONFIG", "SET", "proto-max-bulk-len", "9mb"]);
+        cutter.arm();
+        scene.sink(&format!("letters redrive {sink} --all")).json();
+        scene.reaches(&sink, 7, 0).await;
+        assert_eq!((redis.events().await.len(), cutter.cuts()), (7, 2));
+        scene.sink(&format!("seek {sink} --to beginning")).json();
+        scene.reaches(&sink, 7, 0).await;
+        assert_eq!(redis.events().await.len(), 14, "a seek repeats on purpose");
+    });
+}
+
+#[test]
+fn a_redis_cluster_gets_each_stream_at_its_node_and_keeps_about_maxlen_entries() {
+    play(1, async |scene| {
+        let mut nodes = Vec::new();
+        for _ in 0..3 {
+            let Some(node) = Server::prepare(Kind::Redis).started("cluster-enabled yes").await
+            else {
+                return;
+            };
+            nodes.push(node);
+        }
+        let [a, b, c] = [0, 1, 2].map(|place| format!("127.0.0.1:{}", nodes[place].port));
+        nodes[0].ask(&["--cluster", "create", &a, &b, &c, "--cluster-yes"]);
+        scene.write(200, 1);
+        // The slots of these keys lie on the second and the third node.
+        for stream in ["c", "a"] {
+            let created = scene.sink(&format!(
+                "create --redis redis://{a} --stream {stream} --maxlen 50 --from-earliest"
+            ));
+            let sink = text(&created.json(), "sink_id");
+            scene
+                .until(&sink, "status", |status| {
+                    status["reason"].to_string().contains("set the sink's cluster")
+                })
+                .await;
+            scene.sink(&format!("update {sink} --cluster")).json();
+            scene.reaches(&sink, 200, 0).await;
+            let entries: u64 = nodes[0].ask(&["XLEN", stream]).trim().parse().expect("a number");
+            assert!((50..100).contains(&entries), "{entries}");
+        }
+    });
+}
+
+#[test]
+fn postgres_has_each_document_as_it_is_now_and_says_what_a_table_lacks() {
+    play(1, async |scene| {
+        let Some(postgres) = Server::prepare(Kind::Postgres).started("").await else { return };
+        postgres.ask(&["CREATE SCHEMA peat; CREATE TABLE peat.events (sequence bigint)"]);
+        let sink =
+            scene.create(json!({ "sink_type": Kind::Postgres.sink_type(postgres.port) })).await;
+        scene.write(3, 1);
+        assert!(text(&scene.becomes(&sink, "waiting").await, "reason").contains("event_id"));
+        postgres.ask(&["DROP TABLE peat.events"]);
+        scene.reaches(&sink, 3, 0).await;
+        let awkward = "'); DROP TABLE peat.events; -- \\ \"ü\"";
+        scene.field.put("sensors:0", awkward);
+        scene.field.delete("sensors:1");
+        // Postgres has no place for this character.
+        scene.field.put("sensors:2", "a\0b");
+        scene.reaches(&sink, 6, 1).await;
+        let rows = "SELECT d.document_id, deleted, content->>'value', document_sequence
+                    FROM peat.documents d JOIN peat.events USING (sequence, event_id) ORDER BY 1";
+        assert_eq!(
+            postgres.ask(&[rows]),
+            format!("sensors:0|f|{awkward}|2\nsensors:1|t||2\nsensors:2|f|1|1\n")
+        );
+
+        scene.field.put("platforms:1", 0.1);
+        scene.reaches(&sink, 7, 1).await;
+        assert_eq!(
+            postgres.ask(&["SELECT content FROM peat.documents WHERE sequence = 7"]),
+            "{\"value\": 0.1}\n"
+        );
+
+        let page =
+            std::fs::read_to_string(root().join("docs/reference/sinks.md")).expect("the page");
+        let query = page
+            .split("```")
+            .find_map(|block| block.strip_prefix("sql"))
+            .expect("the analyst's query");
+        assert_eq!(postgres.ask(&[query]).lines().count(), 2);
+    });
+}

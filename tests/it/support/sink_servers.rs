@@ -1,0 +1,212 @@
+//! Real Kafka, NATS, Redis and Postgres servers, started by `.ci/server`, and read with other clients than the gateway's.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use async_nats::jetstream::consumer::{AckPolicy, pull};
+use futures_util::StreamExt;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+
+use super::deliveries::lines;
+use super::{not_run, ports, root, wait_for};
+
+/// How long a server may take to listen.
+const START_LIMIT: Duration = Duration::from_secs(120);
+/// The exit code by which `.ci/server` says that the server isn't installed.
+const MISSING: i32 = 3;
+
+/// The gateway's program as `.ci/dev` and `.ci/bench` run it: with servers, whose addresses follow its arguments.
+pub fn with_servers() -> Command {
+    let mut command = Command::new(root().join(".ci/with-servers"));
+    command.arg(env!("CARGO_BIN_EXE_peat-gateway")).env_remove("PEAT_TEST_SEED");
+    command
+}
+
+/// A kind of server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Kafka,
+    Nats,
+    Redis,
+    Postgres,
+}
+
+impl Kind {
+    pub const ALL: [Kind; 4] = [Kind::Kafka, Kind::Nats, Kind::Redis, Kind::Postgres];
+
+    /// The kind's name in scripts and options.
+    pub fn word(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+
+    /// The address of such a server on a port of loopback.
+    pub fn address(self, port: u16) -> String {
+        match self {
+            Kind::Kafka => format!("127.0.0.1:{port}"),
+            Kind::Nats | Kind::Redis => format!("{}://127.0.0.1:{port}", self.word()),
+            Kind::Postgres => format!("postgres://postgres@127.0.0.1:{port}/postgres"),
+        }
+    }
+
+    /// The `sink_type` whose events [`Server::events`] reads.
+    pub fn sink_type(self, port: u16) -> Value {
+        let address = self.address(port);
+        match self {
+            Kind::Kafka => json!({ "Kafka": { "topic": "peat.{app_id}", "brokers": address } }),
+            Kind::Nats => json!({ "Nats": { "subject_prefix": "peat", "url": address } }),
+            Kind::Redis => json!({ "Redis": { "stream": "peat", "url": address } }),
+            Kind::Postgres => json!({ "Postgres": { "schema": "peat", "url": address } }),
+        }
+    }
+}
+
+/// A server; its data outlives a restart.
+pub struct Server {
+    pub kind: Kind,
+    pub port: u16,
+    pub second_port: u16,
+    directory: tempfile::TempDir,
+    child: Option<Child>,
+}
+
+impl Server {
+    /// Prepares a server and starts nothing.
+    pub fn prepare(kind: Kind) -> Self {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        Self { kind, port: ports::free(), second_port: ports::free(), directory, child: None }
+    }
+
+    /// Where the server's files are.
+    pub fn directory(&self) -> &Path {
+        self.directory.path()
+    }
+
+    /// Writes a file for the next start, such as `settings`.
+    pub fn write(&self, name: &str, text: &str) {
+        let path = self.directory().join(name);
+        fs::write(&path, text).expect("a file of the server");
+        fs::set_permissions(path, fs::Permissions::from_mode(0o600)).expect("its mode");
+    }
+
+    /// Starts the server with further settings; `None`, after saying so, where it isn't installed.
+    pub async fn started(mut self, settings: &str) -> Option<Self> {
+        self.write("settings", settings);
+        self.spawn();
+        self.listens().await.then_some(self)
+    }
+
+    /// Starts the server again, after a crash where it still runs.
+    pub async fn restart(&mut self) {
+        self.kill();
+        self.spawn();
+        assert!(self.listens().await);
+    }
+
+    fn spawn(&mut self) {
+        let log = fs::File::create(self.directory().join("log")).expect("a log file");
+        let mut command = Command::new(root().join(".ci/server"));
+        command
+            .arg(self.kind.word())
+            .arg(self.directory())
+            .args([self.port, self.second_port].map(|port| port.to_string()));
+        command.stdout(log.try_clone().expect("the log twice")).stderr(log);
+        self.child = Some(command.spawn().expect(".ci/server starts"));
+    }
+
+    async fn listens(&mut self) -> bool {
+        wait_for("a server to listen", START_LIMIT, || {
+            let ended = self
+                .child
+                .as_mut()
+                .and_then(|child| child.try_wait().expect("a child can be asked"));
+            let log = fs::read_to_string(self.directory().join("log")).unwrap_or_default();
+            // Postgres listens before it lets anybody in.
+            let is_ready =
+                self.kind != Kind::Postgres || log.contains("ready to accept connections");
+            std::future::ready(match ended {
+                Some(status) => {
+                    self.child = None;
+                    assert_eq!(status.code(), Some(MISSING), "{:?} ended: {log}", self.kind);
+                    not_run(&format!("delivery to {:?}", self.kind), log.trim());
+                    Ok(false)
+                }
+                None if is_ready
+                    && std::net::TcpStream::connect(("127.0.0.1", self.port)).is_ok() =>
+                {
+                    Ok(true)
+                }
+                None => Err(log),
+            })
+        })
+        .await
+    }
+
+    /// Ends the server as a crash does.
+    pub fn kill(&mut self) {
+        let Some(mut child) = self.child.take() else { return };
+        // After SIGKILL the other processes of Postgres would live on.
+        let signal = if self.kind == Kind::Postgres { Signal::QUIT } else { Signal::KILL };
+        kill_process(Pid::from_child(&child), signal).ok();
+        child.wait().ok();
+    }
+
+    /// Runs the server's own command line client (`kcat`, `redis-cli`, `psql`), and returns what it printed.
+    pub fn ask(&self, arguments: &[&str]) -> String {
+        let address = self.kind.address(self.port);
+        let (program, options): (_, &[&str]) = match self.kind {
+            Kind::Kafka => ("kcat", &["-b", &address, "-m", "30", "-C", "-e", "-q"]),
+            Kind::Redis => ("redis-cli", &["-u", &address, "-c", "--raw"]),
+            Kind::Postgres => ("psql", &[&address, "-XAtc"]),
+            Kind::Nats => unreachable!("NATS has no client in Debian"),
+        };
+        let output = Command::new(program)
+            .args(options)
+            .args(arguments)
+            .output()
+            .expect("the client is installed");
+        assert!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).expect("text")
+    }
+
+    /// All events that the server has stored, in its own order.
+    pub async fn events(&self) -> Vec<Vec<u8>> {
+        let text = match self.kind {
+            Kind::Nats => return self.messages().await,
+            Kind::Kafka => self.ask(&["-t", "peat.field"]),
+            Kind::Redis => self.ask(&["XRANGE", "peat", "-", "+"]),
+            // By the transaction that wrote each row.
+            Kind::Postgres => self.ask(&[
+                "SELECT to_json(e) FROM peat.events e ORDER BY xmin::text::bigint, sequence",
+            ]),
+        };
+        lines(text.as_bytes()).into_iter().filter(|line| line.starts_with(b"{")).collect()
+    }
+
+    async fn messages(&self) -> Vec<Vec<u8>> {
+        let client =
+            async_nats::connect(self.kind.address(self.port)).await.expect("nats-server answers");
+        let stream = async_nats::jetstream::new(client)
+            .get_stream("peat-gw-cdc-acme-peat")
+            .await
+            .expect("the stream");
+        let consumer = stream
+            .create_consumer(pull::Config { ack_policy: AckPolicy::None, ..Default::default() });
+        let messages = consumer.await.expect("a consumer").messages().await.expect("messages");
+        let count = stream.cached_info().state.messages as usize;
+        messages
+            .take(count)
+            .map(|message| message.expect("a message").payload.to_vec())
+            .collect()
+            .await
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
