@@ -1,7 +1,8 @@
-//! Characters that nobody sees: two names that differ in them only look the same.
+//! Invisible characters, which can make two different names look the same.
 
-/// Whether a character has no form of its own: control characters, those that change the direction of what follows, and
-/// what Unicode lets programs leave out (`Default_Ignorable_Code_Point`).
+/// Whether a character has no form of its own: control characters, characters that change the
+/// text's direction, and characters that Unicode lets programs leave out
+/// (`Default_Ignorable_Code_Point`).
 pub(crate) fn is_hidden(character: char) -> bool {
     character.is_control()
         || matches!(

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use peat_gateway_cluster::{Committed, Handle, ProposeError};
 use peat_gateway_state::command::Fence;
-use peat_gateway_state::{Actor, Command, Envelope};
+use peat_gateway_state::{Actor, Command, Envelope, ReadError, Reader};
 use tokio_util::sync::CancellationToken;
 
 use crate::keys::Keyring;
@@ -15,24 +15,35 @@ pub const LEADER_PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// What leader work is given. Cancelled when the epoch is lost; nothing it proposes later counts.
 #[derive(Clone)]
 pub struct LeaderWork {
-    /// The cluster.
+    /// The node through which the work proposes and reads.
     pub handle: Handle,
     /// What every command of this work carries.
     pub fence: Fence,
     /// Opens what was sealed.
     pub keyring: Keyring,
-    /// Ends the work.
+    /// Cancelled when the work must end.
     pub shutdown: CancellationToken,
 }
 
 impl LeaderWork {
-    /// Who stands in the audit log for this work.
+    /// Returns the actor that the audit log names for this work.
     pub fn actor(&self) -> Actor {
         Actor {
             principal: format!("node:{}", self.handle.node_id()),
             source: String::new(),
             request_id: String::new(),
+            method: None,
         }
+    }
+
+    /// Reads what this node has applied, off the runtime's threads.
+    pub(crate) async fn look<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&dyn Reader) -> Result<T, ReadError> + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let handle = self.handle.clone();
+        let reading = tokio::task::spawn_blocking(move || read(&handle.local_view()));
+        reading.await.map_err(|error| ReadError::Store { space: "wanted", source: error.into() })?
     }
 
     /// Proposes a command of leader work.

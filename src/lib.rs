@@ -12,31 +12,43 @@
 //! * [`serve`]: one gateway node: starts everything, drains everything.
 //! * [`leader`]: what runs only on the leader, under its epoch.
 //! * [`service`]: use cases: authorise, check, propose or read.
+//! * `shapes`: the JSON of requests and answers, for any transport.
 //! * [`api`]: HTTP: translates, decides nothing.
+//! * [`notices`]: problems that `/health` shows.
 //! * [`keys`]: sealed secrets.
-//! * `http_client`: whom HTTP clients believe, and through which proxy they go.
+//! * `http_client`: trusted authorities and proxies of HTTP clients.
 //! * [`mesh`]: the observer of formations.
 //! * [`cdc`]: delivery to sinks.
+//! * `audit`: the audit log's export formats and offline verification.
 //! * [`backup`]: snapshots that a node saves by itself.
-//! * [`dev`]: three nodes, a mesh node and a sink in one terminal.
-//! * [`mod@bench`]: the load generator.
+//! * [`measure`]: the parts of the benchmarks that need the gateway's internals.
 
 pub mod api;
+mod audit;
 pub mod backup;
-pub mod bench;
 pub mod cdc;
 pub mod cli;
+mod clock;
 pub mod config;
-pub mod dev;
+mod environment;
+mod exit;
 mod hidden;
 mod http_client;
 pub mod keys;
+mod kubernetes;
 pub mod leader;
+pub mod measure;
 pub mod mesh;
+pub mod notices;
+mod parent;
 #[cfg(test)]
 #[path = "../cluster/tests/it/support/ports.rs"]
 mod ports;
 mod private_file;
+mod secret;
 pub mod serve;
 pub mod service;
+mod shapes;
 pub mod telemetry;
+
+use peat_gateway_cluster::causes;

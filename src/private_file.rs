@@ -9,7 +9,7 @@ use std::path::Path;
 ///
 /// # Errors
 /// As the file system says.
-pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
+pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let unfinished = path.with_extension("unfinished");
     // Left over from a crash, if it is there at all.
     drop(std::fs::remove_file(&unfinished));

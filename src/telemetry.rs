@@ -1,7 +1,8 @@
 //! Logs on stderr, as text for people or as JSON for collectors. Nothing here ever sees a secret: types
 //! that hold one redact it in `Debug`.
 //!
-//! A log that nobody takes, because its disk is full or its reader has gone or hangs, costs its lines and nothing else.
+//! When the log's disk is full, or its reader is gone or hangs, lines are dropped and the node goes
+//! on.
 
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
@@ -13,7 +14,7 @@ use tracing_subscriber::EnvFilter;
 
 use crate::config::Log;
 
-/// Bytes that a pipe takes at once or not at all, wherever it says that it takes some. (POSIX, `PIPE_BUF` on Linux)
+/// Bytes that a writable pipe accepts atomically. (POSIX, `PIPE_BUF` on Linux)
 const PART_BYTES: usize = 4096;
 /// How long a reader may keep the log waiting, nanoseconds; then lines are lost until it reads on.
 const STALL_NS: i64 = 100_000_000;
@@ -34,7 +35,7 @@ pub fn start(log: &Log) -> Result<(), TelemetryError> {
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(|| Lossy(io::stderr().lock()))
-        // They would be printed where a line could not be, and the failure of that panics.
+        // Internal errors would be printed to the stderr that just failed, and that failure panics.
         .log_internal_errors(false)
         .with_ansi(io::stderr().is_terminal());
     let started = match log.format.as_str() {
@@ -47,7 +48,7 @@ pub fn start(log: &Log) -> Result<(), TelemetryError> {
 /// Whether a reader let the log wait until its time was over, and hasn't read since.
 static STALLED: AtomicBool = AtomicBool::new(false);
 
-/// Writes lines, and loses those that nobody takes.
+/// A writer that drops the lines that can't be written, instead of failing.
 struct Lossy<W>(W);
 
 impl<W: Write + AsFd> Lossy<W> {
@@ -89,7 +90,7 @@ mod tests {
 
         let (mut reader, writer) = io::pipe().unwrap();
         let mut log = Lossy(writer);
-        // More than any pipe holds: this would never end if somebody had to read it.
+        // More than any pipe holds, so this would hang if writes waited for a reader.
         for _ in 0..2000 {
             log.write_all(&[b'x'; 3000]).unwrap();
         }

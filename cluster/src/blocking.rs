@@ -1,8 +1,9 @@
-//! Work that waits for the disk runs beside the runtime, and all of it passes here.
+//! Runs work that waits for the disk outside the runtime's worker threads.
 
 use tokio::task::JoinError;
 
-/// Runs work beside the runtime's threads and waits for it. It goes on when the caller stops waiting.
+/// Runs work on a blocking thread and awaits the result. Cancelling the caller doesn't stop the
+/// work.
 ///
 /// The simulation has one thread, so that its runs can be repeated: there the work runs at once.
 ///

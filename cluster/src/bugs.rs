@@ -1,5 +1,5 @@
-//! Bugs that can be planted, to show that they are found: by the simulation, and by the chaos suite in
-//! `jepsen/`, for which a gateway is built with the feature `mutants`. Nothing of this is in any other.
+//! Bugs that can be planted to show that the simulation and the chaos suite in `jepsen/` find them.
+//! This module is compiled only for tests and with the feature `mutants`.
 
 #[cfg(test)]
 use std::cell::Cell;
@@ -30,7 +30,7 @@ pub enum Bug {
     VoteNotSaved,
     /// A linearizable read is answered from what this node has.
     StaleReadAsLinearizable,
-    /// A leader takes its own word for a quorum's when it answers reads.
+    /// A leader answers reads without a quorum's confirmation.
     LeaderUnconfirmed,
     /// Work of an older epoch is taken.
     OldEpochAccepted,
@@ -40,28 +40,28 @@ pub enum Bug {
     CursorBeforeDelivery,
     /// An event that a sink refuses is taken for delivered.
     RefusalAsDelivery,
-    /// A delivery that failed goes behind those that wait.
+    /// A failed delivery is queued behind later events, which breaks their order.
     RetryBehindOthers,
     /// The key that seals secrets is logged.
     KeyLogged,
     /// Now and then an entry of the audit log isn't written.
     AuditEntryLeftOut,
-    /// A follower has an entry as soon as it is sent to it: the leader alone commits.
+    /// An entry counts as replicated once sent, so the leader commits alone.
     ReplicatedWhenSent,
-    /// What sinks have acknowledged is never proposed.
+    /// The cursors of sinks are never proposed.
     CursorNotReplicated,
     /// Snapshots leave out a family of rows.
     SnapshotIncomplete,
-    /// That a token was used isn't written.
+    /// The use of an enrolment token isn't stored.
     TokenUseForgotten,
     /// Nodes talk in clear, whatever certificates they have.
     LinksInClear,
-    /// A node that has lost what it had synced goes on as if it had not.
+    /// A node starts although its disk has lost synced records.
     LossIgnored,
 }
 
 impl Bug {
-    /// Those of consensus, which the simulation plants.
+    /// The bugs in consensus, which the simulation plants.
     #[cfg(test)]
     pub(crate) const ALL: [Self; 6] = [
         Self::AcknowledgedBeforeSync,
@@ -117,7 +117,7 @@ pub(crate) fn apply(
     applied
 }
 
-/// The fence of changes and of cursors.
+/// Returns the fence of a command that appends changes or commits cursors.
 fn believed(envelope: &[u8]) -> Option<Fence> {
     match codec::decode::<Envelope>(envelope).ok()?.command {
         Command::AppendChanges(work) => Some(work.fence),
@@ -126,8 +126,8 @@ fn believed(envelope: &[u8]) -> Option<Fence> {
     }
 }
 
-/// Rows that are never written, with [`Bug::AuditEntryLeftOut`] and [`Bug::TokenUseForgotten`]: by their content,
-/// so that all nodes agree.
+/// Whether [`Bug::AuditEntryLeftOut`] or [`Bug::TokenUseForgotten`] drops this row. The row's
+/// content decides, so that all nodes agree.
 pub(crate) fn leaves_out(space: Space, row: &Option<Vec<u8>>) -> bool {
     const ONE_OF: u8 = 64;
     let Some(row) = row else { return false };
@@ -144,8 +144,8 @@ pub(crate) fn leaves_out(space: Space, row: &Option<Vec<u8>>) -> bool {
     }
 }
 
-/// Takes the change of a row that [`leaves_out`] keeps from the disk out of the hash too, else nodes would notice
-/// that their rows have another one.
+/// Undoes the hash update for a row that [`leaves_out`] drops. Otherwise the scrub would notice
+/// that the rows don't match the state hash.
 pub(crate) fn unhash(
     hash: &mut StateHash,
     view: &dyn Reader,
@@ -157,17 +157,17 @@ pub(crate) fn unhash(
     before.iter().for_each(|row| hash.add(space, key, row));
 }
 
-/// The families of rows that are in a snapshot; all but with [`Bug::SnapshotIncomplete`].
+/// Returns the families of rows that a snapshot holds. [`Bug::SnapshotIncomplete`] omits the last.
 pub(crate) fn snapshot_families() -> &'static [Family] {
     let all = Family::ALL.len();
     &Family::ALL[..all - usize::from(planted(Bug::SnapshotIncomplete))]
 }
 
-/// Appends that [`answers_when_sent`] may have to answer; what is beyond gets no answer.
+/// Appends that [`answers_when_sent`] may have to answer; further appends get no answer.
 pub(crate) const SENT_MAX: usize = 65_536;
 
-/// With [`Bug::ReplicatedWhenSent`]: what a follower would answer if it had everything that is sent to it.
-/// Its own answers are read, so that the stream goes on, and forgotten.
+/// With [`Bug::ReplicatedWhenSent`]: acknowledges every append on the follower's behalf. The real
+/// answers are read and discarded, so that the stream keeps flowing.
 pub(crate) fn answers_when_sent<T: Send + 'static>(
     sent: Receiver<Option<LogId>>,
     answers: impl Stream<Item = T> + Send + 'static,

@@ -1,16 +1,16 @@
-//! What a node is told at start.
+//! The configuration of a node: addresses, certificates, timing and limits.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::membership::MembershipConfig;
 
-/// A node's part in a cluster.
+/// The settings that [`Node::start`](crate::Node::start) needs to run one node of a cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterConfig {
     /// The data directory. One process at a time; a second one is refused.
     pub data_dir: PathBuf,
-    /// What the operator calls this node; shown in `cluster status`.
+    /// The operator's name for this node, as `cluster status` shows it.
     pub name: String,
     /// Where the peer listener binds, `host:port`; `None` where this node is the only one.
     pub peer_bind: Option<String>,
@@ -28,7 +28,7 @@ pub struct ClusterConfig {
     pub peer_tls: Option<PeerTls>,
     /// Raft timing and limits.
     pub timing: Timing,
-    /// How nodes come to be members.
+    /// How a new node finds its cluster, and when learners are promoted.
     pub membership: MembershipConfig,
     /// Bounds of clients' writes.
     pub writes: WriteLimits,
@@ -41,14 +41,14 @@ pub struct PeerTls {
     pub ca: PathBuf,
     /// This node's certificate chain.
     pub cert: PathBuf,
-    /// Its key.
+    /// The private key of this node's certificate.
     pub key: PathBuf,
 }
 
 /// Raft timing and limits. The defaults elect a new leader in about half a second.
 #[derive(Clone, Debug)]
 pub struct Timing {
-    /// Between heartbeats.
+    /// The time between two heartbeats of a leader.
     pub heartbeat_interval: Duration,
     /// Shortest election timeout.
     pub election_timeout_min: Duration,
@@ -58,14 +58,14 @@ pub struct Timing {
     pub snapshot_entries: u64,
     /// Entries kept behind a snapshot, so that a slow follower needs no snapshot.
     pub entries_kept: u64,
-    /// How long this node must have run before it agrees that the cluster's version is raised without
-    /// an operator: so long can its build be exchanged for the one before.
+    /// How long this node must have run before it agrees to an automatic raise of the cluster's
+    /// version. Until the raise, an operator can go back to the previous build.
     pub upgrade_delay: Duration,
-    /// What is expected of the disk, and how its content is watched.
+    /// Limits of the disk's latency and free space, and the pace of integrity checks.
     pub storage: StorageLimits,
 }
 
-/// What is expected of the data directory's disk, and how its content is watched.
+/// Limits of the disk's latency and free space, and the pace of integrity checks.
 #[derive(Clone, Debug)]
 pub struct StorageLimits {
     /// A sync that takes this long takes the node out of leadership until the disk moves again.
@@ -75,19 +75,21 @@ pub struct StorageLimits {
     pub stall_restart: Duration,
     /// Free bytes below which no client's write is taken, on a large file system.
     pub free_bytes_min: u64,
-    /// The same in percent of the file system; the lower of the two counts. 0 in either switches both
-    /// and the ballast off.
+    /// The least free space in percent of the file system; the lower of the two counts. 0 in either
+    /// switches both and the ballast off.
     pub free_percent_min: u64,
-    /// The ballast's size at most; it is given up before the disk is full.
+    /// The largest size of the ballast, a file that reserves space and is deleted before the disk
+    /// is full.
     pub ballast_bytes_max: u64,
     /// Bytes of log entries; beyond, a snapshot is made and the log behind it purged, whatever
     /// `snapshot_entries` and `entries_kept` say.
     pub log_bytes_max: u64,
-    /// Between two comparisons of the nodes' state hashes; 0 for none.
+    /// The pause between two comparisons of the nodes' state hashes; 0 for none.
     pub comparison_interval: Duration,
-    /// From the end of one pass over all stored bytes to the next; 0 for none.
+    /// The pause between two scrub passes, which read all stored bytes to find damage; 0 schedules
+    /// no passes.
     pub scrub_interval: Duration,
-    /// How fast such a pass reads.
+    /// The highest rate at which a scrub pass reads.
     pub scrub_bytes_per_second: u64,
 }
 
@@ -121,17 +123,18 @@ impl Default for Timing {
     }
 }
 
-/// Bounds of clients' writes on one node; beyond each a write is refused and nothing happened.
+/// Bounds of clients' writes on one node. A write that would exceed a queue or the lag limit is
+/// refused without effect.
 #[derive(Clone, Copy, Debug)]
 pub struct WriteLimits {
-    /// Writes in consensus at once that came through this node. While several organisations write, one
-    /// has three quarters of these at most.
+    /// Most writes from this node that may be in consensus at once; further writes wait for a
+    /// place. While several organisations write, each gets at most three quarters of the places.
     pub under_way_max: usize,
-    /// Writes of one organisation that wait for a place.
+    /// Most writes of one organisation that may wait for a place.
     pub waiting_per_organization_max: usize,
-    /// Writes of all that wait for a place.
+    /// Most writes that may wait for a place, over all organisations.
     pub waiting_max: usize,
-    /// Log entries that this node may have yet to apply while it takes writes.
+    /// Most unapplied log entries with which this node still accepts writes.
     pub apply_lag_max: u64,
 }
 

@@ -1,8 +1,9 @@
-//! What callers must tell apart.
+//! Errors of proposals, reads and starts. Callers can tell "nothing happened" from "the outcome is
+//! unknown".
 
 use thiserror::Error;
 
-/// A proposal that was not answered by the state.
+/// Why a proposal got no answer from the state machine.
 ///
 /// The difference matters: after *unavailable* nothing happened and the caller may try again; after
 /// *unknown* it may have happened, and only a retry with the same idempotency key is safe.
@@ -11,7 +12,7 @@ pub enum ProposeError {
     /// Nothing happened: no leader is known, or it could not take the command.
     #[error("could not propose: {0}")]
     Unavailable(String),
-    /// It may have happened: the connection or the time ran out after proposing.
+    /// The command may have been applied: the connection ended or the time ran out after proposing.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
     /// Nothing happened: this is leader work, and this node isn't the leader that may do it.
@@ -23,20 +24,20 @@ pub enum ProposeError {
     /// Nothing happened: the command is newer than the cluster, whose upgrade isn't finished.
     #[error("this needs cluster version {needed}, the cluster has {version}: {held_back}")]
     TooNew {
-        /// What the command needs.
+        /// The cluster version that the command needs.
         needed: u16,
-        /// What the cluster has.
+        /// The cluster's current version.
         version: u16,
-        /// Who holds it back, or what finishes the upgrade.
+        /// Names the members that hold the upgrade back, or says how to finish the upgrade.
         held_back: String,
     },
     /// Nothing happened: the disks are nearly full. The text says whose, and what to do.
     #[error("no space for writes: {0}")]
     NoSpace(String),
-    /// Nothing happened: the command's organisation has too many of them waiting.
+    /// Nothing happened: the command's organisation has too many commands waiting.
     #[error("{limit} writes of this organization are waiting on this node")]
     OverShare {
-        /// How many may wait.
+        /// Most writes of one organisation that may wait on a node.
         limit: usize,
     },
     /// Nothing happened: this node must first apply what is committed.
@@ -44,17 +45,17 @@ pub enum ProposeError {
         "this node has {lag} log entries to apply before it takes writes, the limit is {limit}"
     )]
     Behind {
-        /// How many it has to apply.
+        /// Entries in the node's log that are not applied yet.
         lag: u64,
-        /// How many it may have.
+        /// The largest lag at which the node takes writes, in entries.
         limit: u64,
     },
     /// Nothing happened: the envelope is larger than an entry may be.
     #[error("the command has {bytes} bytes, the limit is {limit}")]
     TooLarge {
-        /// What it has.
+        /// The size of the encoded envelope.
         bytes: usize,
-        /// What it may have.
+        /// The largest size of an entry, in bytes.
         limit: usize,
     },
 }
@@ -65,10 +66,10 @@ pub enum RaiseError {
     /// Nothing happened: a member doesn't support the version, or doesn't say.
     #[error("could not raise the cluster's version: {0}")]
     HeldBack(String),
-    /// Nothing happened: there is no leader, or it can't now.
+    /// Nothing happened: there is no leader, or the leader can't raise the version now.
     #[error("could not raise the cluster's version: {0}")]
     Unavailable(String),
-    /// It may have happened. Asking again is safe.
+    /// The version may have been raised. Asking again is safe.
     #[error("whether the cluster's version was raised is unknown: {0}")]
     Unknown(String),
 }
@@ -85,17 +86,17 @@ pub enum ReadIndexError {
     /// This node hasn't applied the demanded index in time.
     #[error("this node has applied index {applied}, {demanded} was demanded")]
     Behind {
-        /// What it has.
+        /// The index that this node has applied.
         applied: u64,
-        /// What was demanded.
+        /// The index that the reader demanded.
         demanded: u64,
     },
     /// This node hasn't heard of a leader within the demanded staleness.
     #[error("{}, {limit_ms} ms were allowed", last_heard(*.age_ms))]
     Stale {
-        /// Milliseconds since; `u64::MAX` where it hasn't since its start.
+        /// Milliseconds since the node heard of a leader; `u64::MAX` if never since its start.
         age_ms: u64,
-        /// Milliseconds allowed.
+        /// The staleness that the reader allowed.
         limit_ms: u64,
     },
 }
@@ -106,7 +107,7 @@ pub enum StartError {
     /// The data directory can't be used.
     #[error("could not open the data directory {path}: {reason}")]
     DataDirectory {
-        /// Which.
+        /// The path of the refused directory.
         path: String,
         /// What is wrong, and what to do.
         reason: String,
@@ -118,7 +119,7 @@ pub enum StartError {
          empty data directory"
     )]
     LostSyncedRecords {
-        /// The last index that is there.
+        /// The index of the last entry found in the log.
         found: u64,
         /// The last index that was synced.
         synced: u64,
@@ -129,17 +130,17 @@ pub enum StartError {
          with an empty data directory and PEAT_JOIN, or peat-gateway cluster join"
     )]
     Removed {
-        /// Which.
+        /// The removed node's data directory.
         path: String,
-        /// What it says.
+        /// The text of the directory's `REMOVED` file.
         reason: String,
     },
     /// The peer listener could not start.
     #[error("could not listen for peers on {address}")]
     Listen {
-        /// Where.
+        /// The address that could not be bound.
         address: String,
-        /// Why.
+        /// The operating system's error.
         #[source]
         source: std::io::Error,
     },

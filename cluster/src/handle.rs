@@ -1,219 +1,60 @@
-//! What the rest of the gateway sees of the cluster: propose, read, watch. Cheap to clone.
+//! The interface through which the rest of the gateway proposes commands, reads the state and
+//! watches the cluster.
 
 use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use peat_gateway_state::ids::{Epoch, Hash32, NodeId};
-use peat_gateway_state::{Actor, Envelope, Outcome};
+use peat_gateway_state::ids::NodeId;
+use peat_gateway_state::{Actor, Envelope};
 use tokio::sync::watch;
 
 use crate::backup::SnapshotError;
 use crate::error::{ProposeError, RaiseError, ReadIndexError};
-use crate::health::Alarm;
 use crate::membership::{MembershipChanged, MembershipError, MembershipOrder, MembershipView};
-use crate::node::WriteCounts;
-use crate::node::inner::Inner;
-use crate::node::membership::{Order, Request};
-pub use crate::node::service::NodeHealth;
+use crate::node::membership::membership_view;
+use crate::node::membership::order::{Order, Request};
+use crate::node::parts::Parts;
+use crate::node::read::view::read;
+use crate::node::status;
+use crate::node::survey::{MemberAnswer, Respondent};
+use crate::node::watching::watchdog;
+use crate::node::write::fairness::WriteCounts;
+use crate::store::tap::Tap;
+use crate::store::tap_notes::KeyDepth;
+
+pub use crate::node::watching::checks::NodeHealth;
+pub use crate::request::{Committed, Consistency};
+pub use crate::status::{Leadership, NodeStatus, NodeVersions, Raised, Role, Upgrade};
+pub use crate::store::changes::Changes;
 pub use crate::store::{StorageCounts, View};
 
-/// A running node's handle.
+/// Proposes, reads and watches through a running node. Cheap to clone; each clone keeps the data
+/// directory open.
 #[derive(Clone)]
 pub struct Handle {
-    pub(crate) inner: Arc<Inner>,
-}
-
-/// A command that the cluster decided: done or refused.
-#[derive(Clone, Debug)]
-pub struct Committed {
-    /// What the state answered.
-    pub outcome: Outcome,
-    /// The log index of the entry that did it; an earlier one where this answers a retry.
-    pub index: u64,
-    /// An index that this answer is contained in: what a later read must demand to see it.
-    pub applied_index: u64,
-}
-
-/// How new a read must be.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Consistency {
-    /// Read what this node has, without asking the leader.
-    pub stale: bool,
-    /// With `stale`: contain all that was done this long ago; refuse where this node doesn't know what that was. Nodes
-    /// that are cut off from a majority together with its former leader take that one's word.
-    pub max_staleness: Option<Duration>,
-    /// Refuse to answer from an index below this one (waits for it, up to the timeout).
-    pub min_index: u64,
-}
-
-/// This node's part, as watched.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Leadership {
-    /// Another node leads, or none.
-    #[default]
-    Follower,
-    /// This node leads, its epoch is committed and applied here: leader work may run.
-    Leader {
-        /// The Raft term.
-        term: u64,
-        /// The epoch that leader work carries.
-        epoch: Epoch,
-    },
-}
-
-/// Counters that move when something was applied; what waiters compare.
-///
-/// Whoever waits for a change is woken by `formations`, `sinks`, `settings` and `journal`. The others are true when
-/// they are looked at, but they move with every write, and would wake everybody for each.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Changes {
-    /// The newest applied index.
-    pub applied: u64,
-    /// Index of the newest change of organisations, formations, sinks or settings.
-    pub configuration: u64,
-    /// Index of the newest change of formations, apart from the documents that they gain.
-    pub formations: u64,
-    /// Index of the newest change of sinks.
-    pub sinks: u64,
-    /// Index of the newest change of the cluster's settings.
-    pub settings: u64,
-    /// Index of the newest journal row, or of the newest deletion of an organisation.
-    pub journal: u64,
-    /// Index of the newest cursor change.
-    pub cursors: u64,
-    /// Index of the newest revocation of a mesh node's key.
-    pub revocations: u64,
-    /// Index of the newest request that redrove or discarded dead letters.
-    pub letters: u64,
-}
-
-/// A node's role.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    /// Leads.
-    Leader,
-    /// Follows a leader and votes.
-    Follower,
-    /// Campaigns.
-    Candidate,
-    /// Follows without a vote.
-    Learner,
-    /// Is not reachable, or ended.
-    Down,
-}
-
-/// A node as `GET /cluster` shows it.
-#[derive(Clone, Debug)]
-pub struct NodeStatus {
-    /// Its id.
-    pub node_id: NodeId,
-    /// What the operator calls it.
-    pub name: String,
-    /// URL of its HTTP API.
-    pub http_address: String,
-    /// `host:port` of its peer listener.
-    pub peer_address: String,
-    /// What it does.
-    pub role: Role,
-    /// Whether it has a vote.
-    pub voter: bool,
-    /// Whether it answered.
-    pub reachable: bool,
-    /// Its Raft term.
-    pub term: u64,
-    /// What it has applied.
-    pub applied_index: u64,
-    /// The end of its log.
-    pub last_log_index: u64,
-    /// Up to where its log is known to match the leader's; `None` where no leader says so.
-    pub matched_index: Option<u64>,
-    /// Entries that it lacks of the leader's log.
-    pub lag: Option<u64>,
-    /// Milliseconds since it last answered the leader's heartbeat; `None` on the leader itself.
-    pub last_contact_ms: Option<u64>,
-    /// Hash of its state at `applied_index`; `None` while it is down.
-    pub state_hash: Option<Hash32>,
-    /// The build it runs; empty while it is down.
-    pub build_version: String,
-    /// What that build understands; `None` while it is down.
-    pub versions: Option<NodeVersions>,
-    /// Why it didn't answer, and what to do.
-    pub problem: Option<String>,
-    /// What is wrong with it; empty while it is down.
-    pub alarms: Vec<Alarm>,
-}
-
-/// The versions of commands and records that a node's build understands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NodeVersions {
-    /// The oldest.
-    pub min: u16,
-    /// The newest.
-    pub max: u16,
-    /// How long until the node agrees that the cluster's version is raised without an operator.
-    pub agrees_in: Duration,
-}
-
-/// An upgrade that isn't finished: a member supports a newer version than the cluster has.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Upgrade {
-    /// The version that it leads to.
-    pub to: u16,
-    /// Who is in the way, a sentence each; empty where the version can be raised now.
-    pub held_back_by: Vec<String>,
-    /// When it is raised without an operator, if nothing gets in the way; `None` where it isn't.
-    pub automatic_in: Option<Duration>,
-}
-
-/// What raising the cluster's version did.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Raised {
-    /// The version before.
-    pub from: u16,
-    /// The version now; the same where there was nothing to raise.
-    pub to: u16,
-    /// An index that contains it.
-    pub applied_index: u64,
-}
-
-impl Changes {
-    /// What wakes those who wait.
-    pub(crate) fn awaited(&self) -> [u64; 5] {
-        [self.formations, self.sinks, self.settings, self.journal, self.letters]
-    }
-
-    /// Everything changed at `index`, or may have.
-    pub(crate) fn all_at(index: u64) -> Self {
-        Self {
-            applied: index,
-            configuration: index,
-            formations: index,
-            sinks: index,
-            settings: index,
-            journal: index,
-            cursors: index,
-            revocations: index,
-            letters: index,
-        }
-    }
+    pub(crate) parts: Arc<Parts>,
 }
 
 impl Handle {
     /// Proposes a client's command: here if this node leads, else at the leader, one hop at most.
     ///
+    /// Dropping the future leaves the outcome unknown: a queued command is not withdrawn.
+    ///
     /// # Errors
     /// See [`ProposeError`]: after `Unknown` only a retry with the same idempotency key is safe.
-    /// Dropping the future leaves the outcome unknown.
     pub async fn propose(
         &self,
         envelope: &Envelope,
         timeout: Duration,
     ) -> Result<Committed, ProposeError> {
-        self.inner.propose(envelope, timeout).await
+        self.parts.proposals().propose(envelope, timeout).await
     }
 
-    /// Proposes leader work on this node, never forwarded.
+    /// Proposes a command that only the leader may issue, such as a cursor commit. The command is
+    /// never forwarded.
+    ///
+    /// Dropping the future leaves the outcome unknown: a queued command is not withdrawn.
     ///
     /// # Errors
     /// `NotLeader` where this node leads no more; else as [`Handle::propose`].
@@ -222,13 +63,15 @@ impl Handle {
         envelope: &Envelope,
         timeout: Duration,
     ) -> Result<Committed, ProposeError> {
-        self.inner.propose_leader_work(envelope, timeout).await
+        self.parts.proposals().propose_leader_work(envelope, timeout).await
     }
 
     /// Returns a view of the state that is as new as `consistency` asks.
     ///
     /// A linearizable read asks the leader for its commit index in a round that began after this
     /// call, shared by all reads that wait, and waits until that index is applied here. (Raft §6.4)
+    ///
+    /// Cancel-safe: the round goes on for the other reads.
     ///
     /// # Errors
     /// See [`ReadIndexError`]; the caller answers 503.
@@ -237,121 +80,140 @@ impl Handle {
         consistency: Consistency,
         timeout: Duration,
     ) -> Result<View, ReadIndexError> {
-        self.inner.read(consistency, timeout).await
+        read(&self.parts.core, &self.parts.reads, consistency, timeout).await
     }
 
     /// Returns a view of what this node has applied, without any check of its age.
     pub fn local_view(&self) -> View {
-        self.inner.local_view()
+        self.parts.core.store.view()
     }
 
     /// Writes a snapshot of a view of this node into a stream: the bytes of a snapshot file, never
     /// held as a whole. Blocks for as long as the reader takes.
     ///
     /// # Errors
-    /// The disk failed, or `to` refuses. What was written is no snapshot then: its reader notices.
+    /// The disk or `to` failed. The bytes written so far are a truncated snapshot, which a reader
+    /// refuses.
     pub fn write_snapshot(&self, view: &View, to: &mut dyn Write) -> Result<(), SnapshotError> {
-        self.inner.store().stream_snapshot(view, to).map_err(|error| SnapshotError::of(&error))
+        self.parts.core.store.stream_snapshot(view, to).map_err(|error| SnapshotError::of(&error))
     }
 
-    /// What this node's storage has done since it was opened, for metrics.
+    /// Returns the counts of syncs, appends and applied entries since the start, for metrics.
     pub fn storage_counts(&self) -> StorageCounts {
-        self.inner.storage_counts()
+        self.parts.core.store.counts()
     }
 
-    /// Whether this process works, whatever the cluster does. It fails when a sync has been stuck for so long
-    /// that only a restart could help.
+    /// Checks the liveness of this process, regardless of the cluster. Fails when a sync has been
+    /// stuck for so long that only a restart could help.
     ///
     /// # Errors
-    /// What is stuck.
+    /// A sentence that says for how long the sync has been stuck.
     pub fn alive(&self) -> Result<(), String> {
-        self.inner.alive()
+        watchdog::alive(&self.parts.core)
     }
 
-    /// What watching this node's disk and data has found, for metrics and probes.
+    /// Returns this node's alarms and the results of its disk, data and clock checks, for metrics
+    /// and probes.
     pub fn health(&self) -> NodeHealth {
-        self.inner.health()
+        self.parts.checks.health(&self.parts.core)
     }
 
-    /// What clients' writes do on this node now, and how many it refused, for metrics.
+    /// Returns how many writes of clients are under way, are waiting, or were refused on this node,
+    /// for metrics.
     pub fn write_counts(&self) -> WriteCounts {
-        self.inner.write_counts()
+        self.parts.writes.counts()
     }
 
-    /// Reads the peer certificates again; `false` where there are none, or the same. New connections
-    /// use the new ones, open ones stay.
+    /// Reads the peer certificates again; `false` where none are configured or nothing changed.
+    /// Only new connections use the new certificates.
+    ///
+    /// A reload that has begun finishes even if the future is dropped.
     ///
     /// # Errors
-    /// They can't be used, or the other nodes would refuse them; the ones in use stay.
+    /// The new certificates can't be used, or other nodes would refuse them. The old certificates
+    /// stay in use.
     pub async fn reload_peer_certificates(&self) -> Result<bool, String> {
-        self.inner.reload_peer_certificates().await
+        self.parts.credentials.reload_peer_certificates().await
     }
 
     /// When this node's peer certificate expires; `None` where it has none.
     pub fn peer_certificate_expires(&self) -> Option<SystemTime> {
-        self.inner.peer_certificate_expires()
+        self.parts.credentials.peer_certificate_expires()
     }
 
-    /// Takes another cluster token for what is asked from now on; `false` where it is the same.
+    /// Uses another cluster token for all later calls; `false` where the token is unchanged.
     pub fn replace_cluster_token(&self, token: &str) -> bool {
-        self.inner.replace_cluster_token(token)
+        self.parts.credentials.replace_cluster_token(token)
     }
 
     /// Watches whether this node may do leader work.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
-        self.inner.leadership()
+        self.parts.core.leadership.clone()
     }
 
-    /// Watches what was applied on this node.
+    /// Watches which kinds of records change on this node. [`Changes`] names the kinds that wake
+    /// the receiver.
     pub fn changes(&self) -> watch::Receiver<Changes> {
-        self.inner.changes()
+        self.parts.core.store.changes()
+    }
+
+    /// Returns a tap that tells which rows are written on this node.
+    pub fn tap(&self, depth: KeyDepth) -> Tap {
+        Tap::new(self.parts.core.store.clone(), depth)
     }
 
     /// This node's id.
     pub fn node_id(&self) -> NodeId {
-        self.inner.node_id()
+        self.parts.core.node_id()
     }
 
     /// The cluster's id; `None` until this node belongs to one.
     pub fn cluster_id(&self) -> Option<[u8; 16]> {
-        self.inner.cluster_id()
+        self.parts.core.cluster_id()
     }
 
     /// This node's own status; never blocks on others.
     pub fn local_status(&self) -> NodeStatus {
-        self.inner.local_status()
+        status::local_status(&self.parts.core)
     }
 
-    /// All members' status, asked for in parallel; members that don't answer in time are `Down`.
+    /// Asks all members for their status in parallel. A member that doesn't answer within `timeout`
+    /// is reported as `Down`. Cancel-safe.
     pub async fn members(&self, timeout: Duration) -> Vec<NodeStatus> {
-        self.inner.members(timeout).await
+        status::members(&self.parts.core, timeout).await
     }
 
-    /// The cluster's version as this node has applied it: commands up to it may be proposed.
+    /// Returns the cluster's version as applied on this node. Commands up to that version may be
+    /// proposed.
     ///
-    /// It only grows. Leader work that needs more waits; see `peat_gateway_state::command::version`.
+    /// The version only grows. Leader work that needs more waits; see
+    /// `peat_gateway_state::command::version`.
     pub fn cluster_version(&self) -> u16 {
-        self.inner.cluster_version()
+        self.parts.versions().cluster_version()
     }
 
-    /// The newest version that all members support, for the first settings of a cluster.
+    /// Returns the newest version that all members support, for a new cluster's first settings.
+    /// Cancel-safe.
     ///
     /// # Errors
-    /// Which member didn't say in time.
+    /// A sentence that names a member that didn't answer in time.
     pub async fn common_version(&self, timeout: Duration) -> Result<u16, String> {
-        self.inner.common_version(timeout).await
+        self.parts.versions().common_version(timeout).await
     }
 
-    /// The upgrade that these members are in, `None` where no build is newer than the cluster.
+    /// Describes the unfinished upgrade that a result of [`Handle::members`] shows; `None` where no
+    /// build is newer than the cluster.
     pub fn upgrade(&self, members: &[NodeStatus]) -> Option<Upgrade> {
-        self.inner.upgrade(members)
+        self.parts.versions().upgrade(members)
     }
 
     /// Raises the cluster's version to the newest that every member supports: here if this node
     /// leads, else at the leader. There is no way back to an older build afterwards.
     ///
-    /// Members that are down hold it back, but for those in `without`: lost for good, or sure to come
-    /// back with a newer build.
+    /// A member that is down blocks the raise, unless it is listed in `without` as lost for good or
+    /// sure to come back with a newer build.
+    ///
+    /// Dropping the future leaves the outcome unknown.
     ///
     /// # Errors
     /// See [`RaiseError`]. Asking again is always safe.
@@ -361,14 +223,17 @@ impl Handle {
         without: Vec<NodeId>,
         timeout: Duration,
     ) -> Result<Raised, RaiseError> {
-        self.inner.raise_version(actor, without, timeout).await
+        self.parts.raiser().raise_version(actor, without, timeout).await
     }
 
-    /// Changes who belongs to the cluster, or hands leadership on: here if this node leads, else at the
+    /// Changes the cluster's members, or hands leadership on: here if this node leads, else at the
     /// leader. `expected` is the membership's log index that the order was decided on.
     ///
+    /// Dropping the future leaves the outcome unknown: the leader goes on with an order that it has
+    /// received.
+    ///
     /// # Errors
-    /// See [`MembershipError`]. Dropping the future leaves the outcome unknown.
+    /// See [`MembershipError`].
     pub async fn change_members(
         &self,
         order: MembershipOrder,
@@ -377,24 +242,42 @@ impl Handle {
         timeout: Duration,
     ) -> Result<MembershipChanged, MembershipError> {
         let request = Request { order: Order::Asked(order), actor, expected };
-        self.inner.change_members(request, timeout).await
+        self.parts.orders().change_members(request, timeout).await
     }
 
-    /// The members as this node knows them.
+    /// Returns the membership's log index, whether a change is under way, and the removed nodes,
+    /// from local state.
     pub fn membership(&self) -> MembershipView {
-        self.inner.membership_view()
+        membership_view(&self.parts.core)
+    }
+
+    /// Returns the members' names from local state, without a call to another node.
+    pub fn member_names(&self) -> Vec<String> {
+        self.parts.core.membership().nodes().map(|(_, member)| member.name.clone()).collect()
+    }
+
+    /// Returns the actor that the audit log shows for orders that this node gives by itself.
+    pub fn own_actor(&self) -> Actor {
+        self.parts.core.own_actor()
     }
 
     /// Makes the cluster that a waiting node's configuration describes: of its first members, or of
     /// this node alone.
     ///
+    /// Dropping the future stops the attempt, but doesn't undo finished steps: nodes that have
+    /// stored the cluster's id keep it.
+    ///
     /// # Errors
     /// Refused where this node belongs to a cluster; unavailable where others are missing still.
     pub async fn found(&self, timeout: Duration) -> Result<(), MembershipError> {
-        self.inner.found_cluster(timeout).await
+        self.parts.founder().found_cluster(timeout).await
     }
 
-    /// Has a waiting node ask the members at these addresses to be taken in.
+    /// Asks the members at these addresses to add this waiting node, and waits until the log begins
+    /// to arrive.
+    ///
+    /// Dropping the future stops the asking. This node may already be bound to that cluster, and
+    /// the leader may still add it.
     ///
     /// # Errors
     /// Refused where this node belongs to a cluster; unavailable where no member takes it in.
@@ -403,20 +286,46 @@ impl Handle {
         addresses: &[String],
         timeout: Duration,
     ) -> Result<(), MembershipError> {
-        self.inner.join_on_order(addresses, timeout).await
+        self.parts.founder().join_on_order(addresses, timeout).await
     }
 
-    /// The leader as this node knows it.
+    /// Returns the leader's id from local state, which may be outdated; `None` where no leader is
+    /// known.
     pub fn leader(&self) -> Option<NodeId> {
-        self.inner.leader()
+        self.parts.core.leader()
     }
 
-    /// Whether this node is ready to serve: recovered, and a leader was heard of within 3 election
-    /// timeouts. The text says what is missing.
+    /// Checks that this node is ready to serve: its disk and data are sound, it has recovered, it
+    /// has heard of a leader within three election timeouts, and applying keeps up. An orchestrated
+    /// node must also be a voter.
     ///
     /// # Errors
-    /// What it waits for.
+    /// A sentence that says what the node still waits for.
     pub fn ready(&self) -> Result<(), String> {
-        self.inner.ready()
+        self.parts.ready()
+    }
+
+    /// Returns the members' ids and names as this node knows them.
+    pub fn named_members(&self) -> Vec<(NodeId, String)> {
+        self.parts
+            .core
+            .membership()
+            .nodes()
+            .map(|(id, member)| (NodeId(*id), member.name.clone()))
+            .collect()
+    }
+
+    /// Registers the source of this node's answers to [`Handle::survey`]. The node holds a weak
+    /// reference, so the caller must keep `respondent` alive. Only the first call counts.
+    pub fn respond_with(&self, respondent: &Arc<dyn Respondent>) {
+        self.parts.surveys.respond_with(respondent);
+    }
+
+    /// Puts a question to the [`Respondent`] of every member in parallel, this node included. Needs
+    /// neither a leader nor a majority.
+    ///
+    /// Dropping the future discards the answers; a respondent that has begun runs to its end.
+    pub async fn survey(&self, question: &str, timeout: Duration) -> Vec<MemberAnswer> {
+        self.parts.surveys.ask_all(&self.parts.core, question, timeout).await
     }
 }

@@ -1,4 +1,5 @@
-//! What is wrong with a node, in one place: who finds something raises an alarm, and clears it by itself.
+//! A node's alarms, in one place. The task that finds a problem raises the alarm, and clears it
+//! when the problem is gone.
 //!
 //! ```text
 //!  watchdog ──disk_stalled──┐
@@ -14,7 +15,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use tokio::sync::watch;
 
-/// What may be wrong. The names are stable.
+/// The kinds of problem that a node reports. Their names are stable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AlarmCode {
     /// A sync of the data directory doesn't end: this node neither leads nor campaigns.
@@ -32,7 +33,7 @@ pub enum AlarmCode {
 }
 
 impl AlarmCode {
-    /// All codes.
+    /// Every alarm code that this build knows.
     pub const ALL: [AlarmCode; 6] = [
         AlarmCode::DiskStalled,
         AlarmCode::NoSpace,
@@ -59,10 +60,11 @@ impl AlarmCode {
     }
 }
 
-/// An alarm as others see it. The code is text, because another version may know more of them.
+/// An alarm as reported to operators and other nodes. The code is text, because another build may
+/// know more codes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alarm {
-    /// See [`AlarmCode::name`].
+    /// The kind of alarm, as [`AlarmCode::name`] spells it.
     pub code: String,
     /// What is wrong and what to do, for people.
     pub detail: String,
@@ -76,7 +78,7 @@ impl fmt::Display for Alarm {
 
 /// A node's alarms.
 pub(crate) struct Health {
-    /// One bit per raised code: what every request asks.
+    /// One bit per raised code, so that each request can check for alarms without a lock.
     raised: AtomicU32,
     details: watch::Sender<BTreeMap<AlarmCode, String>>,
 }
@@ -99,7 +101,7 @@ impl Health {
         });
     }
 
-    /// Clears an alarm; one that isn't raised is no error. `Damaged` stays: nothing makes it untrue.
+    /// Clears an alarm, if raised. `Damaged` is never cleared, because damage doesn't heal.
     pub(crate) fn clear(&self, code: AlarmCode) {
         if code == AlarmCode::Damaged || !self.has(code) {
             return;
@@ -124,7 +126,7 @@ impl Health {
         self.has(code).then(|| self.details.borrow().get(&code).cloned()).flatten()
     }
 
-    /// Why this node may neither lead nor serve, if it may not.
+    /// Returns the detail of an alarm that keeps this node from leading and serving, if any.
     pub(crate) fn unfit(&self) -> Option<String> {
         [AlarmCode::Damaged, AlarmCode::DiskStalled].into_iter().find_map(|code| self.detail(code))
     }
@@ -134,7 +136,7 @@ impl Health {
         self.unfit().is_none() && !self.has(AlarmCode::ClockWrong)
     }
 
-    /// Why no client's write is taken here, if none is.
+    /// Returns the detail of an alarm about disk space that stops clients' writes, if any.
     pub(crate) fn no_space(&self) -> Option<String> {
         [AlarmCode::NoSpace, AlarmCode::QuorumNoSpace]
             .into_iter()

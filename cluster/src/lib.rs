@@ -18,7 +18,7 @@
 //! * [`backup`]: snapshots inspected and restored, clusters recovered; offline.
 //! * [`config`]: what a node is told at start.
 //! * [`node`]: the life of a node: open, bootstrap or rejoin, run, stop.
-//! * [`membership`]: who belongs to the cluster.
+//! * [`membership`]: the cluster's members.
 //! * [`handle`]: what the rest of the gateway sees.
 //! * [`health`]: what is wrong with a node.
 //! * [`pem`]: certificates and keys in files. [`saved_text`]: text files as people save them.
@@ -35,17 +35,21 @@ pub mod backup;
 mod blocking;
 #[cfg(any(test, feature = "mutants"))]
 pub mod bugs;
+pub mod causes;
 pub mod config;
 pub mod error;
 pub mod handle;
 pub mod health;
+mod identity;
 pub mod membership;
 pub mod node;
 pub mod pem;
 mod raft;
+mod request;
 pub mod saved_text;
 #[cfg(test)]
 mod simulation;
+mod status;
 pub mod store;
 pub mod transport;
 mod wire;
@@ -65,8 +69,11 @@ pub use handle::{
 };
 pub use health::{Alarm, AlarmCode};
 pub use membership::{
-    Departure, MembershipChanged, MembershipConfig, MembershipError, MembershipOrder,
+    Departure, Founders, MembershipChanged, MembershipConfig, MembershipError, MembershipOrder,
     MembershipView,
 };
+pub use node::survey::{MemberAnswer, Respondent};
 pub use node::{Node, WriteCounts};
+pub use store::tap::Tap;
+pub use store::tap_notes::{KeyDepth, Touched};
 pub use transport::tls::check as check_peer_tls;

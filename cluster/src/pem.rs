@@ -7,8 +7,8 @@
 //! Files come through variables, charts and editors, which join lines, indent them, or turn line breaks into `\n`. What
 //! stands between a section's marks is unambiguous all the same.
 //!
-//! Errors are sentences for an operator; whoever knows the file's name puts it before them. They show nothing of a file
-//! but the names of its sections.
+//! Errors are sentences for an operator, to which the caller adds the file's name. An error shows
+//! nothing of a file but the names of its sections.
 
 use std::io;
 use std::ops::Range;
@@ -24,11 +24,11 @@ use crate::saved_text::{decode, is_invisible};
 
 /// Most bytes of one certificate file; a larger one is refused. A bundle of authorities has a few KiB.
 const FILE_BYTES_MAX: u64 = 1 << 20;
-/// What a section begins with, before its name.
+/// The text before the name in a section's first line.
 const BEGIN: &str = "-----BEGIN ";
-/// What a section ends with, before its name.
+/// The text before the name in a section's last line.
 const END: &str = "-----END ";
-/// What stands after a section's name.
+/// The text after a section's name.
 const DASHES: &str = "-----";
 /// Sections that are named in errors. Other names might be a part of a damaged key.
 const SHOWN: &[&str] = &[
@@ -47,7 +47,7 @@ const SHOWN: &[&str] = &[
 /// Reads a file of certificates or of a key. Blocks on the disk.
 ///
 /// # Errors
-/// It can't be read, or is too large for such a file; the text names it.
+/// The file can't be read, or is too large for a PEM file. The message names the file.
 pub fn read(path: &Path) -> Result<Vec<u8>, String> {
     let failed = |error: io::Error| format!("{}: {error}", path.display());
     let length = std::fs::metadata(path).map_err(failed)?.len();
@@ -63,7 +63,7 @@ pub fn read(path: &Path) -> Result<Vec<u8>, String> {
 /// Returns the certificates of a PEM file, at least one.
 ///
 /// # Errors
-/// There is none, or one is damaged.
+/// The file holds no certificate, or a section is damaged.
 pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let text = text(pem);
     let sections = sections(&text)?;
@@ -81,7 +81,8 @@ pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> 
 /// Returns the first private key of a PEM file.
 ///
 /// # Errors
-/// There is none that can be used without a passphrase; the text shows nothing of the file.
+/// The file holds no private key, or the key is damaged or needs a passphrase. The message shows
+/// nothing of the key.
 pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
     let text = text(pem);
     let sections = sections(&text)?;
@@ -108,8 +109,8 @@ fn encrypted() -> String {
         .to_owned()
 }
 
-/// Returns the chain with the key's own certificate first, as TLS wants it. Some authorities write the chain the other way
-/// round. A chain without it comes back as it is.
+/// Returns the chain with the key's own certificate first, as TLS wants it. Some authorities write
+/// the chain the other way round. A chain without that certificate comes back unchanged.
 pub fn key_owner_first(
     mut chain: Vec<CertificateDer<'static>>,
     key: &PrivateKeyDer<'_>,
@@ -134,9 +135,10 @@ struct Section<'t> {
 }
 
 impl Section<'_> {
-    /// Returns what the section's base64 says.
+    /// Decodes the section's base64 body.
     fn content(&self) -> Result<Zeroizing<Vec<u8>>, String> {
-        // Under the name of a key it is decoded in constant time.
+        // Every section is labelled as a private key, because the parser decodes keys in constant
+        // time.
         let mut tidy = Zeroizing::new(format!("{BEGIN}PRIVATE KEY{DASHES}\n"));
         tidy.extend(self.body.chars().filter(|c| !is_invisible(*c) && !"\"'\\".contains(*c)));
         tidy.push_str(&format!("\n{END}PRIVATE KEY{DASHES}\n"));
@@ -147,7 +149,7 @@ impl Section<'_> {
     }
 }
 
-/// Returns the file as text, with real line breaks for those that were written as `\n`.
+/// Returns the file as text, with a real line break for each one that was written as `\n`.
 fn text(pem: &[u8]) -> Zeroizing<String> {
     // Between sections anything may stand, in any encoding.
     let text = decode(pem).unwrap_or_else(|_| String::from_utf8_lossy(pem).into_owned());
@@ -171,7 +173,7 @@ fn sections(text: &str) -> Result<Vec<Section<'_>>, String> {
     Ok(found)
 }
 
-/// Says that a file doesn't hold what is wanted, and what it is instead.
+/// Returns a message that names the expected and the actual content of a file.
 fn holds_no(wanted: &str, sections: &[Section<'_>], file: &[u8]) -> String {
     let shown = |section: &Section<'_>| SHOWN.iter().find(|name| **name == section.name).copied();
     let others: Vec<_> = sections.iter().filter_map(shown).collect();
@@ -186,10 +188,10 @@ fn holds_no(wanted: &str, sections: &[Section<'_>], file: &[u8]) -> String {
     format!("this file holds no {wanted} in PEM form{instead}")
 }
 
-/// Returns from when until when a certificate is good.
+/// Returns a certificate's period of validity.
 ///
 /// # Errors
-/// It is no X.509 certificate.
+/// The bytes are no X.509 certificate.
 pub fn validity(certificate: &CertificateDer<'_>) -> Result<Range<SystemTime>, String> {
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate)
         .map_err(|error| format!("the certificate can't be read: {error}"))?;
@@ -212,7 +214,7 @@ mod tests {
         (params.self_signed(&key).unwrap().pem(), key.serialize_pem())
     }
 
-    /// Ways in which a PEM file changes on its way, none of which changes what it says.
+    /// Returns harmless variations of a PEM file, as editors and variables produce them.
     fn changed(pem: &str) -> Vec<String> {
         vec![
             pem.trim_end().to_owned(),

@@ -1,4 +1,5 @@
-//! openraft's types, chosen: one leader per term, our own command type, nothing of serde.
+//! The cluster's type configuration for openraft: one leader per term, an opaque command type, and
+//! no serde.
 
 use std::fmt;
 
@@ -12,7 +13,7 @@ pub(crate) struct Member {
     pub peer_address: String,
     /// URL of the HTTP API.
     pub http_address: String,
-    /// What the operator calls it.
+    /// The node's name for people, from `PEAT_NODE_NAME`.
     pub name: String,
     /// A learner that only an operator promotes.
     pub learner_only: bool,
@@ -44,7 +45,7 @@ impl fmt::Display for LogCommand {
 pub(crate) struct Answer(pub Option<Applied>);
 
 impl Answer {
-    /// The outcome and the index that made it.
+    /// Returns the outcome, and the index of the entry that produced it.
     pub(crate) fn into_outcome(self) -> Option<(Outcome, u64)> {
         self.0.map(|applied| (applied.outcome, applied.index))
     }
@@ -72,3 +73,20 @@ pub(crate) type Vote = <TypeConfig as openraft::RaftTypeConfig>::Vote;
 pub(crate) type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;
 pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
+
+/// A node's term and last durable entry, now or at the time of a promise.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Promise {
+    /// The term of the node's vote.
+    pub(crate) term: u64,
+    /// The last entry of its log; `None` where only the vote is known.
+    pub(crate) acknowledged: Option<LogId>,
+}
+
+impl Promise {
+    /// Whether a node that stands at `now` has forgotten this promise. The log may be shorter in a later term: its
+    /// leader had entries removed that were never committed.
+    pub(crate) fn is_forgotten(&self, now: &Promise) -> bool {
+        now.term < self.term || now.term == self.term && now.acknowledged < self.acknowledged
+    }
+}

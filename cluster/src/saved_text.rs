@@ -1,11 +1,11 @@
-//! Text as people save it: without what editors, shells and spreadsheets put around it.
+//! Strips the marks that editors, shells and spreadsheets put around saved text.
 
 use std::io;
 
 /// Returns a file's text without its byte order mark. Some editors of Windows save UTF-16, everybody else UTF-8.
 ///
 /// # Errors
-/// It is neither; the error shows nothing of the file.
+/// The bytes are neither UTF-8 nor UTF-16; the error shows nothing of the file.
 pub fn decode(bytes: &[u8]) -> io::Result<String> {
     let utf16 = |read: fn([u8; 2]) -> u16, rest: &[u8]| {
         let units: Vec<u16> = rest.as_chunks::<2>().0.iter().map(|pair| read(*pair)).collect();
@@ -25,8 +25,8 @@ pub fn trim(text: &str) -> &str {
     text.trim_matches(is_invisible)
 }
 
-/// Returns the text without the quotes around it, which shells and TOML remove and env files keep. Quotes within stay, and
-/// with them those around.
+/// Returns the text without the quotes around it, which shells and TOML remove and env files keep.
+/// A text that has the same quote inside stays unchanged.
 pub fn unquoted(text: &str) -> &str {
     let pairs =
         [('"', '"'), ('\'', '\''), ('`', '`'), ('\u{201c}', '\u{201d}'), ('\u{2018}', '\u{2019}')];
@@ -37,7 +37,7 @@ pub fn unquoted(text: &str) -> &str {
     pairs.into_iter().find_map(inside).unwrap_or(text)
 }
 
-/// Whether nobody sees the character, so that nobody can mean it.
+/// Whether a character is invisible, and so can't have been typed on purpose.
 pub fn is_invisible(character: char) -> bool {
     // Zero-width characters and marks of direction come along when text is copied from a web page or a dialog.
     let marks = ['\u{ad}', '\u{2060}', '\u{feff}'];

@@ -17,12 +17,12 @@ type step struct {
 	// Missing where nobody knows the outcome: it may happen at any later time, or never.
 	Ended  *int64 `json:"ended"`
 	Action string `json:"action"`
-	// What it expects or saw; empty is nothing.
+	// The value that the operation expects or saw; empty if the register is missing.
 	From string `json:"from"`
 	To   string `json:"to"`
 }
 
-// Longer than any history lasts.
+// A time after the end of every history.
 const never = int64(1) << 60
 
 var register = porcupine.NondeterministicModel{

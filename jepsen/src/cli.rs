@@ -1,13 +1,12 @@
 //! Commands and their options.
 
-use std::io::Write;
 use std::path::PathBuf;
 
-use anyhow::{Context, Result};
-use clap::{Args, Parser, Subcommand};
+use anyhow::Result;
+use clap::{Parser, Subcommand};
 
 use crate::check::Verdict;
-use crate::nemesis::Class;
+use crate::terminal::Options;
 use crate::{doctor, modes, mutants};
 
 /// Puts a cluster of real peat-gateway nodes through real faults, and checks what clients, sinks and mesh
@@ -62,7 +61,7 @@ enum Command {
     Mutants {
         #[command(flatten)]
         options: Options,
-        /// Only these
+        /// Plant only the bugs with these names
         #[arg(long, value_delimiter = ',')]
         only: Vec<String>,
     },
@@ -75,32 +74,6 @@ enum Command {
     /// The probes of `doctor`, inside of the namespaces
     #[command(hide = true)]
     Probe,
-}
-
-/// What every mode takes.
-#[derive(Args, Clone, Debug, Default)]
-pub struct Options {
-    /// Repeats the choices of an earlier run
-    #[arg(long)]
-    pub seed: Option<u64>,
-    /// Where results go
-    #[arg(long, default_value = "pg-jepsen-results")]
-    pub out: PathBuf,
-    /// The gateway; without it the one beside this program
-    #[arg(long)]
-    pub gateway: Option<PathBuf>,
-    /// A build before it, by way of which rolling restarts go
-    #[arg(long)]
-    pub previous: Option<PathBuf>,
-    /// Nodes
-    #[arg(long, value_parser = clap::value_parser!(u8).range(3..=9))]
-    pub nodes: Option<u8>,
-    /// Seconds with faults, in each run
-    #[arg(long)]
-    pub seconds: Option<u64>,
-    /// Only these classes of faults
-    #[arg(long, value_delimiter = ',')]
-    pub faults: Vec<Class>,
 }
 
 /// Runs the command that was asked for; returns the exit code.
@@ -126,12 +99,4 @@ pub fn run() -> Result<u8> {
         Verdict::False => 1,
         Verdict::Unknown => 2,
     })
-}
-
-/// Writes a line of results; what is said meanwhile goes to stderr.
-///
-/// # Errors
-/// Nobody reads any more.
-pub fn say(line: &str) -> Result<()> {
-    writeln!(std::io::stdout().lock(), "{line}").context("write to stdout")
 }

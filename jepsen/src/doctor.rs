@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-use crate::cli::say;
 use crate::harness::disk::Disk;
 use crate::harness::{cgroup, command, isolation, system};
+use crate::terminal::say;
 
 type Probe = fn() -> Result<()>;
 
@@ -28,7 +28,7 @@ const PROBES: [(&str, &str, Probe); 11] = [
     ("prlimit", "starve", || program("prlimit")),
 ];
 
-/// Shows the table; 0 where everything is there, else 2.
+/// Prints which faults are available. Returns the exit code: 0 if all are, else 2.
 ///
 /// # Errors
 /// Namespaces can't be made.
@@ -36,10 +36,10 @@ pub fn run() -> Result<u8> {
     Ok(u8::try_from(isolation::run_inside(&["probe"])?).unwrap_or(2))
 }
 
-/// The probes, inside.
+/// Runs the probes inside the harness's namespaces.
 ///
 /// # Errors
-/// The room can't be made.
+/// The run's private file system can't be mounted.
 pub fn probe() -> Result<u8> {
     isolation::furnish()?;
     let mut all = true;
@@ -50,7 +50,8 @@ pub fn probe() -> Result<u8> {
     Ok(if all { 0 } else { 2 })
 }
 
-/// Tries everything: by mechanism `yes` or the reason, and the faults that need it.
+/// Runs every probe. Returns for each mechanism `yes` or the failure, and the faults that need the
+/// mechanism.
 #[must_use]
 pub fn try_all() -> BTreeMap<&'static str, (String, &'static str)> {
     let answer =

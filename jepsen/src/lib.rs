@@ -9,8 +9,8 @@
 //!                                  checkers ──► true, false or unknown; a page to read at 3 a.m.
 //! ```
 //!
-//! The suite sees the product as a user does: processes, their HTTP API, what sinks receive. Its model is its
-//! own; no code of the product is in it.
+//! The suite sees the product as a user does: processes, their HTTP API, what sinks receive. The
+//! suite's model shares no code with the product.
 
 pub mod check;
 pub mod cli;
@@ -24,3 +24,5 @@ pub mod nemesis;
 pub mod random;
 pub mod report;
 pub mod run;
+pub mod settings;
+pub mod terminal;

@@ -7,13 +7,15 @@ use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
 
 use crate::check::Verdict;
-use crate::cli::{Options, say};
 use crate::harness::isolation;
 use crate::history;
 use crate::nemesis::{Class, Planned, Schedule, schedule};
 use crate::random::Random;
+use crate::report::Results;
 use crate::report::{overview, word};
-use crate::run::{self, Results, Settings};
+use crate::run;
+use crate::settings::Settings;
+use crate::terminal::{Options, say};
 
 /// Settings that all modes begin with.
 pub(crate) fn settings(options: &Options, mode: &str, seed: u64) -> Result<Settings> {
@@ -51,12 +53,12 @@ fn seed(options: &Options) -> Result<u64> {
 /// Runs once in namespaces of its own, and says how it went.
 ///
 /// # Errors
-/// The machine or the suite fails, or somebody interrupts it.
+/// The machine or the suite fails, or the run is interrupted.
 pub fn attempt(settings: &Settings, directory: &Path) -> Result<Results> {
     std::fs::create_dir_all(directory).with_context(|| format!("make {}", directory.display()))?;
     let directory = directory.canonicalize()?;
     std::fs::write(directory.join("settings.json"), serde_json::to_vec_pretty(settings)?)?;
-    // What an earlier run left there must not be taken for this one's.
+    // An earlier run's results must not be mistaken for this run's.
     std::fs::remove_file(directory.join("results.json")).ok();
     let path = directory.to_str().context("the directory's name isn't text")?;
     let code = isolation::run_inside(&["inside", path])?;
@@ -72,7 +74,7 @@ fn read_results(directory: &Path) -> Result<Results> {
     serde_json::from_slice(&text).context("read the results")
 }
 
-/// One run, inside.
+/// Performs one run inside the harness's namespaces.
 ///
 /// # Errors
 /// See [`run::run`].
@@ -116,7 +118,8 @@ fn place(options: &Options, mode: &str, seed: u64) -> PathBuf {
     options.out.join(format!("{mode}-{seed}"))
 }
 
-/// The leader dies, sleeps and is cut off; a sink forgets to answer; and everybody loses power at once.
+/// The leader dies, sleeps and is cut off; a sink forgets to answer; and all nodes lose power at
+/// once.
 ///
 /// # Errors
 /// See [`attempt`].
@@ -129,7 +132,7 @@ pub fn smoke(options: &Options) -> Result<Verdict> {
     once(&settings, options)
 }
 
-/// Short, and the same for everybody: only targets that are left to the seed differ.
+/// A short, fixed schedule. The seed chooses only some targets.
 pub(crate) fn smoke_schedule(seed: u64) -> Schedule {
     let mut random = Random::seeded(seed);
     let mut number = 0;
@@ -164,7 +167,7 @@ pub fn ci(options: &Options) -> Result<Verdict> {
     once(&settings, options)
 }
 
-/// What a change to the product must have met before it is merged.
+/// The classes of faults that a change must have survived before it is merged.
 const EACH_MERGE: [Class; 8] = [
     Class::Kill,
     Class::PowerCut,
@@ -186,10 +189,11 @@ fn classes(options: &Options) -> Vec<Class> {
 
 /// Seconds with faults in one run of a long mode.
 const ROUND_S: u64 = 90;
-/// Classes that one run of a long mode has: fewer at once find other bugs than all.
+/// Classes of faults in one run of a long mode. A subset finds other bugs than all classes
+/// together.
 const CLASSES_PER_ROUND: usize = 8;
 
-/// After so many runs in a row that served nobody a long mode ends: the others would say the same.
+/// A long mode ends after this many consecutive runs that served no client.
 const IN_VAIN_MAX: usize = 3;
 
 /// Runs for some hours, each run with another seed, other faults, and three or five nodes.
@@ -249,7 +253,7 @@ fn stored_settings(stored: &Path, options: &Options) -> Result<Settings> {
     Ok(settings)
 }
 
-/// The same settings and faults on a new cluster.
+/// Repeats a stored run's settings and faults on a new cluster.
 ///
 /// # Errors
 /// See [`attempt`].
@@ -262,7 +266,7 @@ pub fn again(stored: &Path, options: &Options) -> Result<Verdict> {
 /// Judges a stored history again, and writes its page anew.
 ///
 /// # Errors
-/// There is none, or it can't be read.
+/// The stored run is missing or can't be read.
 pub fn replay(stored: &Path) -> Result<Verdict> {
     let settings = stored_settings(stored, &Options::default())?;
     let events = history::read(&stored.join("history.jsonl"))?;
@@ -272,7 +276,7 @@ pub fn replay(stored: &Path) -> Result<Verdict> {
     Ok(results.verdict)
 }
 
-/// How often a smaller schedule gets its chance: faults hit or miss.
+/// How often a smaller schedule is tried, since a fault doesn't trigger a bug every time.
 const TRIES: usize = 3;
 
 /// Leaves out parts of a schedule as long as the same checker objects (delta debugging, Zeller 1999).

@@ -1,24 +1,25 @@
-//! Planted bugs, each with the checker that must object: who can't see a known bug won't see an unknown one.
+//! Planted bugs, each with the checker that must object: a suite that can't see a known bug won't
+//! see an unknown one.
 //!
 //! The gateway must be built with them (`cargo build --features mutants --target-dir …`); a release build refuses to be.
 
 use anyhow::{Result, bail};
 
 use crate::check::Verdict;
-use crate::cli::{Options, say};
 use crate::modes::{attempt, settings};
 use crate::nemesis::{Class, schedule};
 use crate::random::Random;
+use crate::terminal::{Options, say};
 
 /// A bug that can be planted.
 pub struct Mutant {
     /// What `PG_JEPSEN_MUTANT` is set to.
     pub name: &'static str,
-    /// What it does.
+    /// What the gateway does wrong with this bug, in words for the report.
     pub does: &'static str,
     /// Checkers of which one must object.
     pub caught_by: &'static [&'static str],
-    /// Faults that bring it out.
+    /// Classes of faults that make the bug show.
     pub faults: &'static [Class],
 }
 
@@ -27,7 +28,7 @@ pub const MUTANTS: [Mutant; 18] = [
     Mutant {
         name: "AcknowledgedBeforeSync",
         does: "an append counts as durable before it is synced",
-        // Mostly a leader meets a follower that has lost what it had said it has, and ends.
+        // Usually a leader meets a follower that has lost acknowledged entries, and ends.
         caught_by: &["processes", "versions", "linear", "audit", "state"],
         faults: &[Class::PowerCut, Class::PowerCutAtSync],
     },
@@ -135,9 +136,9 @@ pub const MUTANTS: [Mutant; 18] = [
     },
 ];
 
-/// Runs in which a bug may show itself.
+/// The most runs that are spent on catching one planted bug.
 const RUNS_MAX: u64 = 4;
-/// Seconds with faults in each.
+/// Seconds with faults in each run.
 const CHAOS_S: u64 = 25;
 
 /// Plants each bug until it is caught, and shows the table; `true` where all were.

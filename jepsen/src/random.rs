@@ -11,7 +11,7 @@ impl Random {
         Self(seed)
     }
 
-    /// A seed that nobody has chosen.
+    /// Returns a seed from the system's randomness.
     ///
     /// # Errors
     /// The system gives no random bytes.
@@ -47,12 +47,12 @@ impl Random {
         self.below(100) < chance
     }
 
-    /// Returns one of several, which aren't none.
+    /// Returns a random element of a slice, which must not be empty.
     pub fn one<'a, T>(&mut self, of: &'a [T]) -> &'a T {
         &of[usize::try_from(self.below(of.len() as u64)).unwrap_or(0)]
     }
 
-    /// Puts things into another order.
+    /// Shuffles a slice in place.
     pub fn shuffle<T>(&mut self, things: &mut [T]) {
         for at in (1..things.len()).rev() {
             let other = usize::try_from(self.below(at as u64 + 1)).unwrap_or(0);

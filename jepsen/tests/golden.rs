@@ -1,6 +1,7 @@
-//! Stored histories, good and bad: each checker must see what it is there for.
+//! Stored histories, good and bad: each checker must find its kind of violation.
 //!
-//! `histories/<checker>/<verdict>-<what>.jsonl`; a bad one says in its second line what must be found.
+//! `histories/<checker>/<verdict>-<what>.jsonl`; the second line of a bad history names the
+//! expected finding.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

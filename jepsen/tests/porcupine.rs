@@ -12,9 +12,10 @@ use peat_gateway_jepsen::random::Random;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-/// Histories that both judge.
+/// The number of histories that both checkers judge.
 const HISTORIES: usize = 400;
-/// Of either kind there must be as many, or the comparison says little.
+/// The comparison says little without at least this many linearizable histories, and as many
+/// others.
 const EACH_MIN: usize = 60;
 
 #[test]
@@ -47,7 +48,7 @@ fn the_search_and_porcupine_agree_on_generated_histories() {
     assert!(good >= EACH_MIN && bad >= EACH_MIN, "{good} good and {bad} bad are too few");
 }
 
-/// A register as it is, used by clients that overlap; sometimes one of them is lied to.
+/// Generates overlapping operations on a correct register, and sometimes falsifies an answer.
 fn generate(random: &mut Random) -> Vec<Step> {
     let count = random.between(8, 60);
     let clients = random.between(2, 7);
@@ -155,7 +156,8 @@ fn porcupine() -> Result<PathBuf, String> {
     if program.exists() {
         return Ok(program);
     }
-    // Another test run may build it at the same time: whoever is last wins, with the same bytes.
+    // Another test run may build the program at the same time; the last rename wins, with the same
+    // bytes.
     let unfinished = program.with_extension(std::process::id().to_string());
     let output = Command::new("go")
         .args(["build", "-o"])

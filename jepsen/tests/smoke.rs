@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use peat_gateway_jepsen::check::Verdict;
-use peat_gateway_jepsen::run::Results;
+use peat_gateway_jepsen::report::Results;
 
 #[test]
 fn smoke_finds_nothing_wrong_and_misses_no_fault() {
@@ -24,7 +24,7 @@ fn smoke_finds_nothing_wrong_and_misses_no_fault() {
     println!("{said}{}", String::from_utf8_lossy(&output.stderr));
     let results = root.path().join("smoke-1/results.json");
     if output.status.code() != Some(0) {
-        // What was seen must outlive the test.
+        // The run's files are kept, so that the failure can be examined.
         println!("everything of this run is in {}", root.keep().display());
     }
     assert_eq!(output.status.code(), Some(0), "{said}");

@@ -1,4 +1,4 @@
-//! Enrolment over QUIC: how devices that are no members yet reach whoever admits them.
+//! Enrolment over QUIC: how devices that are no members yet reach the node that admits them.
 //!
 //! ```text
 //!   device                                           whoever admits
@@ -8,8 +8,9 @@
 //!     │ close ─────────────────────────────────────────►│ only now the connection ends
 //! ```
 //!
-//! Published services end the connection as soon as they have written, which overtakes the response:
-//! the device is admitted and never knows. Here the device ends it, or a time limit.
+//! Published services close the connection right after writing, and the close can overtake the
+//! response: the device is admitted and never knows. Here the connection stays open until the
+//! device closes it or a time limit passes.
 //!
 //! Anybody may ask, so everything is limited: how many at once, how long each step takes, how much is
 //! read. What is no valid request is denied with the reason; [`Enroll`] learns that, and decides nothing.
@@ -26,12 +27,12 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, copy, sink};
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
-use crate::endpoint::LinkError;
 use crate::enrollment::{
     Decision, EnrollmentError, EnrollmentRequest, EnrollmentResponse, LENGTH_BYTES,
     MESSAGE_BYTES_MAX,
 };
 use crate::link::remote_address;
+use crate::link_error::LinkError;
 
 /// How many devices may be enrolling at once; a further one is turned away and should try again.
 pub const ENROLLMENTS_MAX: usize = 64;
@@ -47,7 +48,7 @@ pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(45);
 /// when they have written everything.
 const DISCARDED_BYTES_MAX: u64 = 1 << 20;
 
-/// Decides who is admitted to a mesh.
+/// Decides which devices are admitted to a mesh.
 pub trait Enroll: Debug + Send + Sync {
     /// Decides about a request whose signature is that of its key. It may be dropped after
     /// [`DECISION_TIMEOUT`]; the device then asks again with the same request.
@@ -57,15 +58,15 @@ pub trait Enroll: Debug + Send + Sync {
         from: Option<SocketAddr>,
     ) -> BoxFuture<'_, EnrollmentResponse>;
 
-    /// Learns that somebody was denied because the request can't be read, or isn't signed by the key that it
-    /// names. Must not block.
+    /// Reports a request that was denied as unreadable, or as not signed by the named key. Must not
+    /// block.
     fn refused(&self, why: &EnrollmentError, from: Option<SocketAddr>);
 }
 
 /// A device got no response. It may have been admitted all the same: ask again, with the same key.
 #[derive(Debug, thiserror::Error)]
 pub enum NoResponse {
-    /// Whoever admits was not reached, or turned the device away.
+    /// The admitting node was not reached, or turned the device away.
     #[error("enrol: nobody was asked")]
     NotReached(#[source] LinkError),
     /// The connection ended before the whole response came.
@@ -99,7 +100,7 @@ async fn serve(
     let asked = async {
         let (send, mut receive) = connection.accept_bi().await?;
         let request = match read_message(&mut receive).await {
-            // The device has said all that it wants to: that is a request, if no good one.
+            // The device finished its stream early, which counts as a malformed request.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 Err(EnrollmentError::Truncated { field: "announced length" })
             }
@@ -132,21 +133,21 @@ async fn respond(
     };
     let request = match message.and_then(|message| EnrollmentRequest::decode(&message)) {
         Ok(request) => request,
-        // Nobody can know when it was made.
+        // An unreadable request has no timestamp.
         Err(error) => return deny(error, 0),
     };
     let timestamp_ms = request.application().timestamp_ms;
     if let Err(error) = request.verify() {
         return deny(error, timestamp_ms);
     }
-    // Whether it was admitted is not known: only "ask again" is true whatever happened.
+    // After a timeout the device may or may not be admitted, so only "ask again" is a true answer.
     timeout(DECISION_TIMEOUT, enroll.enroll(request, from))
         .await
         .unwrap_or(EnrollmentResponse { decision: Decision::Pending, timestamp_ms })
 }
 
 async fn discard(receive: RecvStream) {
-    // Whatever ends it ends the connection too.
+    // The result doesn't matter: the connection ends either way.
     drop(copy(&mut receive.take(DISCARDED_BYTES_MAX), &mut sink()).await);
 }
 

@@ -44,8 +44,8 @@ pub(crate) fn fields(
     ]
 }
 
-/// Returns the frame that tells a node of a certificate: the whole document. It is the same whoever makes it, so that a
-/// mesh that hears it from several has it once.
+/// Returns the frame that announces a certificate as a whole document. Every sender makes the same
+/// bytes, so a mesh that hears several announcements has the document once.
 #[must_use]
 pub fn announce(certificate: &MeshCertificate) -> Frame {
     let claims = certificate.claims();
@@ -53,7 +53,8 @@ pub fn announce(certificate: &MeshCertificate) -> Frame {
     whole(key(certificate), written, &fields(certificate, claims.issued_at_ms))
 }
 
-/// Returns the frame that tells a node that a key was revoked: the whole document, the same whoever makes it.
+/// Returns the frame that tells a node that a key was revoked: the whole document, with the same
+/// bytes from every sender.
 #[must_use]
 pub fn revoke(subject_key: &[u8; 32], reason: &str, timestamp_ms: u64) -> Frame {
     let subject = hex::encode(subject_key);
@@ -66,7 +67,8 @@ pub fn revoke(subject_key: &[u8; 32], reason: &str, timestamp_ms: u64) -> Frame 
     whole(key, (subject_key, timestamp_ms), &fields)
 }
 
-/// Makes a whole document. What is written at another time is another actor's first change: nobody has its predecessor.
+/// Makes a whole document. Each write time gets a new actor, because receivers would lack an
+/// earlier change of the same actor.
 fn whole(key: String, (subject_key, at_ms): (&[u8; 32], u64), fields: &[(&str, Value)]) -> Frame {
     let actor = [subject_key.as_slice(), &at_ms.to_be_bytes()].concat();
     let mut document = AutoCommit::new().with_actor(ActorId::from(actor));

@@ -1,8 +1,8 @@
 //! Several frames in the payload of one ([`FrameKind::SyncBatch`]).
 //!
-//! A node that is asked for everything puts all that it has into one batch, however much that is. So a receiver takes
-//! the entries from the stream one by one ([`read_start`]); only what is in memory anyway is read as a whole
-//! ([`SyncBatch::decode`]).
+//! A node that is asked for everything puts all its documents into one batch of any size. So a
+//! receiver takes the entries from the stream one by one ([`read_start`]); only a batch already in
+//! memory is read as a whole ([`SyncBatch::decode`]).
 //!
 //! ```text
 //!   u64 BE batch id │ u64 BE created (ms) │ u8 ttl │ u32 BE entries │ entry … (laid out as frames)
@@ -18,8 +18,8 @@ use crate::reader::{Missing, Reader};
 pub const BATCH_KEY: &str = "batch";
 /// The time to live that published nodes write; nothing decrements it.
 pub const BATCH_TTL: u8 = 5;
-/// Most entries of a batch; a batch that announces more is refused. It bounds what the shortest
-/// entries could make of 64 MiB.
+/// Most entries of a batch; a batch that announces more is refused. Without this bound, 64 MiB
+/// could hold millions of tiny entries.
 pub const BATCH_ENTRIES_MAX: usize = 1 << 18;
 
 /// Bytes of a batch before its entries.
@@ -46,9 +46,9 @@ pub(crate) fn takes(kind: FrameKind) -> bool {
 pub struct SyncBatch {
     /// Often 0: of no use to tell batches apart.
     pub batch_id: u64,
-    /// When the sender made it, in milliseconds since 1970.
+    /// When the sender made the batch, in milliseconds since 1970.
     pub created_at_ms: u64,
-    /// See [`BATCH_TTL`].
+    /// The batch's time-to-live byte; see [`BATCH_TTL`].
     pub ttl: u8,
     /// Deltas, snapshots and tombstones; receivers skip entries of other kinds.
     pub entries: Vec<Frame>,
@@ -60,28 +60,28 @@ pub enum BatchError {
     /// The input ends inside a field.
     #[error("decode a sync batch: it ends inside its {field}")]
     Truncated {
-        /// Which.
+        /// The name of the field that was cut short.
         field: &'static str,
     },
     /// There are too many entries.
     #[error("sync batch: {entries} entries are over the limit of {BATCH_ENTRIES_MAX}")]
     TooManyEntries {
-        /// How many.
+        /// The number of entries that the batch has or announces.
         entries: usize,
     },
     /// An entry is not a frame.
     #[error("sync batch: entry {index} is not a frame")]
     Entry {
-        /// Its position.
+        /// The position of the bad entry in the batch.
         index: usize,
-        /// Why.
+        /// What is wrong with the entry.
         #[source]
         source: FrameError,
     },
     /// Something follows the last entry.
     #[error("decode a sync batch: {bytes} bytes follow its last entry")]
     Trailing {
-        /// How many.
+        /// The number of surplus bytes.
         bytes: usize,
     },
     /// The batch does not fit a frame.
@@ -109,7 +109,7 @@ impl SyncBatch {
         if count > BATCH_ENTRIES_MAX {
             return Err(BatchError::TooManyEntries { entries: count });
         }
-        // The count is the peer's word only: the vector grows with what is really there.
+        // The peer's count isn't trusted, so the vector grows only with decoded entries.
         let mut entries = Vec::new();
         for index in 0..count {
             let entry = Frame::decode_next(payload, &mut reader)

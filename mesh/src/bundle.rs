@@ -6,9 +6,9 @@
 //!   anybody   ──signs──► certificate of itself                refused
 //! ```
 //!
-//! The last line differs from published libraries, which accept every certificate that is signed by its
-//! own subject: whoever makes a key would be an authority. Here such a certificate is accepted only if
-//! its key was named as an authority from outside.
+//! The last line differs from published libraries, which accept every certificate that is signed by
+//! its own subject: anybody with a key would be an authority. Here such a certificate is accepted
+//! only if its key was named as an authority from outside.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -16,8 +16,8 @@ use crate::certificate::{CertificateError, MeshCertificate, Permissions};
 
 /// The authorities of a mesh, and the certificates that lead back to them, one for each key.
 ///
-/// It asks for no mesh id: published nodes put their host's name there. So keep one bundle per mesh, and
-/// remember that two meshes which were made of one seed share their authority.
+/// A bundle doesn't check the mesh id: published nodes put their host's name there. So keep one
+/// bundle per mesh, and remember that two meshes which were made of one seed share their authority.
 #[derive(Clone, Debug, Default)]
 pub struct CertificateBundle {
     authorities: BTreeSet<[u8; 32]>,
@@ -28,10 +28,10 @@ pub struct CertificateBundle {
 /// A certificate was not added. The bundle is as it was.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum Untrusted {
-    /// It is not what its issuer signed.
+    /// The certificate's signature doesn't verify.
     #[error(transparent)]
     Forged(#[from] CertificateError),
-    /// Its issuer may not issue.
+    /// The issuer is neither an authority nor a member that may enrol others.
     #[error(
         "trust the certificate of {node_id:?}: its issuer {} is no authority and has no valid \
          certificate with the permission to enrol; add the issuer's certificate first",
@@ -40,7 +40,7 @@ pub enum Untrusted {
     UnknownIssuer {
         /// The name in the certificate.
         node_id: String,
-        /// Who signed it.
+        /// The public key of the untrusted issuer.
         issuer_key: [u8; 32],
     },
 }
@@ -54,9 +54,10 @@ impl CertificateBundle {
 
     /// Adds a certificate, in place of an earlier one of the same key.
     ///
-    /// Its issuer must be an authority, or have a certificate in this bundle which is valid now and
-    /// permits to enrol. So a chain is added from its top. What was added stays when its issuer's
-    /// certificate expires. A certificate that has expired itself is added, but admits nobody.
+    /// The issuer must be an authority, or have a certificate in this bundle which is valid now and
+    /// permits to enrol. So a chain is added from its top. An added certificate stays when its
+    /// issuer's certificate expires. A certificate that has expired itself is added, but admits
+    /// nobody.
     ///
     /// # Errors
     /// See [`Untrusted`].
@@ -76,8 +77,8 @@ impl CertificateBundle {
         Ok(())
     }
 
-    /// Removes the certificate of a key, as when it was revoked; returns whether there was one. What
-    /// that key has issued before stays.
+    /// Removes a key's certificate, as after a revocation, and returns whether a certificate
+    /// existed. Certificates that the key issued stay.
     pub fn remove(&mut self, subject_key: &[u8; 32]) -> bool {
         let Some(removed) = self.by_subject.remove(subject_key) else { return false };
         // A later device may have taken the name over.
@@ -94,8 +95,8 @@ impl CertificateBundle {
         self.by_subject.get(subject_key).filter(|certificate| certificate.valid_at(now_ms))
     }
 
-    /// Returns the certificate that was last added with this name if it is valid now. Nobody has the
-    /// empty name.
+    /// Returns the certificate that was last added with this name if it is valid now. The empty
+    /// name matches nothing.
     #[must_use]
     pub fn validate_node_id(&self, node_id: &str, now_ms: u64) -> Option<&MeshCertificate> {
         self.validate_peer(self.subject_by_node_id.get(node_id)?, now_ms)
@@ -105,7 +106,7 @@ impl CertificateBundle {
         if self.authorities.contains(issuer_key) {
             return true;
         }
-        // Otherwise whoever may enrol could renew its own certificate for ever.
+        // Otherwise a member that may enrol could renew its own certificate for ever.
         issuer_key != subject_key
             && self
                 .validate_peer(issuer_key, now_ms)

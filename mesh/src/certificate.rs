@@ -1,4 +1,4 @@
-//! Certificates of a mesh: who a device is, what it may do, and who says so.
+//! Certificates of a mesh: a device's identity and rights, signed by an issuer.
 //!
 //! ```text
 //!   32 subject key │ u8 + mesh id │ u8 + node id │ u8 tier │ u8 permissions │
@@ -27,13 +27,13 @@ const FIXED_BYTES: usize = 148;
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[repr(u8)]
 pub enum Tier {
-    /// Headquarters.
+    /// The highest tier, for headquarters.
     Enterprise = 0,
     /// Between headquarters and the field.
     Regional = 1,
-    /// In the field, with others below it.
+    /// A node in the field with subordinate nodes.
     Tactical = 2,
-    /// A device that has nobody below it.
+    /// A device without subordinate nodes.
     Edge = 3,
 }
 
@@ -93,9 +93,9 @@ impl FromStr for Tier {
 pub struct Permissions(u8);
 
 impl Permissions {
-    /// Hand on what others wrote.
+    /// Relay other nodes' writes.
     pub const RELAY: Self = Self(0x01);
-    /// Send emergencies.
+    /// The device may send emergency messages.
     pub const EMERGENCY: Self = Self(0x02);
     /// Issue certificates to others.
     pub const ENROLL: Self = Self(0x04);
@@ -138,17 +138,17 @@ impl BitOr for Permissions {
 pub struct Claims {
     /// The device's Ed25519 public key.
     pub subject_key: [u8; 32],
-    /// The mesh that it belongs to; at most [`ID_BYTES_MAX`] bytes.
+    /// The mesh that the device belongs to; at most [`ID_BYTES_MAX`] bytes.
     pub mesh_id: String,
-    /// Its name; at most [`ID_BYTES_MAX`] bytes, may be empty.
+    /// The device's name; at most [`ID_BYTES_MAX`] bytes, may be empty.
     pub node_id: String,
-    /// Where it stands.
+    /// The device's level in the mesh's hierarchy.
     pub tier: Tier,
-    /// What it may do.
+    /// What the device may do in the mesh.
     pub permissions: Permissions,
     /// From when on this holds, in milliseconds since 1970.
     pub issued_at_ms: u64,
-    /// From when on it no longer holds; 0 means that it always will.
+    /// Unix time in ms from which the certificate is invalid; 0 is never.
     pub expires_at_ms: u64,
 }
 
@@ -169,9 +169,9 @@ pub enum CertificateError {
          choose a shorter one"
     )]
     IdTooLong {
-        /// Which.
+        /// The name of the field that is too long.
         field: &'static str,
-        /// Its length.
+        /// The length of the refused id.
         bytes: usize,
     },
     /// The input is shorter than any certificate.
@@ -185,22 +185,22 @@ pub enum CertificateError {
     /// The input ends inside a field.
     #[error("decode a certificate: it ends inside its {field}")]
     Truncated {
-        /// Which.
+        /// The name of the field that was cut short.
         field: &'static str,
     },
     /// An id is not UTF-8.
     #[error("decode a certificate: its {field} is not UTF-8")]
     NotUtf8 {
-        /// Which.
+        /// The name of the field with the invalid text.
         field: &'static str,
     },
     /// The tier byte is unknown.
     #[error("decode a certificate: {byte} is not a tier")]
     UnknownTier {
-        /// The byte.
+        /// The value that names no tier.
         byte: u8,
     },
-    /// The issuer that it names did not sign it as it is.
+    /// The signature is not the named issuer's signature of these claims.
     #[error("verify a certificate: its signature is not that of its issuer; do not trust it")]
     BadSignature,
 }
@@ -212,7 +212,7 @@ impl From<Missing> for CertificateError {
 }
 
 impl MeshCertificate {
-    /// Signs claims.
+    /// Makes a certificate by signing claims with the issuer's key.
     ///
     /// # Errors
     /// An id has more than [`ID_BYTES_MAX`] bytes: choose another.
@@ -225,32 +225,33 @@ impl MeshCertificate {
         Ok(certificate)
     }
 
-    /// Returns what it says.
+    /// Returns the claims, without checking their signature.
     #[must_use]
     pub fn claims(&self) -> &Claims {
         &self.claims
     }
 
-    /// Returns the public key of whoever says so.
+    /// Returns the public key of the issuer.
     #[must_use]
     pub fn issuer_key(&self) -> [u8; 32] {
         self.issuer_key
     }
 
-    /// Whether it was issued by its own subject, as the certificate of a mesh's authority is.
+    /// Whether the certificate was issued by its own subject, as the certificate of a mesh's
+    /// authority is.
     #[must_use]
     pub fn is_root(&self) -> bool {
         self.claims.subject_key == self.issuer_key
     }
 
-    /// Whether it holds at this time. It does not yet hold before it was issued, and no longer at the
-    /// instant at which it expires.
+    /// Whether the certificate is valid at this time: from its issue on, up to but excluding its
+    /// expiry.
     #[must_use]
     pub fn valid_at(&self, now_ms: u64) -> bool {
         now_ms >= self.claims.issued_at_ms && self.time_remaining_ms(now_ms) > 0
     }
 
-    /// Returns how long it has until it expires, in milliseconds; `u64::MAX` if it never does.
+    /// Returns the milliseconds until the certificate expires; `u64::MAX` if it never does.
     #[must_use]
     pub fn time_remaining_ms(&self, now_ms: u64) -> u64 {
         match self.claims.expires_at_ms {
@@ -259,10 +260,10 @@ impl MeshCertificate {
         }
     }
 
-    /// Checks that the issuer which it names signed it. That says nothing about the issuer.
+    /// Checks the signature of the named issuer, but not whether the issuer is trusted.
     ///
     /// # Errors
-    /// It did not, or its key is one for which anybody can sign.
+    /// The signature is wrong, or the issuer's key is a weak one for which anybody can sign.
     pub fn verify(&self) -> Result<(), CertificateError> {
         verify(&self.issuer_key, &self.signed_bytes(), &self.signature)
             .ok_or(CertificateError::BadSignature)
@@ -276,8 +277,8 @@ impl MeshCertificate {
         encoded
     }
 
-    /// Reads what travelled, without verifying it. Bytes after it are ignored, as published libraries
-    /// do.
+    /// Decodes the wire form without verifying the signature. Trailing bytes are ignored, as in
+    /// published libraries.
     ///
     /// # Errors
     /// The input is not a certificate: nothing can be done with it.
@@ -304,7 +305,7 @@ impl MeshCertificate {
         Ok(Self { claims, issuer_key, signature: reader.array("signature")? })
     }
 
-    /// What the signature covers: everything before it.
+    /// Returns the bytes that the signature covers: all fields before the signature.
     fn signed_bytes(&self) -> Vec<u8> {
         let claims = &self.claims;
         let id_bytes = claims.mesh_id.len() + claims.node_id.len();
@@ -349,8 +350,8 @@ pub fn signed_by(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
     verify(key, message, signature).is_some()
 }
 
-/// Whether the key's owner signed the message. Keys of small order are refused: for them one
-/// signature fits many messages, so it would prove nothing.
+/// Whether the key's owner signed the message. Keys of small order are refused: with such a key,
+/// one signature fits many messages.
 pub(crate) fn verify(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> Option<()> {
     let key = VerifyingKey::from_bytes(key).ok()?;
     key.verify_strict(message, &Signature::from_bytes(signature)).ok()

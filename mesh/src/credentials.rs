@@ -17,7 +17,7 @@ const FIXED_BYTES: usize = 75;
 /// Bytes of a mesh id: eight hexadecimal digits.
 const MESH_ID_BYTES: usize = 8;
 
-/// What a member is given. The formation secret in it admits to the mesh; `Debug` does not show it.
+/// A member's credentials. `Debug` hides the formation secret, which admits to the mesh.
 #[derive(Clone)]
 pub struct Credentials {
     mesh_name: String,
@@ -39,19 +39,19 @@ pub enum CredentialsError {
     /// The input ends inside a field.
     #[error("decode credentials: they end inside the {field}")]
     Truncated {
-        /// Which.
+        /// The name of the field that was cut short.
         field: &'static str,
     },
     /// The name or the mesh id is not UTF-8.
     #[error("decode credentials: the {field} is not UTF-8")]
     NotUtf8 {
-        /// Which.
+        /// The name of the field with the invalid text.
         field: &'static str,
     },
     /// The policy byte is unknown.
     #[error("decode credentials: {byte} is not a policy")]
     UnknownPolicy {
-        /// The byte.
+        /// The value that names no membership policy.
         byte: u8,
     },
 }
@@ -59,6 +59,14 @@ pub enum CredentialsError {
 impl From<Missing> for CredentialsError {
     fn from(missing: Missing) -> Self {
         Self::Truncated { field: missing.0 }
+    }
+}
+
+impl Genesis {
+    /// Returns what members may know: no seed, no authority secret.
+    #[must_use]
+    pub fn credentials(&self) -> Credentials {
+        Credentials::new(self)
     }
 }
 
@@ -120,7 +128,7 @@ impl Credentials {
         encoded
     }
 
-    /// Reads what was handed out. Bytes after it are ignored, as published libraries do.
+    /// Decodes credentials. Trailing bytes are ignored, as in published libraries.
     ///
     /// # Errors
     /// The input is not credentials: nothing can be done with it.

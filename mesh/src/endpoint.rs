@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use iroh::endpoint::{Connection, ConnectionError, Incoming, QuicTransportConfig, presets};
 use iroh::{Endpoint, EndpointAddr, EndpointId, RelayMode, SecretKey, TransportAddr};
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::admission::{self, ENROLLMENTS_MAX, Enroll, NoResponse};
@@ -29,17 +29,14 @@ use crate::enrollment::{ENROLL_ALPN, EnrollmentRequest, EnrollmentResponse};
 use crate::formation_key::FormationKey;
 use crate::handshake::{self, HANDSHAKE_STEP_TIMEOUT, HandshakeError};
 use crate::link::{Link, remote_address};
+pub use crate::link_error::{
+    CLOSE_AUTH_FAILED, CLOSE_CERTIFICATE_REQUIRED, CLOSE_NOT_A_MEMBER, GREETING_TIMEOUT, LinkError,
+};
 use crate::places::Places;
 pub use crate::places::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX};
 
 /// The application protocol of sync connections.
 pub const SYNC_ALPN: &[u8] = b"cap/automerge/1";
-/// Close code: the peer failed the formation handshake.
-pub const CLOSE_AUTH_FAILED: u32 = 1;
-/// Close code: the node demands a certificate that it does not have of us.
-pub const CLOSE_CERTIFICATE_REQUIRED: u32 = 2;
-/// Close code: the node has not discovered our endpoint id.
-pub const CLOSE_NOT_A_MEMBER: u32 = 3;
 /// How often a silent connection is kept alive; some nodes drop it after 5 s of silence.
 pub const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// How often a connection is tried before [`MeshEndpoint::connect`] gives up; nodes that are just
@@ -49,11 +46,10 @@ pub const CONNECT_ATTEMPTS_MAX: u32 = 3;
 pub const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// How long reaching a peer may take; a peer that does not answer is not tried again.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long an incoming peer may say nothing; then it is one that waits for us to speak ([`LinkError::Mute`]).
+/// An incoming peer that is silent for this long is taken to be waiting for us to speak
+/// ([`LinkError::Mute`]).
 pub const FIRST_WORD_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long an incoming peer may take until it is authenticated, all steps together.
-pub const GREETING_TIMEOUT: Duration = Duration::from_secs(60);
-/// How many streams a peer may have open; it waits before it opens more.
+/// Most open streams of a peer. Further streams wait.
 pub const PEER_STREAMS_MAX: u32 = 128;
 /// How many one-way streams a peer may have open; they carry heartbeats, which are ignored.
 const PEER_UNI_STREAMS_MAX: u32 = 8;
@@ -62,7 +58,8 @@ const PEER_UNI_STREAMS_MAX: u32 = 8;
 /// packet may hold 1,200 bytes.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
-/// The same per connection of a peer that is not authenticated, so that strangers can't fill the memory.
+/// The receive window of a connection from a peer that is not authenticated, so that strangers
+/// can't fill the memory.
 pub const STRANGER_WINDOW_BYTES: u32 = 128 << 10;
 
 const AUTH_FAILED_REASON: &[u8] = b"formation auth failed";
@@ -71,9 +68,9 @@ const CERTIFICATE_REQUIRED_REASON: &[u8] = b"certificate required";
 /// A peer and where it may be reached.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct PeerAddress {
-    /// Its endpoint id; see [`crate::identity::endpoint_id`].
+    /// The peer's endpoint id; see [`crate::identity::endpoint_id`].
     pub id: EndpointId,
-    /// Its UDP addresses, all of which are tried.
+    /// The peer's UDP addresses, all of which are tried.
     pub sockets: Vec<SocketAddr>,
 }
 
@@ -81,80 +78,11 @@ pub struct PeerAddress {
 #[derive(Debug, thiserror::Error)]
 #[error("open the mesh endpoint on UDP {address}; choose a free address of this machine")]
 pub struct BindError {
-    /// Where.
+    /// The UDP address that could not be bound.
     pub address: SocketAddr,
-    /// Why.
+    /// The error of the socket or the QUIC library.
     #[source]
     pub source: Box<dyn Error + Send + Sync>,
-}
-
-/// No link to a peer came about. Nothing was exchanged but the handshake; try again later.
-#[derive(Debug, thiserror::Error)]
-pub enum LinkError {
-    /// The peer did not answer.
-    #[error("connect to a mesh node: no answer within 10 s from {sockets:?}")]
-    Unreachable {
-        /// Where it was sought.
-        sockets: Vec<SocketAddr>,
-    },
-    /// The connection failed.
-    #[error("connect to a mesh node: the connection failed")]
-    Connection(#[source] Box<dyn Error + Send + Sync>),
-    /// The peer speaks, but not the formation's language.
-    #[error(transparent)]
-    Handshake(#[from] HandshakeError),
-    /// The peer closed the connection instead of answering. Codes: 1 wrong secret, 2 certificate
-    /// required, 3 not discovered by the node.
-    #[error("connect to a mesh node: it refused with code {code}: {reason}")]
-    Refused {
-        /// Its close code.
-        code: u64,
-        /// Its reason.
-        reason: String,
-    },
-    /// The peer connected, and then waited for us, as published nodes of 0.5.2 to 0.8.0 do, or began without
-    /// authenticating. Such a node can't be accepted; dial it instead.
-    #[error(
-        "accept a mesh node: {peer} connected from {address} and didn't authenticate; it must be dialled"
-    )]
-    Mute {
-        /// Its endpoint id.
-        peer: EndpointId,
-        /// Where it is.
-        address: String,
-    },
-    /// The peer connected with a key of which there is no valid certificate.
-    #[error("accept a mesh node: there is no valid certificate of its endpoint id {peer}")]
-    NotCertified {
-        /// Its endpoint id: the key that is to be certified.
-        peer: EndpointId,
-    },
-    /// The peer took too long for all steps together.
-    #[error("accept a mesh node: it was not authenticated within {} s", GREETING_TIMEOUT.as_secs())]
-    TooSlow,
-    /// The task of a handshake panicked.
-    #[error("accept a mesh node: the handshake broke off")]
-    Broken(#[source] JoinError),
-}
-
-impl LinkError {
-    /// Whether another attempt at once may succeed.
-    fn is_worth_retrying(&self) -> bool {
-        match self {
-            Self::Connection(_) => true,
-            Self::Handshake(HandshakeError::Lost { .. }) => true,
-            Self::Refused { code, .. } => {
-                *code != u64::from(CLOSE_AUTH_FAILED)
-                    && *code != u64::from(CLOSE_CERTIFICATE_REQUIRED)
-            }
-            Self::Unreachable { .. }
-            | Self::Handshake(_)
-            | Self::Mute { .. }
-            | Self::NotCertified { .. }
-            | Self::TooSlow
-            | Self::Broken(_) => false,
-        }
-    }
 }
 
 /// The endpoint of one member of one formation. Cheap to clone; all clones are one endpoint.
@@ -164,8 +92,8 @@ pub struct MeshEndpoint {
 }
 
 impl MeshEndpoint {
-    /// Opens an endpoint on a UDP address; port 0 chooses a free one. An unspecified address, `0.0.0.0` or `[::]`,
-    /// stands for all of this machine's, of both families where it has both.
+    /// Opens an endpoint on a UDP address; port 0 chooses a free one. An unspecified address,
+    /// `0.0.0.0` or `[::]`, stands for all of this machine's IPv4 and IPv6 addresses.
     ///
     /// # Errors
     /// The address is taken or not of this machine.
@@ -203,7 +131,7 @@ impl MeshEndpoint {
         Ok(Self { endpoint })
     }
 
-    /// Returns what accepts connections without authenticating anybody.
+    /// Returns the raw QUIC endpoint, which does no formation handshake.
     pub(crate) fn quic(&self) -> &Endpoint {
         &self.endpoint
     }
@@ -214,14 +142,14 @@ impl MeshEndpoint {
         self.endpoint.id()
     }
 
-    /// Returns the UDP addresses on which it listens; an unspecified IP stands for all of them.
+    /// Returns the bound UDP addresses. An unspecified IP stands for all local addresses.
     #[must_use]
     pub fn local_addrs(&self) -> Vec<SocketAddr> {
         self.endpoint.bound_sockets()
     }
 
-    /// Connects to a peer and authenticates in the dialect that it speaks, with up to three quick attempts.
-    /// [`MeshEndpoint::connect_guessing`] finds out which that is.
+    /// Connects to a peer and authenticates in the dialect that it speaks, with up to three quick
+    /// attempts. [`MeshEndpoint::connect_guessing`] finds out a peer's dialect.
     ///
     /// Cancel-safe: a cancelled attempt closes its connection.
     ///
@@ -309,8 +237,8 @@ impl MeshEndpoint {
     }
 }
 
-/// Accepts peers, up to [`HANDSHAKES_MAX`] handshakes at a time, so that a slow one delays nobody.
-/// Dropping it breaks off the handshakes and enrolments under way.
+/// Accepts peers, up to [`HANDSHAKES_MAX`] handshakes at a time, so that a slow peer delays no
+/// other peer. Dropping the acceptor breaks off the handshakes and enrolments under way.
 #[derive(Debug)]
 pub struct Acceptor {
     endpoint: Endpoint,
@@ -322,16 +250,16 @@ pub struct Acceptor {
     enrollments: JoinSet<()>,
 }
 
-/// Who came.
+/// An accepted connection: of an authenticated member, or of a device that wants to enrol.
 enum Greeted {
-    /// Somebody who knows the formation's secret, past the handshake.
+    /// A peer that has proved in the handshake to know the formation's secret.
     Member(Connection, Dialect),
-    /// Somebody who wants to be admitted.
+    /// A device that asks to be enrolled.
     Applicant(Connection),
 }
 
 impl Acceptor {
-    /// Also accepts devices that want to be admitted, about whom `enroll` decides.
+    /// Also accepts enrolment requests, which `enroll` decides.
     #[must_use]
     pub fn admitting(mut self, enroll: Arc<dyn Enroll>) -> Self {
         self.endpoint.set_alpns(vec![SYNC_ALPN.to_vec(), ENROLL_ALPN.to_vec()]);
@@ -430,7 +358,7 @@ async fn greet(
             Err(HandshakeError::Malformed { step: "preamble", .. }) => return Err(mute()),
             spoken => spoken?,
         };
-        // It cannot be closed already: nobody else has this half.
+        // The stream cannot be closed already: nobody else has this half.
         drop(send.finish());
         Ok(())
     };
@@ -444,7 +372,8 @@ fn sockets(bind: SocketAddr) -> Vec<SocketAddr> {
         return vec![bind];
     }
     let both: [IpAddr; 2] = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
-    // A family that is there must be served: devices that use it would reach whoever has the port.
+    // Every address family that the host has must be bound, or its devices would reach another
+    // program on this port.
     let is_there = |ip: &IpAddr| *ip == bind.ip() || UdpSocket::bind((*ip, 0)).is_ok();
     both.into_iter().filter(is_there).map(|ip| SocketAddr::new(ip, bind.port())).collect()
 }

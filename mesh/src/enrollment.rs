@@ -1,4 +1,4 @@
-//! How a device asks to be admitted to a mesh, and what it is told.
+//! The request and the response with which a device is admitted to a mesh.
 //!
 //! ```text
 //!   device                                              whoever admits
@@ -11,8 +11,8 @@
 //!             u8 has secret (u16 LE + formation secret) │ u64 LE time (ms)
 //! ```
 //!
-//! The signature proves that the device has the key which it wants certified. The token says why it
-//! should get what it wants.
+//! The signature proves that the device holds the key to be certified. The token entitles the
+//! device to a certificate.
 
 use std::fmt;
 
@@ -28,9 +28,10 @@ pub const ENROLL_ALPN: &[u8] = b"peat/enroll/1";
 pub const MESSAGE_BYTES_MAX: usize = 65_536;
 /// Bytes of the length before each message.
 pub const LENGTH_BYTES: usize = 4;
-/// Longest token of a request, in bytes: one that fits whatever the ids are. Longer ones are refused.
+/// Longest token of a request, in bytes, chosen to fit beside the longest ids. Longer tokens are
+/// refused.
 pub const TOKEN_BYTES_MAX: usize = MESSAGE_BYTES_MAX - REQUEST_FIXED_BYTES - 2 * ID_BYTES_MAX;
-/// Longest reason of a refusal, in bytes; what is over it is cut off, in what is sent and in what came.
+/// Longest reason of a refusal, in bytes. A longer reason is cut, both when sent and when received.
 pub const REASON_BYTES_MAX: usize = 1024;
 
 /// Bytes of an encoded request besides its ids and its token.
@@ -45,9 +46,9 @@ pub enum EnrollmentError {
     /// A field is too long to be carried.
     #[error("build an enrolment message: its {field} has {bytes} bytes, at most {max} are allowed")]
     FieldTooLong {
-        /// Which.
+        /// The name of the field that is too long.
         field: &'static str,
-        /// Its length.
+        /// The length of the refused field.
         bytes: usize,
         /// Longest that is allowed.
         max: usize,
@@ -55,31 +56,31 @@ pub enum EnrollmentError {
     /// The message is longer than any that is allowed.
     #[error("decode an enrolment message: {bytes} bytes are over the limit of {MESSAGE_BYTES_MAX}")]
     TooLong {
-        /// Its length.
+        /// The length of the refused message.
         bytes: usize,
     },
     /// The message ends inside a field.
     #[error("decode an enrolment message: it ends inside its {field}")]
     Truncated {
-        /// Which.
+        /// The name of the field that was cut short.
         field: &'static str,
     },
     /// A text is not UTF-8.
     #[error("decode an enrolment message: its {field} is not UTF-8")]
     NotUtf8 {
-        /// Which.
+        /// The name of the field with the invalid text.
         field: &'static str,
     },
     /// The tier byte is unknown.
     #[error("decode an enrolment request: {byte} is not a tier")]
     UnknownTier {
-        /// The byte.
+        /// The value that names no tier.
         byte: u8,
     },
     /// The status byte is unknown.
     #[error("decode an enrolment response: {byte} is not a status")]
     UnknownStatus {
-        /// The byte.
+        /// The value that names no decision.
         byte: u8,
     },
     /// The response approves, but has no certificate.
@@ -91,7 +92,7 @@ pub enum EnrollmentError {
     /// The response has a formation secret that is none.
     #[error("decode an enrolment response: the formation secret has {bytes} bytes instead of 32")]
     NotASecret {
-        /// Its length.
+        /// The length of the field, which no formation secret has.
         bytes: usize,
     },
     /// The device did not sign the request as it is.
@@ -111,15 +112,15 @@ impl From<Missing> for EnrollmentError {
 /// What a device asks for.
 #[derive(Clone, Eq, PartialEq)]
 pub struct Application {
-    /// The mesh that it wants to join; at most [`ID_BYTES_MAX`] bytes.
+    /// The mesh that the device wants to join; at most [`ID_BYTES_MAX`] bytes.
     pub mesh_id: String,
-    /// The name that it wants; at most [`ID_BYTES_MAX`] bytes.
+    /// The name that the device wants; at most [`ID_BYTES_MAX`] bytes.
     pub node_id: String,
-    /// Where it wants to stand. Whoever admits it may decide otherwise.
+    /// The tier that the device wants. The admitting node may grant another.
     pub requested_tier: Tier,
-    /// Why it should be admitted: bytes of no certain form, at most [`TOKEN_BYTES_MAX`]. Secret.
+    /// The token that entitles the device: opaque bytes, at most [`TOKEN_BYTES_MAX`]. Secret.
     pub token: Zeroizing<Vec<u8>>,
-    /// When it asks, in milliseconds since 1970, by its own clock.
+    /// The time of the request by the device's clock, Unix time in ms.
     pub timestamp_ms: u64,
 }
 
@@ -147,7 +148,7 @@ impl EnrollmentRequest {
     /// Signs an application with the key that is to be certified.
     ///
     /// # Errors
-    /// An id or the token is too long: nobody could have issued it.
+    /// An id or the token is longer than the protocol allows.
     pub fn sign(application: Application, subject: &SigningKey) -> Result<Self, EnrollmentError> {
         check_length(application.mesh_id.len(), ID_BYTES_MAX, "mesh id")?;
         check_length(application.node_id.len(), ID_BYTES_MAX, "node id")?;
@@ -170,11 +171,11 @@ impl EnrollmentRequest {
         self.subject_key
     }
 
-    /// Checks that whoever made this request has the key that is to be certified. The request may
-    /// still be an old one that somebody sends again.
+    /// Checks that the request's author has the key that is to be certified. The request may still
+    /// be a replay.
     ///
     /// # Errors
-    /// It does not: refuse it.
+    /// The signature doesn't verify; refuse the request.
     pub fn verify(&self) -> Result<(), EnrollmentError> {
         certificate::verify(&self.subject_key, &self.signed_bytes(), &self.signature)
             .ok_or(EnrollmentError::BadSignature)
@@ -188,7 +189,7 @@ impl EnrollmentRequest {
         encoded
     }
 
-    /// Reads what travelled, without verifying it. Bytes after it are ignored.
+    /// Decodes a request without verifying its signature. Trailing bytes are ignored.
     ///
     /// # Errors
     /// The input is not a request: refuse it.
@@ -207,11 +208,12 @@ impl EnrollmentRequest {
         Ok(Self { application, subject_key, signature })
     }
 
-    /// What the signature covers: everything before it.
+    /// Returns the bytes that the signature covers: all fields before the signature.
     fn signed_bytes(&self) -> Zeroizing<Vec<u8>> {
         let application = &self.application;
         let ids = application.mesh_id.len() + application.node_id.len();
-        // Enough for all that follows: a vector that grew would leave the token where it was before.
+        // The full size is reserved, because a reallocation would leave a copy of the token in
+        // freed memory.
         let capacity = REQUEST_FIXED_BYTES + ids + application.token.len();
         let mut signed = Zeroizing::new(Vec::with_capacity(capacity));
         signed.extend_from_slice(&self.subject_key);
@@ -227,23 +229,23 @@ impl EnrollmentRequest {
 /// What was decided about a request.
 #[derive(Clone, Eq, PartialEq)]
 pub enum Decision {
-    /// Somebody still has to decide. Ask again later.
+    /// An operator still has to decide. Ask again later.
     Pending,
     /// The device is admitted.
     Approved {
-        /// Its certificate.
+        /// The certificate issued for the device's key.
         certificate: Box<MeshCertificate>,
-        /// What every member shares, if it is handed out this way. Secret.
+        /// The secret that all members share, where the mesh hands it out on enrolment.
         formation_secret: Option<Zeroizing<[u8; 32]>>,
     },
     /// The device is not admitted.
     Denied {
-        /// Why.
+        /// The reason for the denial, as the device is told.
         reason: String,
     },
     /// The device was admitted once, and is no longer.
     Revoked {
-        /// Why.
+        /// The reason for the revocation, as the device is told.
         reason: String,
     },
 }
@@ -278,7 +280,8 @@ impl fmt::Debug for Decision {
 pub struct EnrollmentResponse {
     /// What was decided.
     pub decision: Decision,
-    /// When, in milliseconds since 1970. Published services repeat the request's time when they refuse.
+    /// The time of the decision, in milliseconds since 1970. Published services repeat the
+    /// request's time when they refuse.
     pub timestamp_ms: u64,
 }
 
@@ -289,7 +292,7 @@ impl EnrollmentResponse {
         Self { decision: Decision::Denied { reason: reason.into() }, timestamp_ms }
     }
 
-    /// Returns the form that travels. Secret if it admits, as the formation's secret may be in it.
+    /// Returns the wire form. An approval may contain the formation's secret.
     #[must_use]
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
         // Enough for the longest: see `EnrollmentRequest::signed_bytes`.

@@ -24,7 +24,7 @@ pub const RESPONSE_BYTES: usize = 32;
 /// accept. A longer one is refused.
 pub const FORMATION_ID_BYTES_MAX: usize = 990;
 
-/// What a member needs to prove that it is one. `Debug` does not show the key.
+/// The key with which a node proves its membership. `Debug` does not show the key.
 #[derive(Clone)]
 pub struct FormationKey {
     formation_id: String,
@@ -40,7 +40,7 @@ pub enum FormationKeyError {
          {FORMATION_ID_BYTES_MAX} fit into a challenge; choose a shorter one"
     )]
     IdTooLong {
-        /// Its length.
+        /// The length of the refused id.
         bytes: usize,
     },
     /// The shared key is not base64.

@@ -43,9 +43,9 @@ pub enum FrameKind {
     SyncBatch = 0x07,
     /// Opens a set reconciliation; key `_negentropy`.
     NegentropyInit = 0x08,
-    /// Answers one.
+    /// Answers a request for set reconciliation.
     NegentropyResponse = 0x09,
-    /// Never sent.
+    /// Has a number in the protocol, but is never sent.
     NegentropyRequest = 0x0A,
 }
 
@@ -107,7 +107,7 @@ pub enum FrameError {
     /// The key does not fit its length field.
     #[error("encode a frame: its key has {bytes} bytes, at most 65535 fit")]
     KeyTooLong {
-        /// Its length.
+        /// The length of the refused key.
         bytes: usize,
     },
     /// The payload is over the limit.
@@ -115,21 +115,21 @@ pub enum FrameError {
     PayloadTooLong {
         /// The frame's kind.
         kind: FrameKind,
-        /// What was announced.
+        /// The length of the payload, or the length that a header announced.
         bytes: usize,
-        /// The limit.
+        /// The largest payload that is allowed, in bytes.
         max: usize,
     },
     /// The input ends inside a frame.
     #[error("read a frame: the input ends inside its {field}")]
     Truncated {
-        /// Which part.
+        /// The part of the frame that was cut short.
         field: &'static str,
     },
     /// Something follows the frame.
     #[error("decode a frame: {bytes} bytes follow it")]
     Trailing {
-        /// How many.
+        /// The number of surplus bytes.
         bytes: usize,
     },
     /// The key is not UTF-8.
@@ -138,13 +138,13 @@ pub enum FrameError {
     /// The kind is unknown.
     #[error("read a frame: {byte:#04x} is not a kind of frame")]
     UnknownKind {
-        /// The byte.
+        /// The value that names no kind of frame.
         byte: u8,
     },
     /// The peer paused too long in the middle of a frame.
     #[error("read a frame: nothing arrived for {stalled:?} in the middle of it")]
     Stalled {
-        /// How long.
+        /// How long the reader waited for the next bytes.
         stalled: Duration,
     },
     /// The stream failed.
@@ -246,8 +246,8 @@ fn check_payload(kind: FrameKind, bytes: usize, max: usize) -> Result<(), FrameE
 
 /// Reads the next frame of a stream; none if the stream ended between frames.
 ///
-/// Never allocates more than 64 KiB ahead of what has arrived. Not cancel-safe: a cancelled call
-/// loses what it had read, and the stream is of no further use.
+/// Never allocates more than 64 KiB ahead of the received bytes. Not cancel-safe: a cancelled call
+/// loses the bytes read so far, and the stream is of no further use.
 ///
 /// # Errors
 /// The stream failed, ended or stalled inside a frame, or has something that is not a frame.

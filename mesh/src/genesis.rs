@@ -5,7 +5,7 @@
 //! ```
 //!
 //! The authority key is normally derived from the seed, but may come from elsewhere (a hardware
-//! module). So decoding takes it from the bytes and never derives it again.
+//! module). So decoding always takes the stored key.
 
 use std::fmt;
 
@@ -13,7 +13,6 @@ use ed25519_dalek::SigningKey;
 use zeroize::Zeroizing;
 
 use crate::certificate::{CertificateError, Claims, MeshCertificate, Permissions, Tier};
-use crate::credentials::Credentials;
 use crate::derive::derive;
 use crate::policy::Policy;
 use crate::reader::{Missing, Reader};
@@ -25,7 +24,7 @@ pub const MESH_NAME_BYTES_MAX: usize = 128;
 /// Bytes of an encoded genesis besides its name.
 const FIXED_BYTES: usize = 75;
 
-/// The genesis of a mesh. Whoever has it owns the mesh; `Debug` shows nothing secret.
+/// The genesis of a mesh. Its holder owns the mesh; `Debug` shows nothing secret.
 #[derive(Clone)]
 pub struct Genesis {
     mesh_name: String,
@@ -44,7 +43,7 @@ pub enum GenesisError {
          allowed; choose a shorter name"
     )]
     NameTooLong {
-        /// Its length.
+        /// The length of the refused name.
         bytes: usize,
     },
     /// The name has a control character.
@@ -59,7 +58,7 @@ pub enum GenesisError {
     /// The input ends inside a field.
     #[error("decode a genesis: it ends inside its {field}")]
     Truncated {
-        /// Which.
+        /// The name of the field that was cut short.
         field: &'static str,
     },
     /// The name is not UTF-8.
@@ -68,7 +67,7 @@ pub enum GenesisError {
     /// The policy byte is unknown.
     #[error("decode a genesis: {byte} is not a policy")]
     UnknownPolicy {
-        /// The byte.
+        /// The value that names no membership policy.
         byte: u8,
     },
 }
@@ -150,12 +149,6 @@ impl Genesis {
     #[must_use]
     pub fn authority_public_key(&self) -> [u8; 32] {
         self.authority.verifying_key().to_bytes()
-    }
-
-    /// Returns what members may know: no seed, no authority secret.
-    #[must_use]
-    pub fn credentials(&self) -> Credentials {
-        Credentials::new(self)
     }
 
     /// Issues a certificate of this mesh, signed by its authority. `expires_at_ms` 0 means never.

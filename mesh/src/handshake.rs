@@ -21,9 +21,9 @@
 //!      ◄───────────────────────────────── verdict
 //! ```
 //!
-//! An acceptor hears the difference and answers both. Nodes of 0.5.2 to 0.8.0 have the first dialect without its first
-//! byte: a connector reaches them by beginning with its response's length, `20 00 00 00`, before it is asked.
-//! [`Dialect`] has the list.
+//! An acceptor hears the difference and answers both. Nodes of 0.5.2 to 0.8.0 have the first
+//! dialect without its first byte: a connector reaches such nodes by beginning with its response's
+//! length, `20 00 00 00`, before the challenge arrives. [`Dialect`] has the list.
 
 use std::io;
 use std::time::Duration;
@@ -67,7 +67,7 @@ pub enum HandshakeError {
     /// The peer does not speak this handshake.
     #[error("authenticate: the peer's {step} is malformed: {problem}")]
     Malformed {
-        /// Which step.
+        /// The step of the handshake at which the unexpected bytes came.
         step: &'static str,
         /// What is wrong.
         problem: String,
@@ -81,9 +81,9 @@ pub enum HandshakeError {
     /// The stream failed or ended. A node that rejects mostly closes before its verdict arrives.
     #[error("authenticate: the connection was lost during the {step}")]
     Lost {
-        /// Which step.
+        /// The step of the handshake that was under way.
         step: &'static str,
-        /// Why.
+        /// The error of the read or write.
         #[source]
         source: io::Error,
     },
@@ -95,7 +95,7 @@ pub enum HandshakeError {
 /// What an acceptor asks.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Challenge {
-    /// The formation it belongs to.
+    /// The formation that the acceptor belongs to.
     pub formation_id: String,
     /// What the connector must answer.
     pub nonce: [u8; NONCE_BYTES],
@@ -151,7 +151,7 @@ where
     R: AsyncRead + Unpin,
 {
     let response_length = response_length();
-    // The acceptor learns of the stream only by what stands on it.
+    // QUIC shows a stream to the acceptor only once bytes are sent.
     match dialect {
         Dialect::Versioned => write(send, &[PREAMBLE], "preamble").await?,
         Dialect::Unversioned => write(send, &response_length, "preamble").await?,
@@ -205,8 +205,8 @@ async fn read_challenge_without_length<R: AsyncRead + Unpin>(
     Ok(challenge)
 }
 
-/// Authenticates a peer that dialled us, on the first stream it opened, and returns in which dialect it spoke.
-/// Afterwards the caller finishes the sending half.
+/// Authenticates a peer that dialled us, on the first stream of the peer, and returns the peer's
+/// dialect. Afterwards the caller finishes the sending half.
 ///
 /// # Errors
 /// See [`HandshakeError`]; the caller closes the connection. A peer that is rejected has been told.

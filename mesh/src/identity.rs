@@ -1,7 +1,7 @@
-//! Who is who: device ids, keys derived from seeds, endpoint ids.
+//! Identities in a mesh: device ids, keys derived from seeds, endpoint ids.
 //!
-//! Everyone who has the formation secret can compute every member's endpoint key. So an endpoint id
-//! says which *name* a peer claims, not which device it is; the formation key says that it is a member.
+//! Any holder of the formation secret can compute every member's endpoint key. So an endpoint id
+//! identifies a claimed *name*, not a device. The formation key proves membership.
 //!
 //! Certificates are of keys. Nodes that demand one look up the peer's endpoint id, so a certified device
 //! connects with its own key, which only it has.
@@ -64,7 +64,7 @@ pub fn signing_key_from_seed(seed: &[u8], context: &str) -> SigningKey {
 /// Derives the endpoint key of the member named `node_name`.
 ///
 /// `formation_secret` is the shared key as decoded from base64, whatever its length (unlike the
-/// formation key, which hashes what is not 32 bytes).
+/// formation key, which hashes secrets of other lengths than 32 bytes).
 #[must_use]
 pub fn endpoint_secret(formation_secret: &[u8], node_name: &str) -> SecretKey {
     let info = format!("iroh:{node_name}");

@@ -27,17 +27,18 @@ pub fn document<D: ReadDoc>(document: &D) -> Value {
 
 /// The key under which peat-protocol's document API keeps a document, as the bytes of a JSON text.
 pub const WRAPPING_KEY: &str = "data";
-/// What it writes beside that when it deletes a document of which the mesh keeps a tombstone within the document.
+/// The keys that peat-protocol's document API adds when it marks a document as deleted.
 const DELETION_KEYS: &[&str] = &["_deleted", "_deleted_at", "_deleted_reason"];
 
-/// Returns what a document says: as [`document`], but the JSON itself where peat-protocol's document API wrote it.
+/// Returns a document's content like [`document`], but unwraps the JSON that peat-protocol's
+/// document API stores.
 #[must_use]
 pub fn content<D: ReadDoc>(document: &D) -> Value {
     wrapped(document).unwrap_or_else(|| self::document(document))
 }
 
-/// Returns the JSON that stands as bytes under a document's key [`WRAPPING_KEY`], with what says that it is deleted; `None`
-/// where there is none, or other keys beside it.
+/// Returns the JSON stored as bytes under [`WRAPPING_KEY`], with the document's deletion marks;
+/// `None` where the key is missing or other keys exist.
 #[must_use]
 pub fn wrapped<D: ReadDoc>(document: &D) -> Option<Value> {
     let (mut content, mut deletion) = (None, Map::new());
@@ -63,7 +64,8 @@ pub fn wrapped<D: ReadDoc>(document: &D) -> Option<Value> {
 }
 
 /// Reads bytes as a JSON object or array that others can parse too; any other value may be bytes by chance.
-fn json_in(bytes: &[u8]) -> Option<Value> {
+#[must_use]
+pub fn json_in(bytes: &[u8]) -> Option<Value> {
     let value: Value = serde_json::from_slice(bytes).ok()?;
     ((value.is_object() || value.is_array()) && fits(&value, JSON_DEPTH_MAX)).then_some(value)
 }
@@ -81,6 +83,22 @@ fn fits(value: &Value, depth_left: usize) -> bool {
 #[must_use]
 pub fn document_at<D: ReadDoc>(document: &D, heads: &[ChangeHash]) -> Value {
     View { document, heads: Some(heads) }.object(&ROOT, ObjType::Map, JSON_DEPTH_MAX)
+}
+
+/// Returns one value of a document with all below it, now or at some heads.
+#[must_use]
+pub fn value_at<D: ReadDoc>(
+    document: &D,
+    value: &automerge::Value<'_>,
+    id: &ObjId,
+    heads: Option<&[ChangeHash]>,
+) -> Value {
+    match value {
+        automerge::Value::Object(kind) => {
+            View { document, heads }.object(id, *kind, JSON_DEPTH_MAX)
+        }
+        automerge::Value::Scalar(value) => scalar(&value.clone().into_owned().into()),
+    }
 }
 
 /// Returns a scalar value.
@@ -142,7 +160,8 @@ impl<D: ReadDoc> View<'_, D> {
             None => self.document.text(object),
             Some(heads) => self.document.text_at(object, heads),
         };
-        // It fails for objects that are no text only; the document itself named this one as text.
+        // The call fails for objects that are no text only; the document itself named this one as
+        // text.
         text.map_or(Value::Null, Value::String)
     }
 

@@ -14,9 +14,9 @@
 //!                              json · patches                     (Automerge values for people)
 //! ```
 //!
-//! The codecs are total: no input makes them panic, and none makes them allocate more than a small
-//! multiple of what was really received. [`node`] is the other side: it behaves as published mesh
-//! nodes do, their pacing included, so that tests and `peat-gateway mesh-node` have a real counterpart.
+//! The codecs are total: no input causes a panic, or an allocation above a small multiple of the
+//! received bytes. [`node`] is the other side: it behaves as published mesh nodes do, their pacing
+//! included, so that tests and `peat-gateway mesh-node` have a real counterpart.
 
 pub mod admission;
 pub mod announcement;
@@ -32,10 +32,12 @@ pub mod enrollment;
 pub mod formation_key;
 pub mod frame;
 pub mod genesis;
+pub mod guess;
 pub mod handshake;
 pub mod identity;
 pub mod json;
 pub mod link;
+mod link_error;
 pub mod negentropy;
 pub mod node;
 pub mod patches;

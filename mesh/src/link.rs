@@ -8,13 +8,13 @@
 //! ```
 //!
 //! Published nodes use streams in three ways: one frame per stream, several frames on one stream of
-//! which old receivers read only the first, or one persistent stream with frames both ways, which may
-//! be one that *we* opened. Reading every stream until its end and writing one frame per stream
-//! interoperates with all of them.
+//! which old receivers read only the first, or one persistent stream with frames both ways, which
+//! *we* may have opened. Reading every stream until its end and writing one frame per stream
+//! interoperates with all three.
 //!
-//! Receive and send in different tasks, and never let receiving wait for sending. Published nodes answer each of our
-//! frames on a stream of their own, and keep ours open until they could: whoever stops reading soon can't send
-//! either, and both sides wait for ever.
+//! Receive and send in different tasks, and never let receiving wait for sending. Published nodes
+//! answer each of our frames on a stream of their own, and keep ours open until they could: a side
+//! that stops reading soon can't send either, and both sides wait for ever.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -44,26 +44,27 @@ pub const OUTBOUND_STREAMS_MAX: usize = 64;
 /// What a peer did.
 #[derive(Debug)]
 pub enum LinkEvent {
-    /// It sent a frame.
+    /// The peer sent a frame.
     Frame(Frame),
-    /// It listed this among others, in one batch of several entries, which come one by one. Unlike after a frame, it
-    /// doesn't wait for an answer about each.
+    /// One entry of a batch of several, which are handed on one by one. The peer doesn't wait for
+    /// an answer about each.
     Listed(Frame),
-    /// It sent something that is not a frame; the rest of that stream is ignored, other streams go on.
+    /// The peer sent something that is not a frame; the rest of that stream is ignored, other
+    /// streams go on.
     Malformed(FrameError),
 }
 
 /// Why a link ended.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum LinkClosed {
-    /// The peer closed it.
+    /// The peer closed the connection.
     ByPeer {
-        /// Its close code.
+        /// The application code with which the peer closed the connection.
         code: u64,
-        /// Its reason.
+        /// The text that the peer sent with its close code.
         reason: String,
     },
-    /// This side closed it.
+    /// This side closed the connection.
     ByUs,
     /// The connection was lost; in which way, in words.
     Lost(String),
@@ -161,7 +162,7 @@ impl Link {
     }
 
     /// Waits for the next event; none once the connection has ended and all was received. Events of
-    /// one stream come in order, those of different streams in any. Cancel-safe.
+    /// one stream come in order, events of different streams in any order. Cancel-safe.
     pub async fn recv(&mut self) -> Option<LinkEvent> {
         let Queued { event, large } = self.events.recv().await?;
         drop(large);
@@ -212,13 +213,14 @@ impl LinkSender {
         self.listed.announced.load(Ordering::Relaxed)
     }
 
-    /// Returns how many of them are still to be received.
+    /// Returns how many announced batch entries are still to be received.
     #[must_use]
     pub fn entries_left(&self) -> u64 {
         self.entries_announced().saturating_sub(self.listed.taken.load(Ordering::Relaxed))
     }
 
-    /// Returns whether the peer still works on a frame that it was sent: its side of the stream is open.
+    /// Returns whether the peer still works on a frame of ours: the peer's side of the stream is
+    /// open.
     #[must_use]
     pub fn is_worked_on(&self) -> bool {
         self.outbound.available_permits() < OUTBOUND_STREAMS_MAX
@@ -300,7 +302,7 @@ impl Readers {
     }
 }
 
-/// Where readers put what they read.
+/// The queue and the limits that all stream readers of a link share.
 #[derive(Clone)]
 struct Inbound {
     limits: FrameLimits,
@@ -329,7 +331,7 @@ async fn read_all(
             }
             heartbeats = connection.accept_uni() => {
                 let Ok(mut heartbeats) = heartbeats else { break };
-                // It is ours alone and just opened, so it can be stopped.
+                // The stream is ours alone and just opened, so it can be stopped.
                 drop(heartbeats.stop(0_u32.into()));
             }
             Some(_) = readers.join_next() => {}
@@ -342,9 +344,9 @@ async fn read_all(
 
 /// Why a stream is read no further.
 enum Ended {
-    /// It ended, failed, or nobody receives any more.
+    /// The stream ended or failed, or nobody receives any more.
     Quietly,
-    /// The peer sent what is no frame.
+    /// The peer sent bytes that are no frame.
     Malformed(FrameError),
 }
 
@@ -366,7 +368,7 @@ impl Inbound {
     async fn read_stream(self, mut stream: Stream) {
         let ended = self.read_frames(&mut stream.receive).await;
         if let Err(Ended::Malformed(error)) = ended {
-            // It may be that nobody receives any more.
+            // Handing on fails only where the link has no receiver any more.
             drop(self.hand_on(LinkEvent::Malformed(error), None).await);
         }
         let Stream { send, receive, permit } = stream;
@@ -385,7 +387,7 @@ impl Inbound {
         Ok(())
     }
 
-    /// Reads a batch entry by entry: it may be larger than what fits the memory.
+    /// Reads a batch entry by entry, because a whole batch may not fit in memory.
     async fn read_batch(&self, receive: &mut RecvStream, bytes: usize) -> Result<(), Ended> {
         let entries = u64::from(batch::read_start(receive, &self.limits).await?);
         self.listed.announced.fetch_add(entries, Ordering::Relaxed);

@@ -46,25 +46,25 @@ pub enum NegentropyError {
     /// The message ends inside a field.
     #[error("decode a negentropy message: it ends inside its {field}")]
     Truncated {
-        /// Which.
+        /// The name of the field that was cut short.
         field: &'static str,
     },
     /// The version is not 1.
     #[error("decode a negentropy message: {byte:#04x} is not version 1")]
     UnknownVersion {
-        /// The byte.
+        /// The version byte that the message begins with.
         byte: u8,
     },
     /// A number does not fit 64 bits.
     #[error("decode a negentropy message: its {field} does not fit 64 bits")]
     Overflow {
-        /// Which.
+        /// The name of the field whose number is too large.
         field: &'static str,
     },
     /// The mode of a range is unknown.
     #[error("decode a negentropy message: {mode} is not a mode")]
     UnknownMode {
-        /// The number.
+        /// The value that names no mode.
         mode: u64,
     },
     /// There are too many ids.

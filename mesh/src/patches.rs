@@ -20,8 +20,9 @@
 //! [{"action": "put", "path": [], "value": {"a": 1}, "stored_in": "data"}]
 //! ```
 //!
-//! Applied in order they turn the old document into the new one. New objects appear empty (`{}`, `[]`,
-//! `""`); what is in them follows as patches of its own. Text indexes count Unicode code points.
+//! Applied in order, the patches turn the old document into the new one. New objects appear empty
+//! (`{}`, `[]`, `""`); their content follows in further patches. Text indexes count Unicode code
+//! points.
 
 use automerge::{ObjType, Patch, PatchAction, Prop, ScalarValueRef};
 use serde_json::{Value, json};
@@ -42,7 +43,7 @@ pub fn to_json(patches: &[Patch]) -> String {
     json
 }
 
-/// Returns the patch that puts a whole document in the place of the old one, where it stands as bytes in one field.
+/// Returns the patch that replaces the whole content of a document stored as bytes in one field.
 #[must_use]
 pub fn of_whole(content: &Value, field: &str) -> String {
     json!([{"action": "put", "path": [], "value": content, "stored_in": field}]).to_string()

@@ -1,4 +1,4 @@
-//! Who may begin a handshake: strangers of one address must not keep everybody else out.
+//! Limits on handshakes under way: strangers of one address must not keep everybody else out.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -8,8 +8,8 @@ use tokio::task::Id;
 
 /// How many peers may be in their handshake at once; further ones wait until one is done.
 pub const HANDSHAKES_MAX: usize = 64;
-/// How many of them may have the same address, which in IPv6 is the same /64. Further ones wait some seconds; if
-/// no place is free then, their connection fails and they must dial again.
+/// Most concurrent handshakes from one address, or from one IPv6 /64. A further peer waits some
+/// seconds for a place, and otherwise has to dial again.
 pub const HANDSHAKES_PER_ADDRESS_MAX: usize = 16;
 
 /// The handshakes under way, each with the address of its peer.
@@ -23,8 +23,8 @@ impl Places {
         self.taken.len() < HANDSHAKES_MAX
     }
 
-    /// Returns a peer that may begin, with its address. One that may not is told nothing, or to show where it is:
-    /// it asks again by itself, for as long as that is valid.
+    /// Returns a peer that may begin its handshake, with the peer's address. Any other peer is
+    /// ignored or asked to validate its address, and retries by itself for a while.
     pub(crate) fn let_in(&self, incoming: Incoming) -> Option<(Incoming, IpAddr)> {
         let address = match incoming.remote_addr() {
             IncomingAddr::Ip(address) => network(address.ip()),
@@ -32,11 +32,11 @@ impl Places {
             _ => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
         };
         let alike = self.taken.values().filter(|taken| **taken == address).count();
-        // With half of the places taken, a peer must show first that it is where it says.
+        // With half of the places taken, a peer must first validate its address.
         let is_crowded =
             self.taken.len() >= HANDSHAKES_MAX / 2 || alike >= HANDSHAKES_PER_ADDRESS_MAX / 2;
         if is_crowded && !incoming.remote_addr_validated() {
-            // It fails only where the address is validated.
+            // A retry fails only where the address is already validated.
             drop(incoming.retry());
             return None;
         }
@@ -56,7 +56,7 @@ impl Places {
     }
 }
 
-/// What counts as one address: whoever has one of IPv6 has all of its /64.
+/// Returns what counts as one address: the holder of an IPv6 address has its whole /64.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => {

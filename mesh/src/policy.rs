@@ -7,7 +7,7 @@ use std::str::FromStr;
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 #[repr(u8)]
 pub enum Policy {
-    /// Anyone who has the formation secret.
+    /// Any holder of the formation secret.
     Open = 0,
     /// Devices that were enrolled.
     #[default]

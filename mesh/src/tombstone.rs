@@ -21,7 +21,7 @@ pub const TOMBSTONES_MAX: usize = 1 << 18;
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 #[repr(u8)]
 pub enum Direction {
-    /// Everywhere.
+    /// Both up and down the hierarchy.
     #[default]
     Bidirectional = 0,
     /// Towards headquarters only.
@@ -49,17 +49,17 @@ impl Direction {
 pub struct Tombstone {
     /// The document's collection.
     pub collection: String,
-    /// The document's id within it; may contain `:`.
+    /// The document's id within its collection; may contain `:`.
     pub document_id: String,
-    /// When, in milliseconds since 1970, by the deleting node's clock.
+    /// The time of the deletion, in milliseconds since 1970, by the deleting node's clock.
     pub deleted_at_ms: u64,
     /// The deleting node's logical time.
     pub lamport: u64,
     /// The name of the deleting node.
     pub deleted_by: String,
-    /// Why, if it was said.
+    /// The reason that the deleting node gave, if any.
     pub reason: Option<String>,
-    /// Which way it spreads.
+    /// Which way the deletion spreads in the hierarchy.
     pub direction: Direction,
 }
 
@@ -69,39 +69,39 @@ pub enum TombstoneError {
     /// The input ends inside a field.
     #[error("decode a tombstone: it ends inside its {field}")]
     Truncated {
-        /// Which.
+        /// The name of the field that was cut short.
         field: &'static str,
     },
     /// A text is not UTF-8.
     #[error("decode a tombstone: its {field} is not UTF-8")]
     NotUtf8 {
-        /// Which.
+        /// The name of the field with the invalid text.
         field: &'static str,
     },
     /// The direction is unknown.
     #[error("decode a tombstone: {byte} is not a direction")]
     UnknownDirection {
-        /// The byte.
+        /// The value that names no direction.
         byte: u8,
     },
     /// A text does not fit its length field.
     #[error("encode a tombstone: its {field} has {bytes} bytes, at most 65535 fit")]
     TooLong {
-        /// Which.
+        /// The name of the field that is too long.
         field: &'static str,
-        /// Its length.
+        /// The length of the refused field.
         bytes: usize,
     },
     /// There are too many.
     #[error("tombstone batch: {count} tombstones are over the limit of {TOMBSTONES_MAX}")]
     TooMany {
-        /// How many.
+        /// The number of tombstones that the batch has or announces.
         count: usize,
     },
     /// Something follows the last one.
     #[error("decode a tombstone batch: {bytes} bytes follow its last tombstone")]
     Trailing {
-        /// How many.
+        /// The number of surplus bytes.
         bytes: usize,
     },
 }
@@ -175,7 +175,7 @@ impl Tombstone {
         if count > TOMBSTONES_MAX {
             return Err(TombstoneError::TooMany { count });
         }
-        // The count is the peer's word only: the vector grows with what is really there.
+        // The peer's count isn't trusted, so the vector grows only with decoded tombstones.
         let mut tombstones = Vec::new();
         for _ in 0..count {
             let bytes = usize::try_from(reader.u32_be("length")?).unwrap_or(usize::MAX);

@@ -1,4 +1,4 @@
-//! Without any network but loopback nothing is warned about: nobody looks for relays, names or routers.
+//! A node with only loopback logs no warnings, because it looks for no relays, names or routers.
 //!
 //! A binary of its own, because it reads the log of its whole process.
 #![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
@@ -47,7 +47,7 @@ async fn nodes_without_a_network_warn_about_nothing() {
     let fields = serde_json::Map::from_iter([("x".to_owned(), 1.into())]);
     first.write(&Change::Put { key: "docs:1".to_owned(), fields }).unwrap();
     until("sync", async || second.documents().len(), |count| *count == 1).await;
-    // Long enough for what an endpoint does in the background at its start.
+    // Long enough for the background tasks that an endpoint runs at its start.
     tokio::time::sleep(std::time::Duration::from_secs(6)).await;
     second.stop().await;
     first.stop().await;

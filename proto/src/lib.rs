@@ -2,23 +2,26 @@
 //!
 //! The `.proto` files are the source; `src/gen` is generated from them and checked in, so that a
 //! build needs no `protoc` and a change of the wire shows in review. `tests/generated.rs` fails when
-//! the two differ; `UPDATE=1 cargo test -p peat-gateway-proto` writes the new code.
+//! the two differ; `UPDATE=1 cargo test --workspace --test generated` writes the new code.
+//!
+//! Nodes of two releases run side by side during an upgrade. So a field keeps its number and type for ever, and the
+//! number of a removed field is marked `reserved`.
 #![allow(missing_docs, reason = "generated code is documented in the .proto files")]
 
-/// `peat.gateway`
+/// The root of the protobuf packages; generated code refers to other packages through this nesting.
 pub mod peat {
-    /// `peat.gateway`
+    /// The gateway's protobuf packages.
     pub mod gateway {
         /// What nodes say to each other.
         pub mod cluster {
-            /// Version 1.
+            /// The package `peat.gateway.cluster.v1`.
             pub mod v1 {
                 include!("gen/peat.gateway.cluster.v1.rs");
             }
         }
         /// What consensus keeps on disk.
         pub mod stored {
-            /// Version 1.
+            /// The package `peat.gateway.stored.v1`.
             pub mod v1 {
                 include!("gen/peat.gateway.stored.v1.rs");
             }

@@ -1,29 +1,61 @@
-//! Who asks: a token where one is configured, else the node's own machine.
+//! Finds a request's caller: the holder of a token or a session, else the node's own machine where
+//! no token is configured.
 
-use std::fmt;
 use std::net::IpAddr;
-use std::sync::{Arc, PoisonError, RwLock};
 
-use axum::extract::{MatchedPath, Request};
+use axum::extract::MatchedPath;
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, Uri, header};
+use peat_gateway_cluster::Consistency;
 use reqwest::Url;
-use sha2::{Digest, Sha256};
-use subtle::{Choice, ConstantTimeEq};
 
-use super::Api;
+use super::bearer::{access_token, bearer, bearer_of};
 use super::origin::Origin;
-use crate::service::access::unauthenticated;
-use crate::service::{Error, Kind, Principal};
+use super::request::asked_consistency;
+use super::{Api, cookie};
+use crate::service::access::{Credential, Secret, Tokens, unauthenticated};
+use crate::service::{Caller, Error, Kind};
 
-/// Routes that anybody may ask: what probes and scrapers need. Nothing here shows an organisation to who may not see it.
+/// Routes that are read without a majority even where the request doesn't ask for a stale answer.
+const LOCAL: &[&str] = &[
+    "/cluster",
+    "/cluster/backups",
+    "/cluster/vitals",
+    "/flow",
+    "/metrics",
+    "/openapi.json",
+    "/watch",
+];
+
+/// Routes that people and their providers use before a session exists. The service checks the
+/// proofs.
+const SIGN_IN: &[&str] = &[
+    "/session/callback/{provider}",
+    "/session/device/{provider}",
+    "/session/login/{provider}",
+    "/session/logout/{provider}",
+    "/session/metadata/{provider}",
+    "/session/methods",
+    "/session/token/{provider}",
+];
+
+/// The header of a request that a page sends by itself, and that therefore keeps no session alive.
+pub(super) const BACKGROUND: &str = "x-peat-background";
+
+/// Routes for probes and scrapers, which need no authentication. An organisation is shown only to
+/// its readers.
 pub(super) const PUBLIC: &[&str] = &["/livez", "/readyz", "/health", "/metrics"];
 
-/// Routes that devices ask, which have no account: a key or a certificate entitles them, and the service checks
-/// it. Their refusals are counted for the audit log whatever they are.
-pub(super) const DEVICES: &[&str] =
-    &["/orgs/{org_id}/formations/{app_id}/enroll", "/orgs/{org_id}/formations/{app_id}/renew"];
+/// Routes for devices, which have no account. The service checks the device's key or certificate,
+/// and counts every refusal for the audit log.
+pub(super) const DEVICES: &[&str] = &[
+    "/orgs/{org_id}/formations/{app_id}/enroll",
+    "/orgs/{org_id}/formations/{app_id}/renew",
+    "/orgs/{org_id}/formations/{app_id}/token",
+    "/orgs/{org_id}/formations/{app_id}/device-code",
+];
 
-/// Who is let in.
+/// The callers that are let in besides the people and API tokens that have roles.
 #[derive(Clone, Debug)]
 pub enum Access {
     /// Holders of one of these tokens.
@@ -35,86 +67,44 @@ pub enum Access {
     Open,
 }
 
-/// Administrators' tokens. Only their hashes are kept. Clones share them: a replacement counts for all.
-#[derive(Clone)]
-pub struct Tokens(Arc<RwLock<Vec<[u8; 32]>>>);
-
-impl Tokens {
-    /// Takes tokens; an empty one lets nobody in.
-    pub fn new<'a>(tokens: impl IntoIterator<Item = &'a str>) -> Self {
-        Self(Arc::new(RwLock::new(hashes(tokens))))
-    }
-
-    /// Lets these in from now on, and no others; `false` where they are the same.
-    pub fn replace<'a>(&self, tokens: impl IntoIterator<Item = &'a str>) -> bool {
-        let new = hashes(tokens);
-        let mut kept = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        let changed = *kept != new;
-        *kept = new;
-        changed
-    }
-
-    /// Compares with every token, each in constant time.
-    fn contain(&self, presented: &str) -> bool {
-        let digest: [u8; 32] = Sha256::digest(presented.as_bytes()).into();
-        let kept = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        let found = kept.iter().fold(Choice::from(0), |found, token| found | token.ct_eq(&digest));
-        found.into()
-    }
-
-    fn len(&self) -> usize {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).len()
-    }
-}
-
-fn hashes<'a>(tokens: impl IntoIterator<Item = &'a str>) -> Vec<[u8; 32]> {
-    let kept = tokens.into_iter().filter(|token| !token.is_empty());
-    kept.map(|token| Sha256::digest(token.as_bytes()).into()).collect()
-}
-
-impl fmt::Debug for Tokens {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "Tokens({} redacted)", self.len())
-    }
-}
-
-/// Finds out who asks. Unknown paths are told so to anybody.
+/// Authenticates the caller. An unknown path needs no authentication for its 404.
 ///
 /// Every route but the public ones takes or shows secrets, if only the token that is asked for: where others could
 /// read along, nobody is heard unless the configuration says so.
 ///
 /// # Errors
-/// Who asks may ask nothing, or not in this way.
-pub(super) fn authenticate(
+/// The caller isn't authenticated, or not over this transport.
+pub(super) async fn authenticate(
     api: &Api,
     route: Option<&MatchedPath>,
-    request: &Request,
+    request: &Parts,
     origin: &Origin,
-) -> Result<Principal, Error> {
+) -> Result<Caller, Error> {
     match route.map(MatchedPath::as_str) {
-        None => Ok(Principal::Anonymous),
-        // It shows more to who may see it. A wrong token is refused as elsewhere: here nobody would notice guesses.
+        None => Ok(Caller::Anonymous),
+        // `/metrics` shows more to an authenticated caller. A wrong token is refused as elsewhere:
+        // here nobody would notice guesses.
         Some("/metrics") if origin.private || api.allow_plain_http => {
-            match identify(&api.access, request, origin) {
+            match identify(api, "/metrics", request, origin).await {
                 Err(error)
                     if matches!(api.access, Access::Tokens(_))
-                        && bearer(request.headers()).is_some() =>
+                        && bearer(&request.headers).is_some() =>
                 {
                     Err(error)
                 }
-                identified => Ok(identified.unwrap_or(Principal::Anonymous)),
+                identified => Ok(identified.unwrap_or(Caller::Anonymous)),
             }
         }
-        Some(route) if PUBLIC.contains(&route) => Ok(Principal::Anonymous),
+        Some(route) if PUBLIC.contains(&route) => Ok(Caller::Anonymous),
         Some(_) if !origin.private && !api.allow_plain_http => Err(insecure_transport()),
-        Some(route) if DEVICES.contains(&route) => Ok(Principal::Anonymous),
-        Some(_) => identify(&api.access, request, origin),
+        Some(route) if is_for_anybody(route) => Ok(Caller::Anonymous),
+        Some(route) => identify(api, route, request, origin).await,
     }
 }
 
-/// Whether a route takes requests of whom this module doesn't know.
+/// Whether a route takes requests without authentication by this module.
 pub(super) fn is_for_anybody(route: &str) -> bool {
-    PUBLIC.contains(&route) || DEVICES.contains(&route)
+    PUBLIC.contains(&route) || DEVICES.contains(&route) || SIGN_IN.contains(&route)
 }
 
 fn insecure_transport() -> Error {
@@ -125,11 +115,70 @@ fn insecure_transport() -> Error {
     Error::new(Kind::Forbidden, "insecure_transport", detail)
 }
 
-fn identify(access: &Access, request: &Request, origin: &Origin) -> Result<Principal, Error> {
+async fn identify(
+    api: &Api,
+    route: &str,
+    request: &Parts,
+    origin: &Origin,
+) -> Result<Caller, Error> {
+    let caller = match bearer(&request.headers).map(Secret::parse) {
+        Some(Some(secret)) => {
+            Box::pin(look_up(api, route, request, api.credential(secret, origin))).await?
+        }
+        Some(None) if let Some(token) = access_token(api, request) => {
+            Box::pin(bearer_of(api, request, token, consistency(route, request)))
+                .await?
+                .map_or_else(|| configured(&api.access, request, origin), Ok)?
+        }
+        None if let Some(secret) = cookie::session(request, origin)? => {
+            match Box::pin(look_up(api, route, request, api.credential(secret, origin))).await {
+                // An old cookie must not lock out a browser that needs none.
+                Err(ended) if ended.kind == Kind::Unauthenticated => {
+                    configured(&api.access, request, origin).map_err(|_| ended)?
+                }
+                found => found?,
+            }
+        }
+        _ => configured(&api.access, request, origin)?,
+    };
+    api.service.note_use(&caller, request.headers.contains_key(BACKGROUND));
+    Ok(caller)
+}
+
+/// Looks a credential up in a view that is as new as the request's own: what was withdrawn before a request began is
+/// refused, unless the request only reads what this node has.
+async fn look_up(
+    api: &Api,
+    route: &str,
+    request: &Parts,
+    credential: Credential,
+) -> Result<Caller, Error> {
+    api.service.identify(&credential, consistency(route, request)).await
+}
+
+fn consistency(route: &str, request: &Parts) -> Consistency {
+    let asked = asked_consistency(request);
+    let stale = request.method.is_safe() && (asked.stale || LOCAL.contains(&route));
+    Consistency { stale, max_staleness: None, ..asked }
+}
+
+impl Api {
+    /// Puts beside a secret what this node checks the secret against.
+    pub(super) fn credential(&self, secret: Secret, origin: &Origin) -> Credential {
+        let admin_tokens = match &self.access {
+            Access::Tokens(tokens) => Some(tokens.clone()),
+            Access::Loopback | Access::Open => None,
+        };
+        Credential::Secret { secret, address: origin.address, admin_tokens }
+    }
+}
+
+/// Returns the caller that the node's configuration lets in.
+fn configured(access: &Access, request: &Parts, origin: &Origin) -> Result<Caller, Error> {
     match access {
-        Access::Open => Ok(Principal::Open),
+        Access::Open => Ok(Caller::Open),
         Access::Loopback => {
-            check_loopback(request, origin).map(|()| Principal::Loopback).map_err(|why| {
+            check_loopback(request, origin).map(|()| Caller::Loopback).map_err(|why| {
                 let detail = format!(
                     "no token is configured, so only this machine is served, and {why}; set \
                      PEAT_ADMIN_TOKEN to serve others"
@@ -137,36 +186,29 @@ fn identify(access: &Access, request: &Request, origin: &Origin) -> Result<Princ
                 Error::new(Kind::Forbidden, "loopback_only", detail)
             })
         }
-        Access::Tokens(tokens) => match bearer(request.headers()) {
-            Some(token) if tokens.contain(token) => Ok(Principal::Admin),
+        Access::Tokens(tokens) => match bearer(&request.headers) {
+            Some(token) if tokens.contain(token) => Ok(Caller::Admin),
             _ => Err(unauthenticated()),
         },
     }
 }
 
-/// The token of the one `Authorization: Bearer` header.
-pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
-    let mut values = headers.get_all(header::AUTHORIZATION).iter();
-    let (Some(value), None) = (values.next(), values.next()) else {
-        return None;
-    };
-    let (scheme, token) = value.to_str().ok()?.split_once(' ')?;
-    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
-}
-
-fn check_loopback(request: &Request, origin: &Origin) -> Result<(), &'static str> {
+fn check_loopback(request: &Parts, origin: &Origin) -> Result<(), &'static str> {
     if origin.forwarded {
         return Err("the request came through a proxy");
     }
     if !origin.address.is_some_and(|address| address.is_loopback()) {
         return Err("the request came from another one");
     }
-    if !host(request.uri(), request.headers()).is_some_and(is_loopback_host) {
+    if !host(&request.uri, &request.headers).is_some_and(is_loopback_host) {
         return Err("the request's Host is not a loopback name");
     }
-    let origin = request.headers().get(header::ORIGIN);
+    let origin = request.headers.get(header::ORIGIN);
     if origin.is_some_and(|origin| !is_loopback_origin(origin.as_bytes())) {
         return Err("the request was made by a web page of another host");
+    }
+    if !request.method.is_safe() && cookie::is_from_own_page(request) == Some(false) {
+        return Err("the request was made by a web page of another port");
     }
     Ok(())
 }

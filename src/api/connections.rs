@@ -42,6 +42,7 @@ use tokio_util::task::TaskTracker;
 use tower::Service;
 
 use super::DRAIN_TIMEOUT;
+use super::client_certificate::ClientChain;
 pub(super) use super::limits::Limits;
 use super::origin::Encrypted;
 use super::tls::ServerCertificate;
@@ -90,13 +91,15 @@ pub(super) async fn serve(
                     None => connections.spawn(async move {
                         let _place = place;
                         if is_there(&stream) {
-                            connection(stream, from, false, server).await;
+                            connection(stream, from, None, server).await;
                         }
                     }),
                     Some(certificate) => connections.spawn(async move {
                         let _place = place;
                         if let Some(stream) = handshake(stream, from, &certificate, &server).await {
-                            connection(stream, from, true, server).await;
+                            let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
+                            let chain = ClientChain(shown.into());
+                            connection(stream, from, Some(chain), server).await;
                         }
                     }),
                 };
@@ -151,7 +154,7 @@ async fn handshake(
 }
 
 /// Serves one connection to its end; after `shutdown`, or where nothing is asked, only what is under way.
-async fn connection<S>(stream: S, from: SocketAddr, encrypted: bool, server: Server)
+async fn connection<S>(stream: S, from: SocketAddr, tls: Option<ClientChain>, server: Server)
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
@@ -163,8 +166,11 @@ where
             of_http1.leave_to_http1();
         }
         request.extensions_mut().insert(ConnectInfo(from));
-        if encrypted {
+        if let Some(chain) = &tls {
             request.extensions_mut().insert(Encrypted);
+            if !chain.0.is_empty() {
+                request.extensions_mut().insert(chain.clone());
+            }
         }
         let answer = router.clone().call(request.map(Body::new));
         async move { Ok::<_, Infallible>(answer.await.unwrap_or_else(|never| match never {})) }
@@ -190,7 +196,8 @@ where
         () = asked.nothing() => {
             tracing::debug!(%from, "closing a connection on which nothing is asked");
             if !asked.anything() {
-                // It may stand in the middle of a request's head, for which there would be more time.
+                // The connection may be in the middle of a request's head, for which there would be
+                // more time.
                 return;
             }
         }
@@ -323,7 +330,7 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Started {
 
 /// A connection with its streams.
 struct Served<C> {
-    /// `None` once it has ended.
+    /// `None` once the connection has ended.
     connection: Option<Pin<Box<C>>>,
     started: Started,
     streams: FuturesUnordered<BoxFuture<'static, ()>>,
@@ -337,7 +344,7 @@ where
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         loop {
-            // First the streams: what they answer is written by the connection in one go.
+            // Streams are polled first, so that the connection writes all their answers at once.
             while let Poll::Ready(Some(())) = self.streams.poll_next_unpin(context) {}
             if let Some(connection) = &mut self.connection
                 && let Poll::Ready(ended) = connection.as_mut().poll(context)

@@ -1,24 +1,18 @@
-//! What probes and scrapers ask. Public.
-
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+//! The public routes for health probes and metrics scrapers.
 
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use peat_gateway_cluster::Alarm;
-use serde::Serialize;
-use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::cluster::AlarmView;
-use super::layers::Asker;
+use super::asker::Asker;
 use super::problem::Failure;
-use crate::service::access::{Operation, authorize};
+use crate::service::access::{Operation, Resource};
 use crate::service::{Error, Kind};
+use crate::shapes::health::{HealthStatus, HealthView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -29,56 +23,8 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(openapi))
 }
 
-/// What is wrong with this node and doesn't keep it from serving, by a name each. Clones share it.
-#[derive(Clone, Debug, Default)]
-pub struct Notices(Arc<Mutex<BTreeMap<&'static str, String>>>);
-
-impl Notices {
-    /// Notes what is wrong under a name, or that nothing is any more; `false` where that was known.
-    pub fn note(&self, name: &'static str, problem: Option<String>) -> bool {
-        let mut notices = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        match problem {
-            Some(problem) => notices.insert(name, problem.clone()) != Some(problem),
-            None => notices.remove(name).is_some(),
-        }
-    }
-
-    /// Everything that is wrong, a sentence each.
-    pub(crate) fn all(&self) -> Vec<String> {
-        let notices = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        notices.iter().map(|(name, problem)| format!("{name}: {problem}")).collect()
-    }
-}
-
-/// How a node is.
-#[derive(Serialize, ToSchema)]
-struct HealthView {
-    /// `ok`, or `degraded` while the node waits for something or has a problem.
-    status: &'static str,
-    /// The version of the gateway.
-    version: &'static str,
-    /// What the node waits for.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    reason: Option<String>,
-    /// What is wrong with the node, whether or not it can serve.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    alarms: Vec<AlarmView>,
-    /// What is wrong and doesn't keep it from serving.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    problems: Vec<String>,
-}
-
-impl HealthView {
-    fn of(ready: Result<(), String>, alarms: Vec<Alarm>) -> Self {
-        let status = if ready.is_ok() { "ok" } else { "degraded" };
-        let alarms = alarms.into_iter().map(AlarmView::from).collect();
-        let version = env!("CARGO_PKG_VERSION");
-        Self { status, version, reason: ready.err(), alarms, problems: Vec::new() }
-    }
-}
-
-/// Says that the process works, whatever the cluster does; 503 when its disk has been stuck for so long that
-/// only a restart could help. Restart it where this fails.
+/// Reports whether the process is alive, regardless of the cluster. Answers 503 when the disk has
+/// been stuck for so long that the process should be restarted.
 #[utoipa::path(get, path = "/livez", tag = "health", responses((status = 200, body = HealthView)))]
 async fn livez(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
     match api.service.alive() {
@@ -93,7 +39,7 @@ async fn readyz(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
     match api.ready() {
         Ok(()) => {
             let mut health = HealthView::of(Ok(()), api.service.node_health().alarms);
-            // They keep nobody from reading, nor from writing what needs no key.
+            // A key problem leaves the node ready: reads, and writes that need no key, still work.
             health.problems = api.service.key_problems();
             Ok(Json(health))
         }
@@ -111,19 +57,21 @@ impl Api {
     }
 }
 
-/// Says how the node is; always 200, as scripts for earlier gateways expect.
+/// Shows the node's health. Always answers 200, as scripts for earlier gateways expect.
 #[utoipa::path(get, path = "/health", tag = "health", responses((status = 200, body = HealthView)))]
 async fn health(State(api): State<Api>) -> Json<HealthView> {
     let mut health = HealthView::of(api.ready(), api.service.node_health().alarms);
     health.problems = api.notices.all();
     health.problems.extend(api.service.key_problems());
+    health.problems.extend(api.service.admin_token_notice().await);
     if !health.problems.is_empty() {
-        health.status = "degraded";
+        health.status = HealthStatus::Degraded;
     }
     Json(health)
 }
 
-/// Shows this node's metrics as Prometheus text; those that name organisations to who may read these.
+/// Shows this node's metrics as Prometheus text. Series that name organisations are shown only to
+/// callers who may read them.
 #[utoipa::path(
     get,
     path = "/metrics",
@@ -138,13 +86,13 @@ async fn metrics(
     let ready = api.ready().is_ok();
     let version = api.service.cluster_version();
     let health = api.service.node_health();
-    let with_organizations = authorize(asker.principal, Operation::ReadOrganization).is_ok();
+    let with_organizations = asker.caller.may(Operation::ReadMetrics, Resource::Platform);
     let rendered = api.metrics.render(&node, &health, version, ready, with_organizations);
     let text = rendered.map_err(Error::internal)?;
     Ok(([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response())
 }
 
-/// Shows this document.
+/// Shows the OpenAPI document of this API.
 #[utoipa::path(
     get,
     path = "/openapi.json",

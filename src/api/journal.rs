@@ -8,107 +8,27 @@ use axum::http::HeaderMap;
 use axum::response::sse::{Event as Message, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
-use peat_gateway_state::record::EventKind;
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
-use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::Api;
 use super::layers::INDEX;
 use super::problem::Failure;
 use super::request::{Ask, Ids, Pairs, Parameters, invalid_parameter, limit};
 use super::response::{Answer, Shown};
-use super::{Api, STREAMS_MAX};
+use crate::service::Error;
 use crate::service::journal::{Event, Followed, Follower};
-use crate::service::{Error, Kind};
+use crate::shapes::journal::EventView;
 
-/// Between comments on a quiet stream, so that proxies keep it open.
+/// The pause between comments on a quiet stream, so that proxies keep it open.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(get_journal)).routes(routes!(follow_journal))
-}
-
-/// What happened to a document.
-#[derive(Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum EventKindView {
-    /// One change.
-    Change,
-    /// The whole document was written anew.
-    Snapshot,
-    /// The document was deleted.
-    Tombstone,
-}
-
-impl From<EventKind> for EventKindView {
-    fn from(kind: EventKind) -> Self {
-        match kind {
-            EventKind::Change => Self::Change,
-            EventKind::Snapshot => Self::Snapshot,
-            EventKind::Tombstone => Self::Tombstone,
-        }
-    }
-}
-
-impl From<EventKindView> for EventKind {
-    fn from(kind: EventKindView) -> Self {
-        match kind {
-            EventKindView::Change => Self::Change,
-            EventKindView::Snapshot => Self::Snapshot,
-            EventKindView::Tombstone => Self::Tombstone,
-        }
-    }
-}
-
-/// An event: one change of one document.
-#[derive(Serialize, ToSchema)]
-pub(super) struct EventView {
-    /// Its identity, hexadecimal: the same in every delivery.
-    event_id: String,
-    /// Position in the organisation's journal.
-    sequence: u64,
-    /// Position in the document's own order.
-    document_sequence: u64,
-    /// The organisation.
-    org_id: String,
-    /// The formation.
-    app_id: String,
-    /// The document's key.
-    document_id: String,
-    /// What happened to the document.
-    kind: EventKindView,
-    /// The Automerge change hash, hexadecimal.
-    change_hash: String,
-    /// Who made the change: an Automerge actor in hexadecimal.
-    actor_id: String,
-    /// Unix time in ms at which the gateway observed it.
-    timestamp_ms: u64,
-    /// What changed. Of a `change`: what it did, one after the other, as `{"action": "put", "path": ["speed"], "value": 3}`.
-    /// Of a `snapshot`: the document as it is now. Of a `tombstone`: an empty list.
-    #[schema(value_type = Value)]
-    patches: Value,
-}
-
-impl From<Event> for EventView {
-    fn from(event: Event) -> Self {
-        Self {
-            event_id: event.event_id,
-            sequence: event.sequence,
-            document_sequence: event.document_sequence,
-            org_id: event.org_id,
-            app_id: event.app_id,
-            document_id: event.document_id,
-            kind: event.kind.into(),
-            change_hash: event.change_hash,
-            actor_id: event.actor_id,
-            timestamp_ms: event.timestamp_ms,
-            patches: event.patches,
-        }
-    }
 }
 
 /// Which part of a journal is asked for.
@@ -118,7 +38,7 @@ pub(super) struct JournalQuery {
     /// Events above this sequence.
     #[param(default = 0)]
     after: u64,
-    /// Most events: 1 to 1000. An answer may hold fewer where they are large.
+    /// The page size: 1 to 1000 events. A page of large events may hold fewer.
     #[param(default = 100, minimum = 1, maximum = 1000)]
     limit: usize,
 }
@@ -134,8 +54,8 @@ impl Parameters for JournalQuery {
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct StreamQuery {
-    /// Events above this sequence; without it, events from now on. The header `Last-Event-ID`, which
-    /// browsers send when they reconnect, counts more.
+    /// Streams the events above this sequence; by default, events from now on. The header
+    /// `Last-Event-ID`, which browsers send when they reconnect, takes precedence.
     after: Option<u64>,
 }
 
@@ -192,10 +112,7 @@ async fn follow_journal(
     Ids(org): Ids<String>,
     ask: Ask<StreamQuery>,
 ) -> Result<Response, Failure> {
-    let place = api.streams.clone().try_acquire_owned().map_err(|_| {
-        let detail = format!("{STREAMS_MAX} live streams are open on this node; try again");
-        Error::new(Kind::TooMany, "overloaded", detail)
-    })?;
+    let place = api.service.capacity().streams.take()?;
     let reply = api.service.follow_journal(&ask.call, &org, ask.parameters.after).await?;
     let live = Live { follower: reply.value, shutdown: api.shutdown.clone(), _place: place };
     let messages = stream::unfold(live, Live::next).flat_map(stream::iter);
@@ -205,7 +122,7 @@ async fn follow_journal(
     Ok(response)
 }
 
-/// A live stream at work.
+/// The state of one open journal stream.
 struct Live {
     follower: Follower,
     shutdown: CancellationToken,

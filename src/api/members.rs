@@ -1,9 +1,8 @@
-//! Who belongs to the cluster. Each order may carry `If-Match` with the tag of `GET /cluster`.
+//! Changes of the cluster's members. Each order may carry `If-Match` with the tag of
+//! `GET /cluster`.
 
 use axum::extract::State;
-use peat_gateway_cluster::{MembershipChanged, MembershipOrder};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use peat_gateway_cluster::MembershipOrder;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -11,6 +10,9 @@ use super::Api;
 use super::request::{Body, BodyOrNothing, Empty, Ids, Order};
 use super::response::{Answer, Shown};
 use crate::service::members::node_id;
+use crate::shapes::members::{
+    JoinRequest, MembershipChangedView, NewMember, Promotion, Removal, Transfer,
+};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -22,71 +24,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(join_cluster))
 }
 
-/// What an order came to.
-#[derive(Serialize, ToSchema)]
-struct MembershipChangedView {
-    /// Id of the node that it was about; after a transfer the one that leads.
-    node_id: String,
-    /// The membership afterwards: the tag of a next order's `If-Match`.
-    membership: u64,
-}
-
-impl From<MembershipChanged> for MembershipChangedView {
-    fn from(changed: MembershipChanged) -> Self {
-        Self { node_id: changed.node.to_string(), membership: changed.membership }
-    }
-}
-
-/// A node to take in.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct NewMember {
-    /// `host:port` of its peer listener; it runs there with `PEAT_BOOTSTRAP=wait`.
-    peer_address: String,
-    /// It stays a learner until it is promoted by hand.
-    #[serde(default)]
-    learner_only: bool,
-}
-
-/// How to promote.
-#[derive(Default, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct Promotion {
-    /// Id of the member whose place it takes; that one is removed in the same change.
-    #[serde(default)]
-    replaces: Option<String>,
-}
-
-/// How to remove.
-#[derive(Default, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct Removal {
-    /// Remove although the voters that answer are too few without it. Needs a reason.
-    #[serde(default)]
-    force: bool,
-    /// Why it is forced, 1 to 256 bytes; stands in the audit log.
-    #[serde(default)]
-    reason: Option<String>,
-}
-
-/// To whom leadership goes.
-#[derive(Default, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct Transfer {
-    /// Id of a voter; left out: whoever is closest to the leader.
-    #[serde(default)]
-    to: Option<String>,
-}
-
-/// Whom to ask to be taken in.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct JoinRequest {
-    /// `host:port` of members' peer listeners, 1 to 16.
-    addresses: Vec<String>,
-}
-
-/// Takes the node that waits at an address in as a learner. It is promoted when it has caught up.
+/// Adds the node that waits at an address as a learner. The learner is promoted after catching up.
 #[utoipa::path(
     post,
     path = "/cluster/members",
@@ -106,7 +44,7 @@ async fn add_member(
     Ok(Shown::of(reply, MembershipChangedView::from).created(&location).tagged(membership))
 }
 
-/// Gives a learner that has caught up a vote, in the place of another member where one is named.
+/// Promotes a learner that has caught up to a voter, optionally replacing another member.
 #[utoipa::path(
     post,
     path = "/cluster/members/{node_id}/promote",
@@ -151,7 +89,7 @@ async fn remove_member(
     Ok(Shown::of(reply, MembershipChangedView::from).tagged(membership))
 }
 
-/// Hands leadership on; waits until the other node leads.
+/// Transfers leadership to another voter, and waits until that voter leads.
 #[utoipa::path(
     post,
     path = "/cluster/transfer",

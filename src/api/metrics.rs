@@ -84,8 +84,8 @@ impl Metrics {
         self.durations.with_label_values(&[route, method]).observe(took.as_secs_f64());
     }
 
-    /// Returns the metrics of the registry as Prometheus text, the node's status as it is now; those that name an
-    /// organisation only where `with_organizations` says so.
+    /// Returns the registry's metrics and the node's current status as Prometheus text. Series that
+    /// name an organisation are included only with `with_organizations`.
     ///
     /// # Errors
     /// A metric of the registry can't be written.

@@ -1,7 +1,7 @@
 //! HTTP: routes, bodies, problem documents. Translates, decides nothing.
 //!
 //! ```text
-//!   connection ─► request id ─► who asks? ─► room? time? ─► handler ─► Service
+//!   connection ─► request id ─► room? time? ─► who asks? ─► handler ─► Service
 //!                     │                                        │
 //!     problem+json ◄──┴── every failure, whoever found it ◄────┘ index, metrics
 //! ```
@@ -12,17 +12,26 @@
 //! * [`connections`]: accepting, serving and draining connections. * [`tls`]: their certificate.
 //! * [`layers`]: what surrounds every request.
 //! * [`openapi`]: the document at `/openapi.json`, also in `docs/reference/openapi.json`.
-//! * A file per resource: its routes, and the JSON they take and give.
+//! * A file per resource: its routes. The JSON that they take and give is in `crate::shapes`.
 
+mod access;
+mod applicant;
+mod asker;
 mod audit;
 mod auth;
+mod bearer;
 mod certificates;
+mod client_certificate;
 mod cluster;
 mod connections;
+mod cookie;
+mod deletion;
 mod documents;
 mod enrollment;
 mod formations;
 mod health;
+mod inbox;
+mod jobs;
 mod journal;
 mod keys;
 mod layers;
@@ -32,17 +41,29 @@ mod metrics;
 mod openapi;
 mod organizations;
 mod origin;
+mod overview;
+mod page;
+mod presence;
 mod problem;
+mod protection;
+mod providers;
+mod proxies;
+mod reach;
 mod request;
 mod response;
+mod rules;
 mod sinks;
 mod snapshot;
 mod storage_metrics;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod token_exchange;
 mod tokens;
+mod transfer;
 mod upgrade;
+mod vitals;
+mod watch;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -53,37 +74,28 @@ use axum::body::Bytes;
 use axum::middleware::from_fn_with_state;
 use prometheus::Registry;
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use utoipa_axum::router::OpenApiRouter;
 
-pub use auth::{Access, Tokens};
-pub use health::Notices;
+use crate::notices::Notices;
+pub use crate::service::access::Tokens;
+pub use auth::Access;
+pub use page::Ui;
+pub use proxies::TrustedProxies;
 pub use tls::ServerCertificate;
 
-use crate::config::Network;
+use crate::service::audit::accesses;
 use crate::service::{Service, refusals};
 use connections::Limits;
 use metrics::Metrics;
 
-/// Most bytes of a request's body; a larger one is answered with 413.
-pub const BODY_BYTES_MAX: usize = 1 << 20;
-/// How long a request may take; then a read is answered with 503, and a write, whose outcome is
-/// unknown then, with 504.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// Most requests that are worked on at once; a further one is answered with 429.
-pub const REQUESTS_MAX: usize = 4096;
-/// Most live streams at once; a further one is answered with 429.
-pub const STREAMS_MAX: usize = 256;
-/// Most snapshots that are read from this node at once; a further one is answered with 429.
-pub const SNAPSHOTS_MAX: usize = 2;
 /// How long requests may go on once the node drains; then their connections are closed.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What the API is told by the node's configuration.
 #[derive(Clone, Debug)]
 pub struct ApiSettings {
-    /// Who is let in.
+    /// How callers are authenticated.
     pub access: Access,
     /// Where this API's metrics are registered, and what `/metrics` shows. One per node.
     pub registry: Registry,
@@ -92,10 +104,12 @@ pub struct ApiSettings {
     pub draining: CancellationToken,
     /// What `/health` says besides.
     pub notices: Notices,
+    /// What is served at `/_/`.
+    pub ui: Ui,
     /// The certificate of this node; without one it speaks plain HTTP.
     pub certificate: Option<ServerCertificate>,
-    /// Proxies that are believed what they say of their clients.
-    pub trusted_proxies: Vec<Network>,
+    /// Proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed.
+    pub trusted_proxies: TrustedProxies,
     /// Serves other machines over plain HTTP too.
     pub allow_plain_http: bool,
 }
@@ -107,12 +121,10 @@ struct Api(Arc<Shared>);
 struct Shared {
     service: Service,
     access: Access,
-    trusted_proxies: Vec<Network>,
+    trusted_proxies: TrustedProxies,
     allow_plain_http: bool,
     metrics: Metrics,
-    requests: Semaphore,
-    streams: Arc<Semaphore>,
-    snapshots: Arc<Semaphore>,
+    ui: Ui,
     /// A planned stop has begun; requests are served on.
     draining: CancellationToken,
     notices: Notices,
@@ -147,8 +159,13 @@ pub async fn serve(
 ) {
     let recorder = tokio::spawn(refusals::record(service.clone(), shutdown.clone()));
     let certificate = settings.certificate.clone();
-    let router = build(service, settings, shutdown.clone());
-    connections::serve(listener, certificate, router, Limits::default(), shutdown).await;
+    let router = build(service.clone(), settings, shutdown.clone());
+    let drained = CancellationToken::new();
+    let serving = async {
+        connections::serve(listener, certificate, router, Limits::default(), shutdown).await;
+        drained.cancel();
+    };
+    tokio::join!(serving, accesses::record(service, drained.clone()));
     if let Err(error) = recorder.await
         && error.is_panic()
     {
@@ -164,9 +181,7 @@ fn build(service: Service, settings: ApiSettings, shutdown: CancellationToken) -
         trusted_proxies: settings.trusted_proxies,
         allow_plain_http: settings.allow_plain_http,
         metrics: Metrics::register(&settings.registry),
-        requests: Semaphore::new(REQUESTS_MAX),
-        streams: Arc::new(Semaphore::new(STREAMS_MAX)),
-        snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)),
+        ui: settings.ui,
         draining: settings.draining,
         notices: settings.notices,
         shutdown,
@@ -174,9 +189,10 @@ fn build(service: Service, settings: ApiSettings, shutdown: CancellationToken) -
     };
     let api = Api(Arc::new(shared));
     router
-        .fallback(problem::unknown_path)
+        .fallback(page::fallback)
         .method_not_allowed_fallback(problem::wrong_method)
         .layer(from_fn_with_state(api.clone(), layers::surround))
+        .merge(page::routes())
         .with_state(api)
 }
 
@@ -184,18 +200,28 @@ fn build(service: Service, settings: ApiSettings, shutdown: CancellationToken) -
 fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::with_openapi(openapi::base())
         .merge(health::routes())
+        .merge(access::routes())
         .merge(cluster::routes())
         .merge(snapshot::routes())
         .merge(upgrade::routes())
         .merge(members::routes())
         .merge(keys::routes())
         .merge(organizations::routes())
+        .merge(providers::routes())
         .merge(formations::routes())
         .merge(enrollment::routes())
         .merge(certificates::routes())
         .merge(tokens::routes())
+        .merge(inbox::routes())
+        .merge(presence::routes())
+        .merge(overview::routes())
+        .merge(vitals::routes())
+        .merge(watch::routes())
+        .merge(rules::routes())
+        .merge(token_exchange::routes())
         .merge(documents::routes())
         .merge(sinks::routes())
+        .merge(jobs::routes())
         .merge(journal::routes())
         .merge(audit::routes())
 }

@@ -5,8 +5,8 @@
 //!      └──────────────────────── the last one that isn't trusted, read from the right ──────┘
 //! ```
 //!
-//! Only a proxy that the configuration names is believed. What anybody else says of a forwarded request counts
-//! against it alone: it isn't taken for one of this machine.
+//! Only a proxy that the configuration names is believed. Forwarding headers from any other sender
+//! have one effect: the request no longer counts as local.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -36,9 +36,9 @@ pub(super) struct Encrypted;
 pub(super) struct Origin {
     /// The client's address; `None` where it is unknown.
     pub(super) address: Option<IpAddr>,
-    /// Whether it says that a proxy has forwarded it.
+    /// Whether the request has a proxy's forwarding headers.
     pub(super) forwarded: bool,
-    /// Whether nobody could read it on its way: it came over TLS, or from this machine.
+    /// Whether the request was safe from eavesdroppers: sent over TLS, or from this machine.
     pub(super) private: bool,
 }
 
@@ -63,8 +63,8 @@ impl Origin {
         }
     }
 
-    /// The client's address without port; empty where it is unknown. It stands in the audit log, and refusals are
-    /// counted by it.
+    /// Returns the client's address without port, or an empty text. The audit log shows this
+    /// source, and counts refusals by it.
     pub(super) fn source(&self) -> String {
         self.address.map_or_else(String::new, |address| address.to_string())
     }
@@ -74,8 +74,9 @@ fn is_trusted(trusted: &[Network], address: IpAddr) -> bool {
     trusted.iter().any(|network| network.contains(address))
 }
 
-/// The last address that isn't a trusted proxy's. Where all are, it is the first one's; what can't be read, and
-/// all before it, may be anybody's invention, so that the proxy that passed it on counts.
+/// Returns the last forwarded address that isn't a trusted proxy's, or the first if all are. An
+/// unreadable entry and all before it may be invented, so the proxy that passed the entry on counts
+/// as the client.
 fn client(headers: &HeaderMap, trusted: &[Network], proxy: IpAddr) -> IpAddr {
     let values = headers.get_all(&FORWARDED_FOR).iter().rev();
     let entries = values.flat_map(|value| value.to_str().unwrap_or_default().rsplit(','));

@@ -4,17 +4,15 @@
 //! into the document and logs what only the operator should see.
 
 use std::any::Any;
-use std::error::Error as _;
-use std::fmt::Write;
 use std::sync::Arc;
 
 use axum::body::Body;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use serde::Serialize;
-use utoipa::ToSchema;
 
+use crate::causes::chain;
 use crate::service::{Error, Kind};
+use crate::shapes::problem::{FieldProblem, Problem};
 
 /// The content type of problem documents.
 pub(super) const CONTENT_TYPE: &str = "application/problem+json";
@@ -32,35 +30,6 @@ impl From<Error> for Failure {
 /// A failure on its way out, in a response's extensions.
 #[derive(Clone)]
 pub(super) struct Failed(pub(super) Arc<Error>);
-
-/// What went wrong. (RFC 9457)
-#[derive(Debug, Serialize, ToSchema)]
-pub(super) struct Problem {
-    /// Names the kind of problem: `urn:peat-gateway:problem:<code>`.
-    r#type: String,
-    /// The status in words.
-    title: &'static str,
-    /// The HTTP status.
-    status: u16,
-    /// What was attempted, what is wrong, what to do.
-    detail: String,
-    /// Stable and snake_case: what scripts compare.
-    code: String,
-    /// The request's id, as in the header `x-request-id`.
-    request_id: String,
-    /// The fields of the body that are wrong, where it is the body.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    errors: Vec<FieldProblem>,
-}
-
-/// What is wrong with a field.
-#[derive(Debug, Serialize, ToSchema)]
-pub(super) struct FieldProblem {
-    /// JSON pointer of the field.
-    pointer: String,
-    /// What is wrong with it.
-    detail: String,
-}
 
 /// The status of each kind of failure.
 pub(super) fn status(kind: Kind) -> StatusCode {
@@ -94,8 +63,10 @@ impl IntoResponse for Failure {
 /// Gives a failed response its document, and logs what is the gateway's own fault.
 pub(super) fn describe(response: Response, request_id: &str) -> Response {
     let Some(Failed(error)) = response.extensions().get().cloned() else { return response };
-    if error.kind == Kind::Internal {
-        tracing::error!(request_id, error = chain(&error), "a request failed");
+    log_fault(&error, request_id);
+    if response.headers().contains_key(header::CONTENT_TYPE) {
+        // The handler has written a page for a person, or an error in OAuth's form.
+        return response;
     }
     let status = status(error.kind);
     let pointer = error.pointer.clone();
@@ -130,17 +101,6 @@ pub(super) fn describe(response: Response, request_id: &str) -> Response {
     Response::from_parts(parts, Body::from(body))
 }
 
-/// An error with all its causes, for the log.
-fn chain(error: &Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(next) = cause {
-        write!(text, ": {next}").expect("writing to memory has no failure");
-        cause = next.source();
-    }
-    text
-}
-
 pub(super) async fn unknown_path() -> Failure {
     Failure(Error::new(
         Kind::NotFound,
@@ -161,4 +121,11 @@ pub(super) fn panicked(panic: &(dyn Any + Send)) -> Response {
         .or_else(|| panic.downcast_ref::<&str>().copied())
         .unwrap_or("no message");
     Failure(Error::internal(format!("a handler panicked: {text}"))).into_response()
+}
+
+/// Logs a failure that is the gateway's own fault, with the causes that clients don't see.
+pub(super) fn log_fault(error: &Error, request_id: &str) {
+    if error.kind == Kind::Internal {
+        tracing::error!(request_id, error = chain(error), "a request failed");
+    }
 }

@@ -16,24 +16,22 @@ use http_body_util::LengthLimitError;
 use peat_gateway_cluster::Consistency;
 use peat_gateway_state::command::{IDEMPOTENCY_KEY_BYTES_MAX, Idempotency};
 use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::record::REASON_BYTES_MAX;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 use utoipa::IntoParams;
 
 use super::Api;
-use super::layers::Asker;
+use super::asker::Asker;
 use super::problem::Failure;
+use crate::service::limits::{BODY_BYTES_MAX, PAGE_LIMIT_DEFAULT, PAGE_LIMIT_MAX};
 use crate::service::{Call, Error, Kind};
 
 /// The header of a demanded index.
 const MIN_INDEX: HeaderName = HeaderName::from_static("x-peat-min-index");
 /// The header of an idempotency key.
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
-/// Entries of a page where the request names no limit.
-const PAGE_LIMIT_DEFAULT: usize = 100;
-/// Most entries of a page; a larger limit is refused.
-const PAGE_LIMIT_MAX: usize = 1000;
 
 /// Ids from the path.
 pub(super) struct Ids<T>(pub(super) T);
@@ -49,7 +47,7 @@ impl<T: DeserializeOwned + Send> FromRequestParts<Api> for Ids<T> {
     }
 }
 
-/// A read: who asks, how new the answer must be, and the route's own parameters.
+/// A read: the caller, how new the answer must be, and the route's own parameters.
 pub(super) struct Ask<P> {
     pub(super) call: Call,
     pub(super) parameters: P,
@@ -60,17 +58,14 @@ impl<P: Parameters> FromRequestParts<Api> for Ask<P> {
 
     async fn from_request_parts(parts: &mut Parts, _: &Api) -> Result<Self, Failure> {
         let mut pairs = Pairs::of(&parts.uri)?;
-        let consistency = Consistency {
-            min_index: min_index(&mut pairs, &parts.headers)?,
-            ..staleness(&mut pairs)?
-        };
+        let consistency = consistency(&mut pairs, &parts.headers)?;
         let parameters = P::take(&mut pairs, &parts.headers)?;
         pairs.finish()?;
         Ok(Self { call: call(parts, consistency, None), parameters })
     }
 }
 
-/// A write: who asks, the body, and the condition.
+/// A write: the caller, the body, and the condition.
 pub(super) struct Order<B> {
     pub(super) call: Call,
     pub(super) body: B,
@@ -78,29 +73,47 @@ pub(super) struct Order<B> {
     pub(super) expected_revision: Option<u64>,
 }
 
+/// A write with query parameters of its own.
+pub(super) struct OrderWith<B, P>(pub(super) Order<B>, pub(super) P);
+
 impl<B: Readable> FromRequest<Api> for Order<B> {
+    type Rejection = Failure;
+
+    async fn from_request(request: Request, api: &Api) -> Result<Self, Failure> {
+        <OrderWith<B, ()> as FromRequest<Api>>::from_request(request, api).await.map(|with| with.0)
+    }
+}
+
+impl<B: Readable, P: Parameters> FromRequest<Api> for OrderWith<B, P> {
     type Rejection = Failure;
 
     async fn from_request(request: Request, _: &Api) -> Result<Self, Failure> {
         let (mut parts, body) = request.into_parts();
-        let bytes = axum::body::to_bytes(body, super::BODY_BYTES_MAX).await;
+        let bytes = axum::body::to_bytes(body, BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|error| Failure(unreadable(&error)))?;
         let mut pairs = Pairs::of(&parts.uri)?;
         let min_index = min_index(&mut pairs, &parts.headers)?;
+        let parameters = P::take(&mut pairs, &parts.headers)?;
         pairs.finish()?;
         let expected_revision = if_match(&parts.headers)?;
         let idempotency = idempotency(&parts, &bytes)?;
         let body = B::read(&parts.headers, &bytes)?;
         let consistency = Consistency { min_index, ..Consistency::default() };
-        Ok(Self { call: call(&mut parts, consistency, idempotency), body, expected_revision })
+        let call =
+            Call { reason: reason(&parts.headers)?, ..call(&mut parts, consistency, idempotency) };
+        Ok(Self(Order { call, body, expected_revision }, parameters))
     }
 }
 
-/// Takes who asks out of the request: a route reads that once.
-fn call(parts: &mut Parts, consistency: Consistency, idempotency: Option<Idempotency>) -> Call {
-    let Asker { principal, source, request_id } =
+/// Takes the caller out of the request: a route reads that once.
+pub(super) fn call(
+    parts: &mut Parts,
+    consistency: Consistency,
+    idempotency: Option<Idempotency>,
+) -> Call {
+    let Asker { caller, source, request_id } =
         parts.extensions.remove().unwrap_or_else(Asker::nobody);
-    Call { principal, source, request_id, idempotency, consistency }
+    Call { caller, source, request_id, idempotency, reason: None, consistency }
 }
 
 /// What a body may be.
@@ -162,7 +175,7 @@ impl<T: DeserializeOwned + Default> Readable for BodyOrNothing<T> {
     }
 }
 
-fn is_json(headers: &HeaderMap) -> bool {
+pub(super) fn is_json(headers: &HeaderMap) -> bool {
     let value = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let essence = value.and_then(|value| value.split(';').next()).unwrap_or_default();
     let essence = essence.trim().to_ascii_lowercase();
@@ -200,7 +213,7 @@ fn unreadable(error: &axum::Error) -> Error {
     let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(error);
     while let Some(error) = cause {
         if error.is::<LengthLimitError>() {
-            let detail = format!("the body is larger than {} bytes", super::BODY_BYTES_MAX);
+            let detail = format!("the body is larger than {BODY_BYTES_MAX} bytes");
             return Error::new(Kind::TooLarge, "too_large", detail);
         }
         cause = error.source();
@@ -240,6 +253,20 @@ fn if_match(headers: &HeaderMap) -> Result<Option<u64>, Error> {
     Ok(Some(revision))
 }
 
+/// Reads `x-peat-reason`: UTF-8, percent-encoded where a header can't carry it.
+fn reason(headers: &HeaderMap) -> Result<Option<String>, Error> {
+    let Some(value) = headers.get("x-peat-reason") else { return Ok(None) };
+    match percent_encoding::percent_decode(value.as_bytes()).decode_utf8() {
+        Ok(text) if text.len() <= REASON_BYTES_MAX => Ok(Some(text.trim().to_owned())),
+        _ => {
+            let detail = format!(
+                "x-peat-reason must be at most {REASON_BYTES_MAX} bytes of percent-encoded UTF-8"
+            );
+            Err(Error::new(Kind::Invalid, "invalid_reason", detail))
+        }
+    }
+}
+
 fn idempotency(parts: &Parts, body: &[u8]) -> Result<Option<Idempotency>, Error> {
     let mut values = parts.headers.get_all(IDEMPOTENCY_KEY).iter();
     let Some(value) = values.next() else {
@@ -264,9 +291,15 @@ fn idempotency(parts: &Parts, body: &[u8]) -> Result<Option<Idempotency>, Error>
 }
 
 /// The query's parameters; each may occur once, and none may be left over.
+#[derive(Default)]
 pub(super) struct Pairs(BTreeMap<String, String>);
 
 impl Pairs {
+    /// Whether a parameter was given and isn't taken yet.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
     fn of(uri: &Uri) -> Result<Self, Error> {
         let mut kept = BTreeMap::new();
         for (name, value) in form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()) {
@@ -302,6 +335,15 @@ impl Pairs {
 pub(super) fn invalid_parameter(name: &str, why: &str) -> Error {
     let name = name.get(..name.floor_char_boundary(64)).unwrap_or_default();
     Error::new(Kind::Invalid, "invalid_query", format!("the query parameter '{name}' {why}"))
+}
+
+/// Returns how new a view the request asks for, before a handler has checked the query.
+pub(super) fn asked_consistency(parts: &Parts) -> Consistency {
+    consistency(&mut Pairs::of(&parts.uri).unwrap_or_default(), &parts.headers).unwrap_or_default()
+}
+
+fn consistency(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Consistency, Error> {
+    Ok(Consistency { min_index: min_index(pairs, headers)?, ..staleness(pairs)? })
 }
 
 fn min_index(pairs: &mut Pairs, headers: &HeaderMap) -> Result<u64, Error> {
@@ -340,6 +382,12 @@ pub(super) trait Parameters: Sized {
     fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error>;
 }
 
+impl<A: Parameters, B: Parameters> Parameters for (A, B) {
+    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error> {
+        Ok((A::take(pairs, headers)?, B::take(pairs, headers)?))
+    }
+}
+
 impl Parameters for () {
     fn take(_: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
         Ok(())
@@ -350,10 +398,10 @@ impl Parameters for () {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct PageQuery {
-    /// Most entries: 1 to 1000.
+    /// The maximum number of items on a page: 1 to 1000.
     #[param(default = 100, minimum = 1, maximum = 1000)]
     pub(super) limit: usize,
-    /// Where the page before ended: opaque, from its header `Link`.
+    /// The opaque position at which the page begins, from the previous page's `Link` header.
     pub(super) cursor: Option<String>,
 }
 
@@ -382,6 +430,16 @@ pub(super) fn limit(pairs: &mut Pairs) -> Result<usize, Error> {
         return Ok(limit);
     }
     Err(invalid_parameter("limit", &format!("must be 1 to {PAGE_LIMIT_MAX}")))
+}
+
+/// Returns the address of the next page: the same request, with another position.
+pub(super) fn continued(uri: &Uri, position: &str, value: impl ToString) -> String {
+    let asked = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+    let mut query = form_urlencoded::Serializer::new(String::new());
+    // Clients add the parameters of consistency to each request, and no parameter may come twice.
+    let own = [position, "min_index", "consistency", "max_staleness_ms"];
+    query.extend_pairs(asked.filter(|(name, _)| !own.contains(&&**name)));
+    format!("{}?{}", uri.path(), query.append_pair(position, &value.to_string()).finish())
 }
 
 /// Makes the cursor of the page after an entry.

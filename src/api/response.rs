@@ -9,8 +9,8 @@ use super::layers::INDEX;
 use super::problem::Failure;
 use crate::service::{Error, Reply};
 
-/// Room for the headers of an answer, those that layers and HTTP add included.
-const HEADERS: usize = 8;
+/// Room for an answer's headers, including the ones that layers and HTTP add.
+const HEADERS: usize = 12;
 
 /// What a handler gives back.
 pub(super) type Answer<T> = Result<Shown<T>, Failure>;
@@ -38,10 +38,18 @@ impl<T> Shown<T> {
         Self { status: StatusCode::NO_CONTENT, value: None, headers }
     }
 
-    /// Says that it was created, and where.
+    /// Makes the answer a 201 with this `Location`.
     pub(super) fn created(mut self, location: &str) -> Self {
         self.status = StatusCode::CREATED;
         self.header(header::LOCATION, location);
+        self
+    }
+
+    /// Says which job the request began, if any.
+    pub(super) fn with_job(mut self, job_id: Option<String>) -> Self {
+        if let Some(id) = job_id {
+            self.header(header::LOCATION, &format!("/jobs/{id}"));
+        }
         self
     }
 
@@ -66,6 +74,12 @@ impl<T> Shown<T> {
     pub(super) fn secret(mut self) -> Self {
         self.header(header::CACHE_CONTROL, "no-store");
         self
+    }
+
+    /// Sets or clears a cookie.
+    pub(super) fn with_cookie(mut self, cookie: &str) -> Self {
+        self.header(header::SET_COOKIE, cookie);
+        self.secret()
     }
 
     /// Says where the next page is; `None` where there is none.

@@ -15,11 +15,11 @@ use tokio_util::sync::CancellationToken;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::Api;
 use super::layers::INDEX;
 use super::problem::Failure;
 use super::request::Ask;
-use super::{Api, SNAPSHOTS_MAX};
-use crate::service::{Error, Kind, SnapshotSource};
+use crate::service::SnapshotSource;
 
 /// Bytes of the snapshot in one chunk.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -41,12 +41,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     responses((status = 200, body = Vec<u8>, content_type = "application/octet-stream"))
 )]
 async fn get_snapshot(State(api): State<Api>, ask: Ask<()>) -> Result<Response, Failure> {
-    let place = api.snapshots.clone().try_acquire_owned().map_err(|_| {
-        let detail = format!(
-            "{SNAPSHOTS_MAX} snapshots are being read from this node; try again, or ask another node"
-        );
-        Error::new(Kind::TooMany, "overloaded", detail)
-    })?;
+    let place = api.service.capacity().snapshots.take()?;
     let reply = api.service.save_snapshot(&ask.call).await?;
     let index = reply.index;
     let (chunks, body) = mpsc::channel(CHUNKS_AHEAD);
@@ -69,7 +64,8 @@ async fn get_snapshot(State(api): State<Api>, ask: Ask<()>) -> Result<Response, 
     Ok(response)
 }
 
-/// Writes the snapshot into the body. A failure breaks the connection off: the status is gone already.
+/// Writes the snapshot into the body. A failure aborts the connection, because the status was
+/// already sent.
 fn stream(source: SnapshotSource, mut to: Chunks, _place: OwnedSemaphorePermit) {
     let index = source.index;
     match (source.write)(&mut to) {
@@ -77,7 +73,7 @@ fn stream(source: SnapshotSource, mut to: Chunks, _place: OwnedSemaphorePermit) 
         Err(error) => {
             let (SnapshotError::Refused(reason) | SnapshotError::Failed(reason)) = &error;
             tracing::warn!(index, reason, "a snapshot was not read to its end");
-            // A client that went away has no use for it.
+            // Sending fails if the client has disconnected, and then nobody needs the error.
             to.send(Err(io::Error::other(error))).ok();
         }
     }

@@ -1,4 +1,4 @@
-//! What is measured of this node's disk, its clock, and of the watch on what is stored.
+//! Metrics of this node's disk, clock and checks of stored data.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -79,7 +79,7 @@ const ALARM: (&str, &str) = ("peat_alarm", "1 while something is wrong with this
 const SYNC: (&str, &str) =
     ("peat_storage_sync_seconds", "How long syncs of the write-ahead log took");
 
-/// Shows what it was last told.
+/// A collector that reports the node's health as it was last set.
 #[derive(Clone)]
 pub(super) struct StorageMetrics {
     health: Arc<RwLock<NodeHealth>>,

@@ -12,6 +12,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::SystemTime;
 
 use peat_gateway_cluster::pem;
+use peat_gateway_identity::certificate::any_client;
 use rustls::ServerConfig;
 use sha2::{Digest, Sha256};
 use tokio::net::TcpStream;
@@ -19,7 +20,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use zeroize::Zeroizing;
 
-/// What clients may speak inside TLS, in the order in which it is chosen.
+/// The protocols offered by ALPN, the preferred one first.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 /// The certificate that clients are shown, and its key. Clones share it: a replacement counts for all.
@@ -34,6 +35,8 @@ struct Shared {
 struct Files {
     cert: PathBuf,
     key: PathBuf,
+    /// Whether clients are asked for a certificate of their own.
+    asks_clients: bool,
 }
 
 /// One reading of the files.
@@ -47,12 +50,13 @@ struct Loaded {
 impl ServerCertificate {
     /// Reads a PEM file with a certificate chain and one with its key. Blocks on the disk.
     ///
-    /// A certificate out of its time is only warned of: a correct one is taken up without a restart.
+    /// A certificate out of its time is only warned of: a correct one is taken up without a restart. With
+    /// `asks_clients`, a handshake asks for the client's certificate, and goes on without one.
     ///
     /// # Errors
     /// A file can't be read, or key and certificate don't belong together.
-    pub fn load(cert: PathBuf, key: PathBuf) -> Result<Self, String> {
-        let files = Files { cert, key };
+    pub fn load(cert: PathBuf, key: PathBuf, asks_clients: bool) -> Result<Self, String> {
+        let files = Files { cert, key, asks_clients };
         let (loaded, good_now) = Contents::read(&files)?.load(&files)?;
         if let Err(reason) = good_now {
             tracing::warn!(reason, "clients will refuse the HTTP API's certificate");
@@ -63,7 +67,8 @@ impl ServerCertificate {
     /// Reads the files again; `false` where they are the same. Blocks on the disk.
     ///
     /// # Errors
-    /// They can't be used, or clients would refuse the certificate. The one in use stays.
+    /// The files can't be used, or clients would refuse the certificate. The old certificate stays
+    /// in use.
     pub fn reload(&self) -> Result<bool, String> {
         let Shared { files, current } = &*self.0;
         let contents = Contents::read(files)?;
@@ -141,7 +146,10 @@ impl Contents {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let server = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
-            .map(|versions| versions.with_no_client_auth())
+            .map(|versions| match files.asks_clients {
+                true => versions.with_client_cert_verifier(any_client()),
+                false => versions.with_no_client_auth(),
+            })
             .and_then(|server| server.with_single_cert(chain, key));
         let mut server = server.map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => in_key(format!(

@@ -3,14 +3,14 @@
 use prometheus::core::Collector;
 use prometheus::{Gauge, IntCounter, IntGauge, Registry};
 
-/// All of them.
+/// The gauges and counters of scheduled snapshots.
 #[derive(Clone)]
 pub(super) struct Metrics {
     /// When the newest snapshot was saved.
     pub(super) last_success: IntGauge,
-    /// How long it took, with reading it back.
+    /// How long the last snapshot took, including the check by reading back.
     pub(super) last_duration: Gauge,
-    /// How large it is.
+    /// The size of the last snapshot.
     pub(super) last_bytes: IntGauge,
     /// Snapshots saved since the start.
     pub(super) saved: IntCounter,
@@ -19,7 +19,8 @@ pub(super) struct Metrics {
 }
 
 impl Metrics {
-    /// Builds and registers. What can't be registered is still counted, and said in the log.
+    /// Creates and registers the metrics. A failed registration is logged, and the metric still
+    /// counts.
     pub(super) fn register(registry: &Registry) -> Self {
         let metrics = Self {
             last_success: named(IntGauge::new(

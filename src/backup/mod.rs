@@ -5,13 +5,14 @@
 //!                                                ──► NAME ──► the oldest beyond `keep` go
 //! ```
 //!
-//! Every node that has the directory set saves its own, whoever leads: no node waits for another, and a
-//! node that is cut off from the others still saves what it has. Names carry cluster, index and node, so
-//! nodes may share a directory; each looks after its own files only, and those of another cluster stay.
-//! A snapshot that fails is said, counted and tried again; it never hurts the node.
+//! Every node that has the directory set saves its own snapshots, whether or not it leads or
+//! reaches the others. Names carry cluster, index and node, so nodes may share a directory: each
+//! removes only its own files, and never another cluster's. A failed snapshot is logged, counted
+//! and tried again, and never hurts the node.
 
 mod metrics;
 mod save;
+mod status;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +20,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use peat_gateway_cluster::Handle;
@@ -29,7 +31,9 @@ use tracing::{error, info};
 
 use crate::config::Config;
 use metrics::Metrics;
+pub use save::WriteSnapshot;
 use save::{Job, Saved, newest};
+pub use status::{BackupControl, BackupFailure, BackupStatus};
 
 /// Pause before a snapshot that failed is tried again, if the interval is longer.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -38,17 +42,20 @@ const READY_DELAY: Duration = Duration::from_secs(1);
 /// How long a snapshot that is being written may take to notice that the node stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The schedule at work, or nothing where none is configured.
+/// The handle of the backup task, which runs only if backups are configured.
 pub struct Backups {
     running: Option<(JoinHandle<()>, CancellationToken)>,
+    /// Lets the API read the schedule and order a snapshot; `None` if backups aren't configured.
+    pub control: Option<Arc<BackupControl>>,
 }
 
 /// Starts saving, if a directory is configured.
 pub fn start(config: &Config, handle: &Handle, registry: &Registry) -> Backups {
     let Some(directory) = &config.backup.dir else {
-        return Backups { running: None };
+        return Backups { running: None, control: None };
     };
     let shutdown = CancellationToken::new();
+    let control = Arc::new(BackupControl::new(directory.clone(), &config.backup));
     let schedule = Schedule {
         handle: handle.clone(),
         directory: directory.clone(),
@@ -57,13 +64,14 @@ pub fn start(config: &Config, handle: &Handle, registry: &Registry) -> Backups {
         keep: usize::try_from(config.backup.keep).unwrap_or(usize::MAX),
         metrics: Metrics::register(registry),
         shutdown: shutdown.clone(),
+        control: control.clone(),
     };
     info!(directory = %directory.display(), every_s = config.backup.interval_s, "saving snapshots");
-    Backups { running: Some((tokio::spawn(schedule.run()), shutdown)) }
+    Backups { running: Some((tokio::spawn(schedule.run()), shutdown)), control: Some(control) }
 }
 
 impl Backups {
-    /// Ends it; a snapshot that is being written is given up.
+    /// Ends the schedule; a snapshot that is being written is given up.
     pub async fn stop(self) {
         let Some((task, shutdown)) = self.running else { return };
         shutdown.cancel();
@@ -81,23 +89,28 @@ struct Schedule {
     keep: usize,
     metrics: Metrics,
     shutdown: CancellationToken,
+    control: Arc<BackupControl>,
 }
 
 impl Schedule {
     async fn run(self) {
         let mut last_saved = None;
         while let Some(cluster_id) = self.wait_ready().await {
+            // Read before the view is taken, so that the snapshot contains every entry applied
+            // before the order.
+            let orders = self.control.orders();
             let job = self.job(cluster_id);
             let age = self.age_of_newest(&job, last_saved);
             let left = age.and_then(|age| self.interval.checked_sub(age));
-            if let Some(pause) = left.filter(|left| !left.is_zero()) {
-                // Its view would hold old rows on the disk all the while.
+            if let Some(pause) = left.filter(|left| !left.is_zero() && !self.control.is_ordered()) {
+                // The job's view would keep old rows on the disk during the pause.
                 drop(job);
-                if self.shutdown.run_until_cancelled(tokio::time::sleep(pause)).await.is_none() {
+                if self.shutdown.run_until_cancelled(self.control.rest(pause)).await.is_none() {
                     return;
                 }
                 continue;
             }
+            self.control.began();
             let began = Instant::now();
             let saving = tokio::task::spawn_blocking(move || job.save());
             let saved = match saving.await {
@@ -107,6 +120,7 @@ impl Schedule {
             if self.shutdown.is_cancelled() {
                 return;
             }
+            self.control.finished(orders, saved.as_ref().err());
             let pause = match saved {
                 Ok(saved) => {
                     last_saved = Some(Instant::now());
@@ -119,7 +133,7 @@ impl Schedule {
                     self.interval.min(RETRY_DELAY)
                 }
             };
-            if self.shutdown.run_until_cancelled(tokio::time::sleep(pause)).await.is_none() {
+            if self.shutdown.run_until_cancelled(self.control.rest(pause)).await.is_none() {
                 return;
             }
         }
@@ -131,7 +145,17 @@ impl Schedule {
             if self.shutdown.is_cancelled() {
                 return None;
             }
-            if let (Some(cluster_id), Ok(())) = (self.handle.cluster_id(), self.handle.ready()) {
+            // A node without a majority isn't ready, and that is when an operator wants its state most.
+            let is_wanted = self.control.is_ordered()
+                && !self
+                    .handle
+                    .health()
+                    .alarms
+                    .iter()
+                    .any(|alarm| ["damaged", "state_differs"].contains(&alarm.code.as_str()));
+            if let Some(cluster_id) = self.handle.cluster_id()
+                && (is_wanted || self.handle.ready().is_ok())
+            {
                 return Some(cluster_id);
             }
             self.shutdown.run_until_cancelled(tokio::time::sleep(READY_DELAY)).await?;
@@ -153,8 +177,8 @@ impl Schedule {
         }
     }
 
-    /// How old the newest snapshot is, of this run or of one before; `None` where there is none, or where nobody knows: one
-    /// from the future was saved by a wrong clock.
+    /// Returns the age of the newest snapshot, including snapshots of earlier runs. `None` if there
+    /// is none, or if a wrong clock dated it in the future.
     fn age_of_newest(&self, job: &Job, last_saved: Option<Instant>) -> Option<Duration> {
         let newest = newest(job)?;
         if let Some(last_saved) = last_saved {
@@ -180,17 +204,18 @@ impl Schedule {
     }
 }
 
-/// Creates a file for a snapshot, which only its owner may read. One that an attempt left that was cut off goes.
+/// Creates a snapshot file that only its owner may read, replacing the leftover of an interrupted
+/// attempt.
 ///
 /// # Errors
-/// As the file system says.
+/// The file can't be created.
 pub fn create(part: &Path) -> io::Result<File> {
-    // It may be there or not, with whatever permissions.
+    // A leftover file may have wider permissions, so it isn't reused.
     drop(std::fs::remove_file(part));
     File::options().write(true).create_new(true).mode(0o600).open(part)
 }
 
-/// Gives a whole, synced file its name, durably.
+/// Durably renames a complete, synced file to its final name.
 ///
 /// # Errors
 /// The disk refused; the file may have either name.

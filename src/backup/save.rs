@@ -1,4 +1,5 @@
-//! One snapshot: written aside, read back, named, and the old ones removed.
+//! Saves one snapshot: writes a temporary file, verifies and renames the file, and removes old
+//! snapshots.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
@@ -11,25 +12,27 @@ use peat_gateway_state::ids::NodeId;
 use tokio_util::sync::CancellationToken;
 
 use super::{create, publish};
-use crate::service::cluster::WriteSnapshot;
 
-/// Bytes between two looks at the free space and at whether the node stops.
+/// Bytes written between two checks for free space and for shutdown.
 const CHECK_BYTES: usize = 8 << 20;
-/// Free bytes that a snapshot leaves on the disk that the data directory is on: what the node needs to
-/// go on comes first.
+/// Bytes that a snapshot must leave free on the data directory's disk, so that the node can keep
+/// running.
 const FREE_BYTES_MIN: u64 = 512 << 20;
 const EXTENSION: &str = "snapshot";
 
-/// What is to be saved, and where.
+/// Writes a snapshot into a stream.
+pub type WriteSnapshot = Box<dyn FnOnce(&mut dyn Write) -> Result<(), SnapshotError> + Send>;
+
+/// One snapshot to save, with its directory and retention.
 pub(super) struct Job {
     pub(super) directory: PathBuf,
     pub(super) data_dir: PathBuf,
     pub(super) cluster_id: [u8; 16],
     pub(super) node_id: NodeId,
     pub(super) index: u64,
-    /// How many of this node's are kept, the new one included.
+    /// How many of this node's snapshots are kept, including the new one.
     pub(super) keep: usize,
-    /// Gives the snapshot up.
+    /// Cancels the snapshot.
     pub(super) stop: CancellationToken,
     pub(super) write: WriteSnapshot,
 }
@@ -44,7 +47,7 @@ pub(super) struct Saved {
 }
 
 impl Job {
-    /// Saves it. The error says what to do.
+    /// Saves the snapshot. The error says what to do.
     pub(super) fn save(self) -> Result<Saved, String> {
         let directory = self.directory.clone();
         let failed = |error: io::Error| refused(&directory, &error);
@@ -55,7 +58,8 @@ impl Job {
         own.remove_parts()?;
         let keep = self.keep;
         if path.exists() {
-            // Nothing was written since: the newest snapshot is still one of now.
+            // The state hasn't changed since the existing snapshot, so only the file's time is
+            // updated.
             let touched = File::open(&path).and_then(|file| file.set_modified(SystemTime::now()));
             touched.map_err(failed)?;
         } else {
@@ -67,21 +71,15 @@ impl Job {
             }
         }
         let bytes = fs::metadata(&path).map_err(failed)?.len();
-        // Only now, when a newer one is whole.
+        // Old snapshots are removed only after the new one is complete.
         let removed = own.remove_oldest(keep)?;
         Ok(Saved { path, bytes, removed })
     }
 
     /// `peat-<cluster>-<index>-<node>.snapshot`: sorts by index.
     fn name(&self) -> String {
-        let (prefix, suffix) = self.pattern();
+        let OwnFiles { prefix, suffix, .. } = OwnFiles::of(self);
         format!("{prefix}{:020}{suffix}", self.index)
-    }
-
-    /// What the names of this node's snapshots of this cluster begin and end with.
-    fn pattern(&self) -> (String, String) {
-        let cluster: String = hex::encode(self.cluster_id).chars().take(8).collect();
-        (format!("peat-{cluster}-"), format!("-{}.{EXTENSION}", self.node_id))
     }
 
     fn write_and_check(self, part: &Path) -> Result<(), String> {
@@ -125,7 +123,7 @@ pub(super) fn unix_seconds(time: SystemTime) -> i64 {
 }
 
 /// The files of one node and cluster in a directory that others may use too.
-struct OwnFiles {
+pub(super) struct OwnFiles {
     directory: PathBuf,
     prefix: String,
     suffix: String,
@@ -133,8 +131,21 @@ struct OwnFiles {
 
 impl OwnFiles {
     fn of(job: &Job) -> Self {
-        let (prefix, suffix) = job.pattern();
-        Self { directory: job.directory.clone(), prefix, suffix }
+        Self::new(&job.directory, job.cluster_id, job.node_id)
+    }
+
+    pub(super) fn new(directory: &Path, cluster_id: [u8; 16], node_id: NodeId) -> Self {
+        let cluster: String = hex::encode(cluster_id).chars().take(8).collect();
+        Self {
+            directory: directory.to_owned(),
+            prefix: format!("peat-{cluster}-"),
+            suffix: format!("-{node_id}.{EXTENSION}"),
+        }
+    }
+
+    /// Returns the log index in a snapshot's name.
+    pub(super) fn index_in(&self, name: &str) -> Option<u64> {
+        name.strip_prefix(&self.prefix)?.strip_suffix(&self.suffix)?.parse().ok()
     }
 
     fn names(&self, prefix: &str, suffix: &str) -> io::Result<Vec<PathBuf>> {
@@ -151,11 +162,11 @@ impl OwnFiles {
     }
 
     /// All snapshots, the oldest first.
-    fn list(&self) -> io::Result<Vec<PathBuf>> {
+    pub(super) fn list(&self) -> io::Result<Vec<PathBuf>> {
         self.names(&self.prefix, &self.suffix)
     }
 
-    /// Removes what attempts that were cut off left.
+    /// Removes the partial files of interrupted attempts.
     fn remove_parts(&self) -> Result<(), String> {
         let failed = |error: io::Error| refused(&self.directory, &error);
         let (prefix, suffix) = (format!(".{}", self.prefix), format!("{}.part", self.suffix));
@@ -177,7 +188,7 @@ impl OwnFiles {
     }
 }
 
-/// Whether two places fill the same disk.
+/// Whether two paths are on the same device.
 fn shares_disk(one: &Path, other: &Path) -> bool {
     let device = |path: &Path| fs::metadata(path).ok().map(|metadata| metadata.dev());
     device(one).is_some() && device(one) == device(other)
@@ -187,7 +198,7 @@ fn shares_disk(one: &Path, other: &Path) -> bool {
 struct Guarded<'s> {
     file: File,
     shares_disk: bool,
-    /// Bytes written since the last look.
+    /// Bytes written since the last check.
     unchecked: usize,
     stop: &'s CancellationToken,
 }
@@ -220,7 +231,7 @@ fn refused(directory: &Path, error: &io::Error) -> String {
     advise(directory, &error.to_string())
 }
 
-/// Says what to do about a directory that refuses.
+/// Returns advice for the operator about a directory that can't be written.
 fn advise(directory: &Path, reason: &str) -> String {
     let full =
         ["No space left", "no storage space", "os error 28", "Quota exceeded", "quota exceeded"];

@@ -7,8 +7,8 @@ use peat_gateway_cluster::config::Timing;
 use peat_gateway_cluster::{ClusterConfig, Handle, Leadership, Node, WriteLimits, backup};
 use tokio_util::sync::CancellationToken;
 
+use super::WriteSnapshot;
 use super::save::{Job, newest};
-use crate::service::cluster::WriteSnapshot;
 
 /// A cluster of one, with a state worth saving.
 async fn node(folder: &Path) -> Node {
@@ -67,7 +67,8 @@ async fn a_saved_snapshot_is_whole_and_only_the_oldest_of_the_same_node_go() {
     let handle = node.handle();
     let backups = folder.path().join("backups");
     std::fs::create_dir_all(&backups).unwrap();
-    // Older ones of this node, one of another node, one of another cluster, one that was cut off.
+    // Older snapshots of this node, snapshots of another node and another cluster, and a partial
+    // file.
     let cluster: String = hex::encode(handle.cluster_id().unwrap()).chars().take(8).collect();
     let own = format!("-{}.snapshot", handle.node_id());
     let old: Vec<_> = (0..2).map(|index| format!("peat-{cluster}-{index:020}{own}")).collect();

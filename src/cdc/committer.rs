@@ -20,11 +20,11 @@ use tokio_util::sync::CancellationToken;
 use super::journal::{Journal, WorkError};
 use super::retry::Backoff;
 
-/// Between two commits.
+/// The pause between two commits.
 pub(crate) const COMMIT_INTERVAL: Duration = Duration::from_millis(100);
 /// Most cursors in one command, so that it stays far below an entry's size; the rest goes in the next.
 const ADVANCES_MAX: usize = 128;
-/// Between attempts to commit while the cluster can't.
+/// The pause between attempts to commit while the cluster can't.
 const COMMIT_BACKOFF: Backoff = Backoff {
     least: Duration::from_millis(20),
     first: Duration::from_millis(100),
@@ -63,7 +63,7 @@ impl Pending {
         taken
     }
 
-    /// Puts back what could not be committed, unless something newer came.
+    /// Requeues progress that could not be committed, unless the sink has submitted newer progress.
     fn put_back(&self, failed: Vec<CursorAdvance>) {
         let mut waiting = self.lock();
         for advance in failed {
@@ -82,7 +82,7 @@ impl Pending {
     }
 }
 
-/// Commits until `closing`, then what is left, once. Cancels `over` where the epoch has ended.
+/// Commits progress until `closing`, and then one last time. Cancels `over` if the epoch has ended.
 pub(crate) async fn run<J: Journal>(
     journal: Arc<J>,
     pending: Arc<Pending>,

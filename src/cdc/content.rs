@@ -1,4 +1,4 @@
-//! Documents as they are, for a sink that needs more than the journal holds. (ADR 0050)
+//! The current content of documents, for a sink that needs more than the journal holds. (ADR 0050)
 //!
 //! ```text
 //!   journal     1:a  2:b  3:a  4:c  5:b │ 6:a …       sequence:document
@@ -22,17 +22,17 @@ use super::journal::{READ_BYTES_MAX, READ_EVENTS_MAX};
 /// Most documents that are listed at once; for more, the head records are read again.
 const LISTED_MAX: usize = 100_000;
 
-/// One sink's way through its organisation's documents, all at one log index.
+/// Iterates over an organisation's documents for one sink, at a fixed log index.
 pub(crate) struct Contents {
     view: Box<dyn Reader + Send>,
     sink: Sink,
-    /// The journal's end in the view: the sink goes on behind it.
+    /// The journal's last sequence in the view, after which the sink resumes.
     pub(crate) through: u64,
     listed: BTreeMap<u64, (AppId, DocumentKey)>,
 }
 
 impl Contents {
-    /// Begins in a view, which holds back the deletion of old rows until this is dropped.
+    /// Starts reading from a view. Old rows can't be deleted until the value is dropped.
     pub(crate) fn new(view: Box<dyn Reader + Send>, sink: Sink) -> Result<Self, ReadError> {
         let through = query::journal_bounds(view.as_ref(), &sink.org_id)?.last;
         Ok(Self { view, sink, through, listed: BTreeMap::new() })
@@ -93,7 +93,7 @@ pub(crate) fn document(
     Ok(Some(JournalledEvent { sequence: head.sequence.unwrap_or(0), event }))
 }
 
-/// Builds the Automerge document of what is stored.
+/// Builds an Automerge document from the stored content.
 pub(crate) fn load(stored: &DocumentContent) -> Result<Automerge, ReadError> {
     let changes = stored.changes.iter().map(|change| change.bytes.as_slice());
     let saved: Vec<&[u8]> = std::iter::once(stored.base.as_slice()).chain(changes).collect();

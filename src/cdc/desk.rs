@@ -1,5 +1,5 @@
-//! Keeps a sink's dead letters in step with the cluster: tells it what happened to them, reads them again when somebody
-//! redrove or discarded some, and fetches the events of those that are due.
+//! Keeps a sink's dead letters in step with the cluster: reports results, reloads the letters after
+//! a redrive or discard, and fetches the events of due letters.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,36 +20,36 @@ use super::sinks::Delivery;
 
 /// Most events that are fetched at once.
 const FETCHED_MAX: usize = 16;
-/// How long the cluster is left alone after it could not be told, or asked.
+/// The pause after a failed report or read.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// A sink's letters, and what goes on between them and the cluster.
+/// Keeps a sink's dead letters in step with the replicated state.
 pub(crate) struct Desk<J> {
     journal: Arc<J>,
     sink: Sink,
-    /// The letters themselves.
+    /// The worker's copy of the sink's dead letters.
     pub(crate) letters: Letters,
     answers: FuturesUnordered<BoxFuture<'static, Answer>>,
-    /// Whether a report or a reading is under way, or the pause after a failed one. There is one at a time, so that what is
-    /// read contains what was told.
+    /// Whether a report, a read, or the pause after a failure is under way. Only one runs at a
+    /// time, so a read includes all earlier reports.
     is_talking: bool,
     is_fetching: bool,
-    /// Whether somebody changed the letters since they were read.
+    /// Whether the stored letters changed since the last read.
     is_stale: bool,
-    /// How often in a row the cluster could not be told.
+    /// The number of consecutive failed reports.
     failures: u32,
     /// Whether the cluster had no room for the last report.
     found_no_room: bool,
 }
 
-/// What a worker has to do with its letters.
+/// An action that the desk asks of the worker.
 #[derive(Debug)]
 pub(crate) enum Task {
-    /// The cluster keeps these events: they are acknowledged.
+    /// Acknowledge these events, which the cluster has stored as letters.
     Acknowledge(Vec<u64>),
-    /// These are to be tried.
+    /// Deliver these letters' events again.
     Try(Vec<Delivery>),
-    /// Nothing: only the letters themselves changed.
+    /// No action is needed; only the desk's own state changed.
     Nothing,
 }
 
@@ -61,7 +61,7 @@ enum Answer {
 }
 
 impl<J: Journal> Desk<J> {
-    /// Begins with the letters that the cluster keeps.
+    /// Creates a desk from the letters stored in the cluster.
     pub(crate) fn new(journal: Arc<J>, sink: Sink, kept: Vec<DeadLetter>) -> Self {
         let letters = Letters::new(sink.order.unwrap_or_default(), kept);
         let answers = FuturesUnordered::new();
@@ -78,20 +78,21 @@ impl<J: Journal> Desk<J> {
         }
     }
 
-    /// Whether the letters have no room, and get none unless an operator decides. `wanted` is the size of an event that waits
-    /// to become one.
+    /// Whether the dead letters are at their limit until an operator acts. `wanted` is the size of
+    /// an event that waits to become a letter.
     pub(crate) fn is_full(&self, wanted: Option<usize>) -> bool {
         let lacks_room =
             !self.is_talking && wanted.is_some_and(|bytes| !self.letters.has_room(bytes));
         (lacks_room || self.found_no_room) && !self.is_stale && !self.letters.are_leaving()
     }
 
-    /// Has the letters read again.
+    /// Schedules a reload of the letters.
     pub(crate) fn mark_stale(&mut self) {
         self.is_stale = true;
     }
 
-    /// Begins what is to be said or asked. `may_try` says whether the sink would take events now.
+    /// Starts the reports, reads and fetches that are due. `may_try` says whether the sink would
+    /// take events now.
     pub(crate) fn begin(&mut self, may_try: bool) {
         if !self.is_talking {
             if std::mem::take(&mut self.is_stale) {
@@ -111,7 +112,8 @@ impl<J: Journal> Desk<J> {
         Some(self.hear(answer))
     }
 
-    /// Tells the cluster what is left to tell, until `deadline`; returns the events that it keeps now.
+    /// Sends the remaining reports until `deadline`, and returns the events that the cluster has
+    /// now stored as letters.
     pub(crate) async fn finish(&mut self, deadline: Instant) -> Vec<u64> {
         let mut kept = Vec::new();
         loop {
@@ -126,7 +128,7 @@ impl<J: Journal> Desk<J> {
                 }
                 Ok(Some(Answer::Read(_) | Answer::Rested)) => self.is_talking = false,
                 Ok(Some(Answer::Fetched(_))) => {}
-                // What could not be told is tried again by the next worker, with the event.
+                // The next worker tries the events of a failed report again.
                 Ok(Some(Answer::Told(..)) | None) | Err(_) => return kept,
             }
         }
@@ -145,7 +147,7 @@ impl<J: Journal> Desk<J> {
             Answer::Told(report, Err(error)) => {
                 self.found_no_room = matches!(&error, WorkError::Refused(refusal) if refusal.code == code::DEAD_LETTERS_FULL);
                 self.failures = self.failures.saturating_add(1);
-                // The first failure, then ever more seldom: a full sink must not fill the log.
+                // Log at doubling intervals, so that a full sink doesn't flood the log.
                 if self.failures.is_power_of_two() {
                     let (org, sink, failures) =
                         (&self.sink.org_id, &self.sink.sink_id, self.failures);
@@ -199,7 +201,7 @@ impl<J: Journal> Desk<J> {
         }
     }
 
-    /// Tells the cluster what is new; returns whether there was something.
+    /// Starts reporting new results to the cluster; returns whether there were any.
     fn tell(&mut self) -> bool {
         let Some(report) = self.letters.take_news() else { return false };
         self.is_talking = true;

@@ -17,9 +17,9 @@ use serde::de::IgnoredAny;
 use sha2::{Digest, Sha256};
 
 use super::sinks::{Delivery, TEST_KIND};
-use super::unix_ms;
+use crate::clock::unix_ms;
 
-/// What stands before the patches.
+/// The fields that precede `patches` in the JSON object.
 #[derive(Serialize)]
 struct Head<'a> {
     org_id: &'a str,
@@ -30,7 +30,7 @@ struct Head<'a> {
     timestamp_ms: u64,
 }
 
-/// What stands behind the patches.
+/// The fields that follow `patches` in the JSON object.
 #[derive(Serialize)]
 struct Tail<'a> {
     event_id: String,
@@ -61,7 +61,7 @@ pub(crate) fn encode(org: &OrgId, journalled: &JournalledEvent) -> Bytes {
     });
     let patches = one_line(&event.patches);
     let mut body = Vec::with_capacity(head.len() + tail.len() + patches.len() + 16);
-    // Two objects become one: the first without its end, the second without its beginning.
+    // Join the two objects by dropping the braces between them.
     body.extend_from_slice(&head[..head.len() - 1]);
     body.extend_from_slice(b",\"patches\":");
     body.extend_from_slice(&patches);
@@ -92,7 +92,7 @@ pub(crate) fn test_event(org: &OrgId, app: AppId) -> Delivery {
     }
 }
 
-/// Returns a JSON text as one line. In valid JSON these bytes occur between tokens only.
+/// Removes the line breaks from a JSON text. Valid JSON has line breaks only between tokens.
 fn one_line(patches: &[u8]) -> Vec<u8> {
     if patches.is_empty() {
         return b"null".to_vec();

@@ -1,7 +1,9 @@
-//! The feed: reads the journal ahead of a worker, filters it and encodes what is left.
+//! The feed: reads the journal ahead of a worker, and encodes the events that pass the sink's
+//! filter.
 //!
-//! It holds one batch ready and reads one more; then it waits for the worker. At the end of the
-//! journal it waits for the next applied row. A sink that catches up by content gets its documents first.
+//! The feed holds one batch ready and reads one more; then it waits for the worker. At the end of
+//! the journal it waits for the next applied row. A sink that catches up by content gets its
+//! documents first.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,16 +28,16 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) struct Batch {
     /// The matching events, in sequence.
     pub(crate) deliveries: Vec<Delivery>,
-    /// Where the stretch ends; everything in it that is not in `deliveries` isn't for this sink.
+    /// The last sequence of the stretch, including events that the filter left out.
     pub(crate) through: u64,
 }
 
-/// Whose events are read.
+/// Selects the events that a feed reads.
 #[derive(Clone, Debug)]
 pub(crate) struct Source {
-    /// The organisation.
+    /// The organisation whose journal is read.
     pub(crate) org_id: OrgId,
-    /// Which of its events.
+    /// The sink's filter, which events must pass.
     pub(crate) filter: SinkFilter,
 }
 
@@ -56,9 +58,10 @@ pub(crate) async fn run<J: Journal>(
     let source = Arc::new(source);
     let mut changes = journal.changes();
     loop {
-        // Room first: what is read is then handed over at once.
+        // Reserve a slot first, so that a batch is handed over as soon as it is read.
         let Ok(slot) = batches.reserve().await else { return };
-        // Seen before the read: a row that comes during the read ends the wait below.
+        // The counter is taken before the read, so a row written during the read ends the wait
+        // below.
         let seen = changes.borrow_and_update().journal;
         match read(&journal, &source, after).await {
             Ok(Some(batch)) => {

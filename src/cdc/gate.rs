@@ -1,4 +1,4 @@
-//! The gate before all lanes of one sink.
+//! A circuit breaker shared by all lanes of one sink.
 //!
 //! ```text
 //!  start ───────────────────────────────────────────────────┐
@@ -18,16 +18,16 @@ use tokio::time::Instant;
 
 use super::retry::RetryPolicy;
 
-/// Whether attempts may begin.
+/// Decides whether a sink may begin an attempt.
 #[derive(Debug)]
 pub(crate) struct Gate {
-    /// From then on one probe may run; `None` while the gate is open.
+    /// The time from which one probe may run; `None` while the gate is open.
     closed_until: Option<Instant>,
     failures: u32,
 }
 
 impl Gate {
-    /// A gate that admits a probe at once.
+    /// Creates a gate that admits a probe at once.
     pub(crate) fn new(now: Instant) -> Self {
         Self { closed_until: Some(now), failures: 0 }
     }
@@ -45,14 +45,15 @@ impl Gate {
         self.closed_until.filter(|until| *until > now)
     }
 
-    /// The destination answered. Attempts that began before the gate closed don't open it.
+    /// Opens the gate after an answer, unless the gate's delay is still running: such an attempt
+    /// began before the gate closed.
     pub(crate) fn answered(&mut self, now: Instant) {
         if self.opens_at(now).is_none() {
             *self = Self { closed_until: None, failures: 0 };
         }
     }
 
-    /// The destination is down; returns the delay if this closed the gate.
+    /// Records that the destination is down; returns the delay if this closed the gate.
     ///
     /// Attempts that ran side by side fail together: only the first of them counts.
     pub(crate) fn down(&mut self, policy: &RetryPolicy, now: Instant) -> Option<Duration> {
@@ -65,7 +66,7 @@ impl Gate {
         Some(delay)
     }
 
-    /// The destination asked to be left alone for a while.
+    /// Closes the gate for the delay that the destination asked for.
     pub(crate) fn hold(&mut self, delay: Duration, now: Instant) {
         self.closed_until = Some(self.closed_until.map_or(now + delay, |at| at.max(now + delay)));
     }

@@ -1,4 +1,4 @@
-//! The seam to the cluster: what delivery reads, and the few commands that it proposes.
+//! Delivery's interface to the cluster: its reads and its few commands.
 //!
 //! Reads see what this node has applied. That is enough: the worker's position is its own, and a
 //! command that was decided on an old view is refused by the fence or dropped by `apply`.
@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use peat_gateway_cluster::{Changes, ProposeError};
 use peat_gateway_state::command::{
-    CommitCursors, CursorAdvance, DELIVERY_FROM, ENVELOPE_BYTES_MAX, LetterReport, PART_BYTES_MAX,
-    ReportSink, SettleLetters, SinkNews, StagePart, StagedLetter, TrimJournal,
+    CommitCursors, CursorAdvance, DELIVERY_FROM, ENVELOPE_BYTES_MAX, IDENTITY_FROM, LetterReport,
+    PART_BYTES_MAX, ReportSink, SettleLetters, SinkNews, StagePart, StagedLetter, TrimJournal,
 };
 use peat_gateway_state::ids::{Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::outcome::code;
@@ -33,10 +33,10 @@ pub(crate) const READ_BYTES_MAX: usize = 4 << 20;
 /// they are trimmed: otherwise the quota, which counts them, would hold back the mesh for their sake.
 pub(crate) const RETENTION_PERCENT_MAX: u64 = 80;
 
-/// How much of an organisation's journal exists.
+/// The range of sequences that an organisation's journal holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct JournalExtent {
-    /// The organisation.
+    /// The organisation that the journal belongs to.
     pub(crate) org_id: OrgId,
     /// The newest sequence.
     pub(crate) last: u64,
@@ -46,16 +46,16 @@ pub(crate) struct JournalExtent {
     pub(crate) nearly_full: bool,
 }
 
-/// A command of delivery was not done.
+/// Why a command proposed by delivery failed.
 #[derive(Debug, Error)]
 pub(crate) enum WorkError {
-    /// This node leads no more: nothing that it still proposes counts.
+    /// This node is no longer the leader, so further proposals have no effect.
     #[error("this leader's epoch is over")]
     Over,
-    /// It may work later; repeating it is harmless.
+    /// The command may succeed later, and is safe to repeat.
     #[error("could not commit: {0}")]
     Later(String),
-    /// The state refuses it; repeating it is pointless.
+    /// The state refuses the command, and would refuse a repetition too.
     #[error("the state refused it: {}", .0.detail)]
     Refused(Refusal),
 }
@@ -63,12 +63,13 @@ pub(crate) enum WorkError {
 /// Events that are to become dead letters and that the journal doesn't hold, by sequence.
 pub(crate) type Unjournalled = BTreeMap<u64, Arc<JournalEvent>>;
 
-/// What delivery needs of the cluster. The tests have one in memory.
+/// The reads and commands that delivery needs from the cluster. Tests use an implementation in
+/// memory.
 pub(crate) trait Journal: Send + Sync + 'static {
     /// The epoch that this delivery runs under.
     fn epoch(&self) -> Epoch;
 
-    /// Counters that move when something was applied.
+    /// Subscribes to the counters that move when entries are applied.
     fn changes(&self) -> watch::Receiver<Changes>;
 
     /// All enabled sinks of all organisations.
@@ -77,7 +78,7 @@ pub(crate) trait Journal: Send + Sync + 'static {
     /// The enabled sinks of an organisation, each with the sequence after which it needs the journal.
     fn holders(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError>;
 
-    /// The state as it is now, for reading documents.
+    /// Returns a view of the current state, for reading documents.
     fn view(&self) -> Box<dyn Reader + Send>;
 
     /// The committed cursor of a sink; the default where it has none.
@@ -86,7 +87,7 @@ pub(crate) trait Journal: Send + Sync + 'static {
     /// Events above sequence `after`, in order, within the read limits; empty at the end.
     fn events(&self, org: &OrgId, after: u64) -> Result<Vec<JournalledEvent>, ReadError>;
 
-    /// How much of one organisation's journal exists. A read of one row.
+    /// Returns the extent of one organisation's journal. Reads a single row.
     fn extent(&self, org: &OrgId) -> Result<JournalExtent, ReadError>;
 
     /// The journals that hold rows. Costs nothing for organisations without any.
@@ -110,7 +111,7 @@ pub(crate) trait Journal: Send + Sync + 'static {
         sequence: u64,
     ) -> Result<Option<JournalledEvent>, ReadError>;
 
-    /// Notes what became of a sink's refused events.
+    /// Records new dead letters and the results of redrives.
     fn settle(
         &self,
         sink: &Sink,
@@ -118,7 +119,7 @@ pub(crate) trait Journal: Send + Sync + 'static {
         unjournalled: Unjournalled,
     ) -> impl Future<Output = Result<(), WorkError>> + Send;
 
-    /// Notes news of a sink, unless the sink was changed since.
+    /// Records a report about a sink's delivery, unless the sink has changed since.
     fn report(
         &self,
         sink: &Sink,
@@ -278,6 +279,9 @@ impl Journal for ReplicatedJournal {
         mut report: LetterReport,
         unjournalled: Unjournalled,
     ) -> Result<(), WorkError> {
+        if self.work.handle.cluster_version() < IDENTITY_FROM {
+            report.drop_answer_headers();
+        }
         for refused in &mut report.set_aside {
             let Some(event) = unjournalled.get(&refused.sequence) else { continue };
             refused.staged = match self.stage(&sink.org_id, refused.sequence, event).await {
@@ -348,7 +352,8 @@ fn extent(reader: &dyn Reader, org: &OrgId) -> Result<JournalExtent, ReadError> 
     })
 }
 
-/// Whether a journal has reached so much of its quota that what only the retention keeps must go.
+/// Whether a journal is so close to its quota that delivered events must be trimmed before their
+/// retention ends.
 pub(crate) fn is_nearly_full(bytes: u64, quota: u64) -> bool {
     // The last fifth of a small quota may be too small for the next row, and would never be reached.
     let row_bytes = (ENVELOPE_BYTES_MAX as u64).min(quota / 2);

@@ -29,14 +29,14 @@ pub(crate) struct Lanes {
     shape: Shape,
     /// Events queued or being tried.
     events: usize,
-    /// Their bytes.
+    /// The size of the bodies of all queued events.
     bytes: usize,
 }
 
 #[derive(Default)]
 struct Lane {
     queue: VecDeque<Delivery>,
-    /// Ready, being tried or parked: not to be made ready again.
+    /// Whether the lane is ready, being tried or parked, and so must not be queued as ready again.
     engaged: bool,
     /// Failed attempts of the first event in a row, and since when.
     failures: u32,
@@ -59,7 +59,7 @@ impl Lanes {
             || (self.events < WINDOW_EVENTS_MAX && self.bytes + bytes <= WINDOW_BYTES_MAX)
     }
 
-    /// Queues an event behind those of its lane.
+    /// Queues an event at the end of its document's lane.
     pub(crate) fn push(&mut self, delivery: Delivery) {
         self.events += 1;
         self.bytes += delivery.body.len();
@@ -103,7 +103,7 @@ impl Lanes {
         (lane.failures, lane.failing_since)
     }
 
-    /// Takes the events out of a lane that wait behind this one of the same document.
+    /// Removes and returns a lane's queued events of the same document as `first`.
     pub(crate) fn withdraw(&mut self, index: usize, first: &Delivery) -> Vec<Delivery> {
         let queue = std::mem::take(&mut self.lanes[index].queue);
         let is_same = |one: &Delivery| one.document == first.document && one.app == first.app;
@@ -118,7 +118,7 @@ impl Lanes {
         self.bytes -= gone.iter().map(|delivery| delivery.body.len()).sum::<usize>();
     }
 
-    /// The batch is done with, delivered or set aside: the lane goes on.
+    /// Releases a batch that was delivered or set aside, so that the lane continues.
     pub(crate) fn done(&mut self, index: usize, batch: &[Delivery]) {
         self.forget(batch);
         let lane = &mut self.lanes[index];
@@ -178,7 +178,7 @@ impl Lanes {
     }
 }
 
-/// With a planted bug, what has failed goes to the end.
+/// Moves a failed batch to the end of the queue, if that planted bug is enabled.
 #[cfg(feature = "mutants")]
 fn behind_others(queue: &mut VecDeque<Delivery>, batch: Vec<Delivery>) -> Vec<Delivery> {
     use peat_gateway_cluster::bugs::{Bug, planted};

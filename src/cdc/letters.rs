@@ -6,8 +6,9 @@
 //!   events of the same document (order: strict)            delivered, or refused again ──told──►
 //! ```
 //!
-//! The cluster keeps the letters; what is here says which documents they belong to, what may be tried now, and what the
-//! cluster hasn't been told yet. An event counts as outstanding until the cluster has its letter.
+//! The cluster stores the letters. This module tracks their documents, the letters that may be
+//! tried now, and unreported results. An event counts as outstanding until the cluster has its
+//! letter.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -17,7 +18,7 @@ use peat_gateway_state::record::{DeadLetter, DeliveryOrder, LetterCount, LetterS
 
 use super::journal::Unjournalled;
 use super::logbook::shortened;
-use super::sinks::Delivery;
+use super::sinks::{Delivery, Failure};
 
 type DocumentId = (AppId, DocumentKey);
 
@@ -28,9 +29,9 @@ pub(crate) struct Letters {
     letters: BTreeMap<u64, Letter>,
     documents: HashMap<DocumentId, BTreeSet<u64>>,
     bytes: u64,
-    /// Those that may be tried now.
+    /// The sequences of the letters that may be tried now.
     ready: BTreeSet<u64>,
-    /// What the cluster hasn't been told yet.
+    /// Results that haven't been reported to the cluster yet.
     news: LetterReport,
     unjournalled: Unjournalled,
 }
@@ -43,23 +44,23 @@ struct Letter {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The cluster doesn't have it yet; the state is what it gets there.
+    /// The cluster doesn't have the letter yet; holds the state that the letter will get.
     Noted(LetterState),
-    /// The cluster has it.
+    /// The letter is in the replicated state.
     Kept(LetterState),
-    /// It is on its way to the destination.
+    /// The letter is on its way to the destination.
     Tried,
 }
 
 impl Letters {
-    /// Begins with what the cluster keeps.
+    /// Builds the set from the letters stored in the cluster.
     pub(crate) fn new(order: DeliveryOrder, kept: Vec<DeadLetter>) -> Self {
         let mut letters = Self { order, ..Self::default() };
         letters.replace(kept);
         letters
     }
 
-    /// Whether an event is one of them.
+    /// Whether the event with this sequence is a dead letter.
     pub(crate) fn contains(&self, sequence: u64) -> bool {
         self.letters.contains_key(&sequence)
     }
@@ -77,19 +78,19 @@ impl Letters {
         count.has_room(bytes as u64)
     }
 
-    /// Takes an event out of the queue: refused after so many attempts, or, with none, waiting behind another one.
-    pub(crate) fn set_aside(&mut self, delivery: &Delivery, attempts: u32, answer: &str) {
+    /// Makes a dead letter of an event that was refused, or that must wait behind another letter.
+    pub(crate) fn set_aside(
+        &mut self,
+        delivery: &Delivery,
+        attempts: u32,
+        failure: Option<&Failure>,
+    ) {
         let state = if attempts > 0 { LetterState::Refused } else { LetterState::Due };
         let (sequence, bytes) = (delivery.sequence, delivery.body.len() as u64);
         let stage = Stage::Noted(state);
         self.insert(sequence, Letter { document: document(delivery), bytes, stage });
         self.unjournalled.extend(delivery.unjournalled.clone().map(|event| (sequence, event)));
-        self.news.set_aside.push(Refused {
-            sequence,
-            attempts,
-            answer: shortened(answer),
-            staged: None,
-        });
+        self.news.set_aside.push(reported(sequence, attempts, failure));
     }
 
     /// Takes letters that may be tried now, the oldest first.
@@ -104,39 +105,35 @@ impl Letters {
         taken
     }
 
-    /// A letter's event could not be read: it is ready again when the letters are read the next time.
+    /// Records that a letter's event could not be read. The letter is ready again after the next
+    /// reload.
     pub(crate) fn not_tried(&mut self, sequence: u64) {
         if let Some(letter) = self.letters.get_mut(&sequence) {
             letter.stage = Stage::Kept(LetterState::Due);
         }
     }
 
-    /// The destination has a letter's event.
+    /// Records that the destination accepted a letter's event.
     pub(crate) fn delivered(&mut self, sequence: u64) {
         self.news.delivered.push(sequence);
         self.remove(sequence);
     }
 
-    /// A letter is gone from the cluster: somebody discarded it.
+    /// Forgets a letter that an operator discarded.
     pub(crate) fn discarded(&mut self, sequence: u64) {
         self.remove(sequence);
     }
 
-    /// The destination refused a letter's event again.
-    pub(crate) fn refused(&mut self, sequence: u64, attempts: u32, answer: &str) {
-        self.news.refused.push(Refused {
-            sequence,
-            attempts,
-            answer: shortened(answer),
-            staged: None,
-        });
+    /// Records that the destination refused a letter's event again.
+    pub(crate) fn refused(&mut self, sequence: u64, attempts: u32, failure: &Failure) {
+        self.news.refused.push(reported(sequence, attempts, Some(failure)));
         if let Some(letter) = self.letters.get_mut(&sequence) {
             letter.stage = Stage::Kept(LetterState::Refused);
         }
     }
 
-    /// Takes what the cluster is to be told next; `None` where there is nothing. What was delivered goes first, by itself: it
-    /// makes the room without which the cluster takes no further letters.
+    /// Takes the next report for the cluster, if any. Results of redrives are reported before new
+    /// letters, because delivered letters free the room that new letters need.
     pub(crate) fn take_news(&mut self) -> Option<LetterReport> {
         fn first<T>(all: &mut Vec<T>) -> Vec<T> {
             all.drain(..all.len().min(REPORT_ENTRIES_MAX)).collect()
@@ -168,7 +165,7 @@ impl Letters {
             || self.letters.values().any(|letter| letter.stage == Stage::Tried)
     }
 
-    /// The cluster knows this now.
+    /// Records that the cluster has committed a report.
     pub(crate) fn told(&mut self, news: &LetterReport) {
         for Refused { sequence, .. } in &news.set_aside {
             self.unjournalled.remove(sequence);
@@ -181,7 +178,7 @@ impl Letters {
         }
     }
 
-    /// The cluster could not be told: it will be again, before anything newer.
+    /// Takes back a report that didn't reach the cluster, to be sent again before anything newer.
     pub(crate) fn put_back(&mut self, mut news: LetterReport) {
         news.set_aside.append(&mut self.news.set_aside);
         news.delivered.append(&mut self.news.delivered);
@@ -189,7 +186,7 @@ impl Letters {
         self.news = news;
     }
 
-    /// Takes over what the cluster keeps, apart from what it hasn't been told yet.
+    /// Adopts the cluster's letters, keeping the results that are not reported yet.
     pub(crate) fn replace(&mut self, kept: Vec<DeadLetter>) {
         let delivered: BTreeSet<u64> = self.news.delivered.iter().copied().collect();
         let refused: BTreeSet<u64> = self.news.refused.iter().map(|one| one.sequence).collect();
@@ -206,7 +203,7 @@ impl Letters {
             let document = (kept.app_id, kept.document);
             self.insert(kept.sequence, Letter { document, bytes: kept.bytes, stage });
         }
-        // What is gone from the cluster was discarded; only what it never had stays.
+        // A letter that the cluster lacks was discarded, unless the letter is still to be reported.
         before.retain(|_, letter| matches!(letter.stage, Stage::Noted(_)));
         for (sequence, letter) in before {
             self.insert(sequence, letter);
@@ -234,7 +231,7 @@ impl Letters {
         self.find_ready(&letter.document);
     }
 
-    /// Finds what may be tried of a document: its first letter, or each one where order doesn't count.
+    /// Marks a document's due letters as ready: only the first in strict order, otherwise all.
     fn find_ready(&mut self, document: &DocumentId) {
         let Some(of_document) = self.documents.get(document) else { return };
         let most = match self.order {
@@ -251,4 +248,14 @@ impl Letters {
 
 fn document(delivery: &Delivery) -> DocumentId {
     (delivery.app.clone(), delivery.document.clone())
+}
+
+fn reported(sequence: u64, attempts: u32, failure: Option<&Failure>) -> Refused {
+    Refused {
+        sequence,
+        attempts,
+        answer: failure.map(|failure| shortened(&failure.reason)).unwrap_or_default(),
+        answer_headers: failure.and_then(|failure| failure.headers.clone()),
+        staged: None,
+    }
 }

@@ -13,15 +13,16 @@ use peat_gateway_state::record::{
 use tokio::sync::Notify;
 
 use super::journal::{Journal, WorkError};
+use super::milliseconds;
 use super::sinks::{Delivery, Failure, Receipt, SinkType};
-use super::{milliseconds, unix_ms};
+use crate::clock::unix_ms;
 
 /// A sink whose destination has taken nothing for this long is switched off: five days.
 pub(crate) const FAILING_MS_MAX: u64 = 5 * 86_400_000;
-/// Between two reports of one sink.
+/// The pause between two reports of one sink.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What is to be reported of one sink.
+/// Collects one sink's attempts and failures until they are reported.
 pub(crate) struct Logbook {
     sink: Sink,
     page: Mutex<Page>,
@@ -36,7 +37,8 @@ struct Page {
 }
 
 impl Logbook {
-    /// Begins with the trouble that the cluster knows of: the five days go on under a new leader.
+    /// Creates a logbook from the stored failure, so that the five days keep counting under a new
+    /// leader.
     pub(crate) fn new(sink: Sink, trouble: Option<Trouble>) -> Self {
         Self { sink, page: Mutex::new(Page { trouble, ..Page::default() }), written: Notify::new() }
     }
@@ -51,7 +53,7 @@ impl Logbook {
         });
     }
 
-    /// Notes that the destination takes nothing, and after how long it is tried again.
+    /// Records that the destination is failing, and the delay until the next attempt.
     pub(crate) fn failing(&self, failure: &Failure, delay: Duration) {
         let now = unix_ms();
         self.write(|page| {
@@ -65,7 +67,7 @@ impl Logbook {
         });
     }
 
-    /// Notes that nothing waits for the destination to come back.
+    /// Clears the record of a failing destination.
     pub(crate) fn recovered(&self) {
         if self.page().trouble.take().is_some() {
             self.written.notify_one();
@@ -77,7 +79,7 @@ impl Logbook {
         self.write(|page| page.halt = Some(cause));
     }
 
-    /// Reports what is noted, for as long as it is polled.
+    /// Keeps reporting the logbook's notes to the cluster until the future is dropped.
     pub(crate) async fn report<J: Journal>(&self, journal: &J) -> ! {
         let request = SinkType::read(&self.sink.sink_type)
             .map(|settings| shortened(&settings.kind().request()));
@@ -157,7 +159,7 @@ pub(crate) fn attempt(
     }
 }
 
-/// Cuts a text to what a command may carry of it.
+/// Cuts a text to the length that a command may carry.
 pub(crate) fn shortened(text: &str) -> String {
     text.split_at(text.floor_char_boundary(ANSWER_BYTES_MAX)).0.to_owned()
 }

@@ -107,15 +107,15 @@ pub(crate) struct SinkMetrics {
     pub(crate) lag_events: IntGauge,
     /// Age of the oldest unacknowledged event.
     pub(crate) lag_seconds: Gauge,
-    /// The watermark.
+    /// The sequence up to which the sink has acknowledged everything.
     pub(crate) cursor: IntGauge,
     /// Events being tried.
     pub(crate) in_flight: IntGauge,
     /// Seconds from the log to the acknowledgement, of events from the queue.
     pub(crate) latency: Histogram,
-    /// Acknowledged events.
+    /// Events that the destination has acknowledged.
     pub(crate) delivered: IntCounter,
-    /// Recognised repetitions.
+    /// Events that the destination recognised as repetitions.
     pub(crate) duplicates: IntCounter,
     /// Attempts to be repeated.
     pub(crate) retries: IntCounter,
@@ -136,7 +136,7 @@ impl SinkMetrics {
 impl Drop for SinkMetrics {
     fn drop(&mut self) {
         let labels = [self.org.as_str(), self.sink.as_str()];
-        // A label that was never used is not there: nothing to remove, nothing to say.
+        // Removal fails for labels that were never used, which is harmless.
         let all = &self.all;
         for vector in [&all.lag_events, &all.cursor, &all.in_flight] {
             vector.remove_label_values(&labels).ok();
@@ -153,14 +153,15 @@ impl Drop for SinkMetrics {
     }
 }
 
-/// The metrics while they are in a registry; dropping takes them out, since only a leader delivers.
+/// Registered metrics of delivery. Dropping unregisters the metrics, since only a leader delivers.
 pub(crate) struct Registered {
     registry: Registry,
     metrics: Arc<Metrics>,
 }
 
 impl Registered {
-    /// Builds and registers. What can't be registered is still counted, and said in the log.
+    /// Creates and registers the metrics. A failed registration is logged, and the metric still
+    /// counts.
     pub(crate) fn new(registry: Registry) -> Self {
         let metrics = Arc::new(Metrics::new().expect("the names and labels above are well-formed"));
         for collector in metrics.collectors() {
@@ -171,7 +172,7 @@ impl Registered {
         Self { registry, metrics }
     }
 
-    /// What workers count in.
+    /// Returns the metrics for workers to update.
     pub(crate) fn metrics(&self) -> Arc<Metrics> {
         Arc::clone(&self.metrics)
     }

@@ -52,7 +52,7 @@ mod worker;
 mod tests;
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use crate::leader::LeaderWork;
 
@@ -69,11 +69,6 @@ pub async fn run(work: LeaderWork, settings: sinks::NodeSettings, registry: prom
     let journal = Arc::new(journal::ReplicatedJournal::new(work));
     let timing = supervisor::Timing::default();
     Box::pin(supervisor::run(journal, settings, metrics.metrics(), timing, shutdown)).await;
-}
-
-/// Returns this node's clock, Unix ms.
-pub(crate) fn unix_ms() -> u64 {
-    milliseconds(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
 fn milliseconds(time: Duration) -> u64 {

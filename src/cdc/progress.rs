@@ -29,7 +29,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Goes on from a committed cursor.
+    /// Resumes from a committed cursor.
     pub(crate) fn resume(cursor: &Cursor) -> Self {
         let mut progress = Self {
             acknowledged: cursor.acknowledged,
@@ -41,7 +41,7 @@ impl Progress {
         progress
     }
 
-    /// The watermark.
+    /// Returns the watermark: the sequence up to which no event is outstanding.
     pub(crate) fn acknowledged(&self) -> u64 {
         self.acknowledged
     }
@@ -54,8 +54,8 @@ impl Progress {
 
     /// Whether an event may be taken now.
     ///
-    /// With as many ranges as a cursor can carry, only events in the gaps between them may: what lies
-    /// beyond could not be committed and would all be repeated after a failover.
+    /// Once the cursor holds its maximum of ranges, only events in the gaps may be taken. Progress
+    /// beyond the last range could not be committed, and would be repeated after a failover.
     pub(crate) fn may_take(&self, sequence: u64) -> bool {
         self.ahead.len() < CURSOR_RANGES_MAX
             || self.ahead.last_key_value().is_some_and(|(_, last)| sequence < *last)
@@ -68,7 +68,7 @@ impl Progress {
         self.advance();
     }
 
-    /// Passes over everything up to `through` that was not taken: it is not for this sink.
+    /// Skips the events up to `through` that weren't taken, because they aren't for this sink.
     pub(crate) fn pass(&mut self, through: u64) {
         self.taken = self.taken.max(through);
         self.advance();
@@ -99,9 +99,10 @@ impl Progress {
         self.outstanding.values().next().copied()
     }
 
-    /// What to commit: the watermark and the lowest ranges that a cursor can carry.
+    /// Returns the progress to commit: the watermark, and the lowest ranges that fit into a cursor.
     ///
-    /// Ranges beyond them are not lost to this worker; only a successor repeats them.
+    /// This worker still knows the ranges that don't fit into a cursor; only a successor repeats
+    /// their events.
     pub(crate) fn snapshot(&self) -> (u64, Vec<(u64, u64)>) {
         let ahead = self.ahead.iter().take(CURSOR_RANGES_MAX).map(|(a, b)| (*a, *b)).collect();
         (self.acknowledged, ahead)
@@ -114,7 +115,7 @@ impl Progress {
         self.absorb();
     }
 
-    /// Lets the watermark swallow ranges that it has reached.
+    /// Merges the ranges that the watermark has reached into the watermark.
     fn absorb(&mut self) {
         while let Some((&first, &last)) = self.ahead.first_key_value() {
             if first > self.acknowledged.saturating_add(1) {

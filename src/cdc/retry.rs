@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Exponential backoff with full jitter: a random delay below a ceiling that doubles.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Backoff {
-    /// No delay is shorter.
+    /// The shortest delay.
     pub(crate) least: Duration,
     /// The ceiling of the first delay.
     pub(crate) first: Duration,
@@ -33,11 +33,11 @@ impl Backoff {
 /// The delays of one sink by class of failure.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RetryPolicy {
-    /// The lane waits: the destination had a passing problem with this event.
+    /// A lane's backoff after a temporary failure.
     pub(crate) transient: Backoff,
-    /// The lane waits longer: the destination refuses this event, and somebody must change that.
+    /// A lane's longer backoff after the destination has rejected an event.
     pub(crate) rejected: Backoff,
-    /// All lanes wait: the destination takes nothing.
+    /// The backoff of all lanes while the destination is down.
     pub(crate) down: Backoff,
     /// A longer `Retry-After` is cut to this, so that a wrong header can't stop a sink for good.
     pub(crate) retry_after_max: Duration,

@@ -4,15 +4,15 @@ use peat_gateway_state::record::{Cursor, HaltCause, Sink};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// How delivery to a sink goes.
+/// Whether the sink is delivering, or why it isn't.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum SinkState {
-    /// The destination takes what it is sent.
+    /// The destination accepts events.
     Running,
     /// The sink has dead letters; all other documents go on.
     Refusing,
-    /// The destination takes nothing now, and is tried again.
+    /// The destination accepts no events at the moment, and delivery is retried.
     Waiting,
     /// An operator paused the sink.
     Paused,

@@ -22,7 +22,7 @@ use super::sinks::{Destination, Failure, NodeSettings, Opening, SinkType};
 use super::trimmer;
 use super::worker::{self, Assignment};
 
-/// Between two looks at the sinks, however often the configuration changes.
+/// The pause between two looks at the sinks, however often the configuration changes.
 const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// The workers are looked at this often anyway, so that one that ended is started anew.
 const RECONCILE_INTERVAL_MAX: Duration = Duration::from_secs(1);
@@ -32,11 +32,12 @@ const LAST_COMMIT_TIME: Duration = Duration::from_millis(700);
 /// Delays of one run; tests choose shorter ones.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timing {
-    /// After failed deliveries.
+    /// The backoffs after failed deliveries.
     pub(crate) retries: RetryPolicy,
-    /// After a sink could not be started, such as while the key provider is unreachable.
+    /// The backoff after a sink could not be started, such as while the key provider is
+    /// unreachable.
     pub(crate) start: Backoff,
-    /// Between rounds of trimming.
+    /// The pause between rounds of trimming.
     pub(crate) trim_interval: Duration,
 }
 
@@ -102,7 +103,7 @@ pub(crate) async fn run<J: Journal>(
     trimmer.abort();
 }
 
-/// What all workers share.
+/// The state shared by all workers.
 struct Environment<J> {
     journal: Arc<J>,
     settings: NodeSettings,
@@ -115,7 +116,7 @@ struct Running {
     revision: u64,
     stop: CancellationToken,
     task: JoinHandle<Option<Cursor>>,
-    /// How it ended, once that was waited for.
+    /// How the worker ended, once that was waited for.
     ended: Option<Result<Option<Cursor>, JoinError>>,
 }
 
@@ -125,7 +126,7 @@ struct Workers<J> {
 }
 
 impl<J: Journal> Workers<J> {
-    /// Keeps the workers as the configuration asks for; never returns.
+    /// Starts and stops workers to match the configured sinks; never returns.
     async fn supervise(&mut self) {
         let mut changes = self.environment.journal.changes();
         let mut wanted = BTreeMap::new();
@@ -141,7 +142,7 @@ impl<J: Journal> Workers<J> {
             self.reconcile(&wanted).await;
             tokio::time::sleep(RECONCILE_INTERVAL_MIN).await;
             let changed = changes.wait_for(|newest| newest.sinks != seen);
-            // Whether they changed or the time is up, the workers are looked at again.
+            // Whether the sinks changed or the time is up, the workers are looked at again.
             tokio::time::timeout(RECONCILE_INTERVAL_MAX, changed).await.ok();
         }
     }
@@ -268,7 +269,7 @@ async fn prepare<J: Journal>(
 ) -> Result<Assignment<J>, StartError> {
     let journal = &environment.journal;
     let mut cursor = journal.cursor(&sink.org_id, &sink.sink_id)?;
-    // What the predecessor in this process reached may not be committed yet.
+    // The previous worker in this process may have progress that isn't committed yet.
     if let Some(before) = before
         && before.round == cursor.round
         && before.acknowledged >= cursor.acknowledged

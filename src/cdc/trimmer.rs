@@ -16,7 +16,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::journal::{Journal, JournalExtent, WorkError};
 use super::logbook::halt_sink;
-use super::{milliseconds, unix_ms};
+use super::milliseconds;
+use crate::clock::unix_ms;
 
 /// Most commands per organisation and round; a long journal takes several rounds.
 const COMMANDS_PER_ROUND_MAX: usize = 64;
@@ -24,12 +25,14 @@ const COMMANDS_PER_ROUND_MAX: usize = 64;
 /// burst into a small journal only slows the mesh, and a sink that begins at the oldest row has time to connect.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What earlier rounds found out about an organisation's journal.
+/// Facts about an organisation's journal that are cached between rounds.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Known {
-    /// How far it was trimmed, or as far as that goes: what is left of it shares a row with newer events.
+    /// The sequence up to which trimming has done all it can; older events that remain share a row
+    /// with newer ones.
     reached: u64,
-    /// The oldest event that the retention keeps: the sequence before it, and when it was observed in ms.
+    /// The oldest retained event: the preceding sequence, and the event's time of observation in
+    /// ms.
     kept: Option<(u64, u64)>,
     /// Whether the journal was nearly full before the round.
     was_nearly_full: bool,
@@ -115,7 +118,7 @@ pub(crate) async fn round<J: Journal>(
             if for_room && !extent.nearly_full {
                 break;
             }
-            // One command deletes a limited number of rows: go on while it gets somewhere.
+            // One command deletes a limited number of rows, so repeat while there is progress.
             if trimmed >= through || before == Some(trimmed) {
                 known.entry(org).or_default().reached = through;
                 break;
@@ -126,7 +129,8 @@ pub(crate) async fn round<J: Journal>(
     Ok(())
 }
 
-/// Computes how far each organisation's journal may go; reads the store, so off the runtime's threads.
+/// Computes how far each journal may be trimmed. Runs on a blocking thread, because it reads the
+/// store.
 async fn plan_off_runtime<J: Journal>(
     journal: &Arc<J>,
     now_ms: u64,
@@ -142,11 +146,11 @@ async fn plan_off_runtime<J: Journal>(
     Ok(planned)
 }
 
-/// How far one organisation's journal may go.
+/// How far one organisation's journal may be trimmed.
 struct Planned {
     org: OrgId,
     through: u64,
-    /// The retention would keep it, but room is needed: only until there is some.
+    /// Whether rows that the retention would keep are trimmed, only until there is room.
     for_room: bool,
 }
 

@@ -30,7 +30,7 @@ const DAY_MS: u64 = 24 * 3600 * 1000;
 /// Reads a period and returns milliseconds; a mere number is one of days.
 ///
 /// # Errors
-/// It is none; the text completes "invalid value: …".
+/// The text is no period; the message completes "invalid value: …".
 pub(super) fn days(text: &str) -> Result<u64, String> {
     period(text, DAY_MS)
 }
@@ -38,7 +38,7 @@ pub(super) fn days(text: &str) -> Result<u64, String> {
 /// Reads a period and returns milliseconds; a mere number is one of these.
 ///
 /// # Errors
-/// It is none; the text completes "invalid value: …".
+/// The text is no period; the message completes "invalid value: …".
 pub(super) fn milliseconds(text: &str) -> Result<u64, String> {
     period(text, 1)
 }
@@ -53,7 +53,7 @@ fn period(text: &str, unit_ms: u64) -> Result<u64, String> {
 /// Reads a moment and returns Unix ms. A time without an offset is UTC, as tables show it.
 ///
 /// # Errors
-/// It is none; the text completes "invalid value: …".
+/// The text is no date or time; the message completes "invalid value: …".
 pub(super) fn moment(text: &str) -> Result<u64, String> {
     let text = text.trim().to_ascii_uppercase().replace('/', "-").replace("UTC", "Z");
     let text = text.replacen(' ', "T", 1).replace(' ', "");
@@ -68,7 +68,7 @@ pub(super) fn moment(text: &str) -> Result<u64, String> {
 /// Reads a size and returns bytes.
 ///
 /// # Errors
-/// It is none; the text completes "invalid value: …".
+/// The text is no size; the message completes "invalid value: …".
 pub(super) fn bytes(text: &str) -> Result<u64, String> {
     let size = split(text).and_then(|(number, unit)| number.checked_mul(find(SIZES, &unit)?));
     size.ok_or_else(|| "write a number and KiB, MiB, GiB, kB, MB or GB, as 512MiB".to_owned())

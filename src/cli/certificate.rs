@@ -1,9 +1,10 @@
 //! `certificate`: which keys may be nodes of a formation's mesh.
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
 use reqwest::Method;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
+use super::grant::Grant;
 use super::output::Column;
 use super::{Call, Connection, Failure, amount, output};
 use crate::config::Process;
@@ -13,47 +14,14 @@ use crate::config::Process;
 pub(super) struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// The organisation
+    /// Id of the organisation
     #[arg(long, global = true)]
     org: Option<String>,
-    /// The formation
+    /// Id of the formation
     #[arg(long, global = true)]
     formation: Option<String>,
     #[command(subcommand)]
     verb: Verb,
-}
-
-/// Where in the hierarchy a mesh node stands.
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub(super) enum Tier {
-    Authority,
-    Infrastructure,
-    Endpoint,
-    Edge,
-}
-
-impl Tier {
-    pub(super) fn wire(self) -> &'static str {
-        match self {
-            Tier::Authority => "Authority",
-            Tier::Infrastructure => "Infrastructure",
-            Tier::Endpoint => "Endpoint",
-            Tier::Edge => "Edge",
-        }
-    }
-}
-
-/// What a mesh node may do.
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub(super) enum Permission {
-    /// Relay for others
-    Relay,
-    /// Send emergencies
-    Emergency,
-    /// Sign certificates of others
-    Enroll,
-    /// Administer the mesh
-    Admin,
 }
 
 /// Reads hexadecimal digits as other tools show them: in capitals, in groups, with `0x`.
@@ -67,21 +35,9 @@ pub(super) fn hexadecimal(text: &str) -> Result<String, String> {
     }
 }
 
-/// The API's number for a set of permissions.
-pub(super) fn bits(permissions: &[Permission]) -> u32 {
-    permissions.iter().fold(0, |bits, permission| {
-        bits | match permission {
-            Permission::Relay => 1,
-            Permission::Emergency => 2,
-            Permission::Enroll => 4,
-            Permission::Admin => 8,
-        }
-    })
-}
-
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// List a formation's certificates
+    /// List certificates; without --formation, those of all formations
     List {
         /// Only valid ones that expire within this time, as 7d or 12h
         #[arg(long, value_name = "TIME", value_parser = amount::days)]
@@ -96,18 +52,11 @@ enum Verb {
     Issue {
         /// The mesh node's id
         node: String,
-        /// Its Ed25519 public key: 64 hexadecimal digits
+        /// The mesh node's Ed25519 public key: 64 hexadecimal digits
         #[arg(long, value_parser = hexadecimal)]
         public_key: String,
-        /// Its tier
-        #[arg(long, value_enum, default_value = "endpoint")]
-        tier: Tier,
-        /// What it may do; may be given several times
-        #[arg(long = "permit", value_enum, value_name = "PERMISSION", value_delimiter = ',')]
-        permissions: Vec<Permission>,
-        /// How long it is valid, as 30d or 12h; 0 is for ever. Without it as long as the formation's are
-        #[arg(long, value_name = "TIME", value_parser = amount::days)]
-        valid_for: Option<u64>,
+        #[command(flatten)]
+        grant: Grant,
     },
     /// Register a certificate that a mesh node with the permission to enrol others has signed
     Register {
@@ -119,10 +68,10 @@ enum Verb {
     Revoke {
         /// The mesh node's id
         node: String,
-        /// Why; stands in the record
+        /// The reason, which is kept with the revocation
         #[arg(long, default_value = "")]
         reason: String,
-        /// Also revoke all that it signed, and what those signed
+        /// Also revoke the certificates that the node signed, transitively
         #[arg(long)]
         eject: bool,
         /// Whose certificate, where the node id has had several keys; `revocations` shows them
@@ -164,9 +113,17 @@ const REVOCATION_COLUMNS: &[Column] = &[
 /// Runs the verb.
 ///
 /// # Errors
-/// What the gateway or the connection refuses.
+/// The gateway refuses a request or can't be reached.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
+    if let (Verb::List { expiring_within }, None) = (&arguments.verb, &arguments.formation) {
+        let call = super::overview::with(
+            Call::get(&["certificates"]),
+            "expiring_within_ms",
+            *expiring_within,
+        );
+        return super::overview::list(&session, call, arguments.org, COLUMNS).await;
+    }
     let org = super::required_org(arguments.org.as_deref())?;
     let app = super::required_formation(arguments.formation.as_deref())?;
     let call = match arguments.verb {
@@ -186,15 +143,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             return Ok(output::write(&session.rows(REVOCATION_COLUMNS, &found))?);
         }
         Verb::Get { node } => Call::get(&super::of_formation(org, app, &["certificates", &node])),
-        Verb::Issue { node, public_key, tier, permissions, valid_for } => {
-            let mut body = Map::new();
+        Verb::Issue { node, public_key, grant } => {
+            let mut body = grant.fields();
             body.insert("node_id".into(), node.into());
             body.insert("public_key".into(), public_key.into());
-            body.insert("tier".into(), tier.wire().into());
-            body.insert("permissions".into(), bits(&permissions).into());
-            if let Some(valid_for) = valid_for {
-                body.insert("certificate_validity_ms".into(), valid_for.into());
-            }
             Call::new(Method::POST, &super::of_formation(org, app, &["certificates"]))
                 .body(Value::Object(body))
         }

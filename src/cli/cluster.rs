@@ -21,6 +21,14 @@ pub(super) struct Arguments {
 enum Verb {
     /// Show the nodes, who leads and what an upgrade waits for; fails with code 6 where nobody leads
     Status,
+    /// Show each node's uptime, disk, clock and certificates
+    Vitals,
+    /// Show each node's last and next backup
+    Backups {
+        /// Have the nodes save one first, and wait for it
+        #[arg(long)]
+        now: bool,
+    },
     /// Make a new cluster of what a stopped node has, where the quorum is lost for good; offline
     Recover(recover::Arguments),
     /// Finish an upgrade: from then on no older build can come back
@@ -32,7 +40,7 @@ enum Verb {
     },
     /// Have a restored cluster deliver and observe meshes; `cluster status` says what its backup doesn't know
     Release,
-    /// Show the settings that all nodes share, or change those that are named
+    /// Show the settings that all nodes share, or change the named ones
     Settings(upgrade::Changes),
     /// Make the cluster that a waiting node's configuration describes (PEAT_BOOTSTRAP=wait)
     Init,
@@ -42,12 +50,12 @@ enum Verb {
         #[arg(required = true, value_name = "ADDRESS", value_delimiter = ',')]
         addresses: Vec<String>,
     },
-    /// Take the node that waits at an address in; it gets a vote when it has caught up
+    /// Add the node that waits at an address; the node gets a vote after catching up
     Add {
         /// host:port of its peer listener
         #[arg(value_name = "ADDRESS")]
         peer_address: String,
-        /// Leave it without a vote until `cluster promote`
+        /// Leave the node without a vote until `cluster promote`
         #[arg(long)]
         learner_only: bool,
         #[command(flatten)]
@@ -55,7 +63,7 @@ enum Verb {
     },
     /// Give a node that has caught up a vote
     Promote {
-        /// Its id or its name, as `cluster status` shows them
+        /// The node's id or name, as `cluster status` shows them
         node: String,
         /// Remove this member in the same change: the new node takes its place
         #[arg(long, value_name = "NODE")]
@@ -65,12 +73,12 @@ enum Verb {
     },
     /// Remove a node for good: its process ends, its id never comes back
     Remove {
-        /// Its id or its name, as `cluster status` shows them
+        /// The node's id or name, as `cluster status` shows them
         node: String,
-        /// Remove it although the voters that answer are too few without it
+        /// Remove the node although the remaining voters that answer are no quorum
         #[arg(long, requires = "reason")]
         force: bool,
-        /// Why it is forced; stands in the audit log
+        /// Why the removal is forced; stands in the audit log
         #[arg(long, requires = "force", value_name = "WHY")]
         reason: Option<String>,
         #[command(flatten)]
@@ -78,7 +86,7 @@ enum Verb {
     },
     /// Hand leadership on
     Transfer {
-        /// To this node; without it: to whoever is closest to the leader
+        /// The next leader; by default the voter whose log is closest to the leader's
         #[arg(long, value_name = "NODE")]
         to: Option<String>,
         #[command(flatten)]
@@ -110,6 +118,7 @@ const COLUMNS: &[Column] = &[
     ("SUPPORTS", "/supports"),
     ("STATE HASH", "/state_hash"),
     ("ALARMS", "/alarm_codes"),
+    ("STOP", "/stop/verdict"),
 ];
 
 const CHANGED: &[Column] = &[("NODE", "/node_id"), ("MEMBERSHIP", "/membership")];
@@ -117,7 +126,7 @@ const CHANGED: &[Column] = &[("NODE", "/node_id"), ("MEMBERSHIP", "/membership")
 /// Runs the verb.
 ///
 /// # Errors
-/// What the gateway or the connection refuses.
+/// The gateway refuses a request or can't be reached.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let Arguments { connection, verb } = arguments;
     if let Verb::Recover(recover) = verb {
@@ -129,6 +138,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let call = match verb {
         Verb::Recover(_) => return Ok(()),
         Verb::Status => return status(&session).await,
+        Verb::Vitals => return super::vitals::vitals(&session).await,
+        Verb::Backups { now } => return super::vitals::backups(&session, now).await,
         Verb::Upgrade { without } => {
             let mut ids = Vec::new();
             for node in &without {
@@ -178,7 +189,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     Ok(output::write(&session.record(CHANGED, &changed))?)
 }
 
-/// The id of the node that is meant by its id or by its name.
+/// Resolves a node's name or id to the id.
 async fn node_id(session: &Session, meant: &str) -> Result<String, Failure> {
     if meant.len() == 16 && meant.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Ok(meant.to_ascii_lowercase());
@@ -234,7 +245,7 @@ async fn status(session: &Session) -> Result<(), Failure> {
     }
 }
 
-/// What a restored cluster waits for, and what to look at before.
+/// Explains that a restored cluster waits for its release, and lists the checks to make first.
 fn held(cluster: &Value) -> String {
     let restored = &cluster["restored"];
     if restored["held"] != true {
@@ -250,7 +261,7 @@ fn held(cluster: &Value) -> String {
     )
 }
 
-/// What is wrong with nodes, a line each.
+/// Returns the nodes' problems, one a line.
 fn problems(nodes: &[Value]) -> String {
     let wrong = nodes.iter().filter(|node| node["problem"].is_string()).map(|node| {
         let text = |field: &str| output::cell_whole(node.get(field));
@@ -284,7 +295,7 @@ fn with_alarm_codes(node: &Value) -> Value {
     node
 }
 
-/// What the alarms say, a line each, under the table.
+/// Returns the nodes' alarms, one a line, for below the table.
 fn alarms(nodes: &[Value]) -> String {
     let mut lines = String::new();
     for node in nodes {

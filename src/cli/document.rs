@@ -1,9 +1,11 @@
 //! `document`: what a formation's mesh holds.
 
 use clap::{Args, Subcommand};
+use serde_json::Value;
 
-use super::output::Column;
-use super::{Call, Connection, Failure, output};
+use super::newest::newest;
+use super::output::{Column, Format};
+use super::{Call, Connection, Failure, of_formation, output};
 use crate::config::Process;
 
 /// Arguments of `document`.
@@ -11,7 +13,7 @@ use crate::config::Process;
 pub(super) struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// The organisation
+    /// Id of the organisation
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -22,43 +24,145 @@ pub(super) struct Arguments {
 enum Verb {
     /// List a formation's documents
     List {
-        /// The formation
-        app: String,
+        #[command(flatten)]
+        selection: Selection,
+        /// The last changed document first, instead of by key
+        #[arg(long = "newest")]
+        newest_first: bool,
+        /// How many documents to list [default: all]
+        #[arg(short = 'n', long)]
+        lines: Option<usize>,
     },
-    /// Show one with its content
-    Get {
-        /// The formation
+    /// Count documents and their bytes per collection
+    Count(Selection),
+    /// Show a document with its content
+    Get(Version),
+    /// List a document's fields: type, who changed each and when, the value before, concurrent values
+    Fields(Version),
+    /// List a document's changes, the newest first
+    Changes {
+        /// Id of the formation
         app: String,
-        /// Its key, as `units:alpha-1`
+        /// The document's key
         document: String,
-        /// Show its content as the mesh stores it, also where that is a JSON text in one field
-        #[arg(long)]
-        stored: bool,
+        /// How many changes to list
+        #[arg(short = 'n', long, default_value_t = 50)]
+        lines: usize,
     },
 }
 
-const COLUMNS: &[Column] =
-    &[("DOCUMENT", "/doc_id"), ("CHANGED", "/last_modified"), ("DELETED", "/deleted")];
+#[derive(Args, Debug)]
+struct Selection {
+    /// Id of the formation
+    app: String,
+    /// Only this collection
+    #[arg(long, value_name = "NAME")]
+    collection: Option<String>,
+    /// Only keys that begin so; with --collection, only ids that begin so
+    #[arg(long, value_name = "TEXT")]
+    prefix: Option<String>,
+}
 
-/// Runs the verb. A document is shown as JSON in every form.
+#[derive(Args, Debug)]
+struct Version {
+    /// Id of the formation
+    app: String,
+    /// The document's key, as `units:alpha-1`
+    document: String,
+    /// Show the content as the mesh stores it, also where that is a JSON text in one field
+    #[arg(long)]
+    stored: bool,
+    /// Show the document as it was after these changes, separated by commas
+    #[arg(long, value_name = "HASHES")]
+    heads: Option<String>,
+}
+
+const COLUMNS: &[Column] = &[
+    ("DOCUMENT", "/doc_id"),
+    ("CHANGED", "/last_modified"),
+    ("DELETED", "/deleted"),
+    ("BYTES", "/bytes"),
+];
+const COUNT_COLUMNS: &[Column] = &[
+    ("COLLECTION", "/collection"),
+    ("DOCUMENTS", "/documents"),
+    ("DELETED", "/deleted"),
+    ("BYTES", "/bytes"),
+];
+const FIELD_COLUMNS: &[Column] = &[
+    ("FIELD", "/path"),
+    ("TYPE", "/type"),
+    ("VALUE", "/value"),
+    ("BEFORE", "/before"),
+    ("CONCURRENT", "/concurrent/0/value"),
+    ("CHANGED", "/change/observed_at"),
+    ("FROM", "/change/received_from"),
+];
+const CHANGE_COLUMNS: &[Column] = &[
+    ("NUMBER", "/number"),
+    ("TIME", "/observed_at"),
+    ("FROM", "/received_from"),
+    ("HASH", "/hash"),
+    ("PATCHES", "/patches"),
+];
+
+/// Runs the verb. `get` shows JSON in every form.
 ///
 /// # Errors
-/// What the gateway or the connection refuses.
+/// The gateway refuses a request or can't be reached.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
-    let org = super::required_org(arguments.org.as_deref())?;
+    let (client, org) = (&session.client, super::required_org(arguments.org.as_deref())?);
+    let list_in = |answer: Value, list: &str, columns: &[Column]| match (
+        session.format,
+        answer[list].as_array(),
+    ) {
+        (Format::Table, Some(rows)) => session.rows(columns, rows),
+        _ => output::json(&answer),
+    };
     let text = match arguments.verb {
-        Verb::List { app } => {
-            let call = Call::get(&["orgs", org, "formations", &app, "documents"]);
-            session.rows(COLUMNS, &session.client.list(call).await?)
+        Verb::List { selection, newest_first, lines } => {
+            let call = selection
+                .call(org, "documents")
+                .query_if("order", newest_first.then_some("newest"));
+            session
+                .rows(COLUMNS, &newest(client, call, "cursor", lines.unwrap_or(usize::MAX)).await?)
         }
-        Verb::Get { app, document, stored } => {
-            let mut call = Call::get(&["orgs", org, "formations", &app, "documents", &document]);
-            if stored {
-                call = call.query("form", "stored");
+        Verb::Count(selection) => list_in(
+            client.call(selection.call(org, "collections")).await?.body,
+            "collections",
+            COUNT_COLUMNS,
+        ),
+        Verb::Get(version) => output::json(&client.call(version.call(org)).await?.body),
+        Verb::Fields(version) => {
+            let answer = client.call(version.call(org).query("fields", true)).await?.body;
+            if answer["fields_cut"] == true {
+                eprintln!(
+                    "the document has more fields than are listed; `document get` shows all of its content"
+                );
             }
-            output::json(&session.client.call(call).await?.body)
+            list_in(answer, "fields", FIELD_COLUMNS)
+        }
+        Verb::Changes { app, document, lines } => {
+            let call = Call::get(&of_formation(org, &app, &["documents", &document, "changes"]));
+            session.rows(CHANGE_COLUMNS, &newest(client, call, "before", lines).await?)
         }
     };
     Ok(output::write(&text)?)
+}
+
+impl Selection {
+    fn call(self, org: &str, list: &str) -> Call {
+        Call::get(&of_formation(org, &self.app, &[list]))
+            .query_if("collection", self.collection)
+            .query_if("prefix", self.prefix)
+    }
+}
+
+impl Version {
+    fn call(self, org: &str) -> Call {
+        Call::get(&of_formation(org, &self.app, &["documents", &self.document]))
+            .query_if("form", self.stored.then_some("stored"))
+            .query_if("heads", self.heads)
+    }
 }

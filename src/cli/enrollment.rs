@@ -12,9 +12,11 @@ use reqwest::Method;
 use serde_json::{Map, Value, json};
 use zeroize::Zeroizing;
 
-use super::certificate::{Permission, Tier, bits, hexadecimal};
+use super::certificate::hexadecimal;
+use super::grant::{Grant, Tier};
 use super::output::Column;
-use super::{Call, Connection, Exit, Failure, amount, output};
+use super::{Call, Connection, Exit, Failure, output};
+use crate::clock::unix_ms;
 use crate::config::{Environment, Process, Secret, path_argument};
 use crate::private_file;
 use crate::service::enrollment::proof::{Purpose, statement};
@@ -24,10 +26,10 @@ use crate::service::enrollment::proof::{Purpose, statement};
 pub(super) struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// The organisation
+    /// Id of the organisation
     #[arg(long, global = true)]
     org: Option<String>,
-    /// The formation
+    /// Id of the formation
     #[arg(long, global = true)]
     formation: Option<String>,
     #[command(subcommand)]
@@ -36,31 +38,30 @@ pub(super) struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// List the devices that wait or were denied
+    /// List the devices that wait or were denied; without --formation, those of all formations
     List,
+    /// Take a denial back, so that the device waits again
+    Reopen {
+        /// The device's public key, as `list` shows it
+        #[arg(value_parser = hexadecimal)]
+        public_key: String,
+    },
     /// Admit a device that waits
     Approve {
         /// The device's public key, as `list` shows it
         #[arg(value_parser = hexadecimal)]
         public_key: String,
-        /// Its node id, as `list` shows it
+        /// The device's node id, as `list` shows it
         node: String,
-        /// Its tier, whatever it asked for
-        #[arg(long, value_enum, default_value = "endpoint")]
-        tier: Tier,
-        /// What it may do; may be given several times
-        #[arg(long = "permit", value_enum, value_name = "PERMISSION", value_delimiter = ',')]
-        permissions: Vec<Permission>,
-        /// How long its certificate is valid, as 30d or 12h; 0 is for ever
-        #[arg(long, value_name = "TIME", value_parser = amount::days)]
-        valid_for: Option<u64>,
+        #[command(flatten)]
+        grant: Grant,
     },
     /// Deny a device that waits
     Deny {
         /// The device's public key, as `list` shows it
         #[arg(value_parser = hexadecimal)]
         public_key: String,
-        /// Why; the device is told
+        /// The reason, which the device is told
         #[arg(long, default_value = "")]
         reason: String,
     },
@@ -74,7 +75,7 @@ enum Verb {
         /// File with an enrolment token
         #[arg(long, value_name = "FILE", value_parser = path_argument())]
         token_file: Option<PathBuf>,
-        /// The tier that it wants; the operator sees it
+        /// The tier that the device wants; the operator sees it
         #[arg(long, value_enum)]
         tier: Option<Tier>,
     },
@@ -101,9 +102,18 @@ const COLUMNS: &[Column] = &[
 /// Runs the verb.
 ///
 /// # Errors
-/// What the gateway or the connection refuses; a key or token file that can't be used.
+/// The gateway refuses a request or can't be reached; a key or token file that can't be used.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
+    if matches!(arguments.verb, Verb::List) && arguments.formation.is_none() {
+        return super::overview::list(
+            &session,
+            Call::get(&["enrollments"]),
+            arguments.org,
+            COLUMNS,
+        )
+        .await;
+    }
     let org = super::required_org(arguments.org.as_deref())?;
     let app = super::required_formation(arguments.formation.as_deref())?;
     let call = match arguments.verb {
@@ -114,23 +124,23 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .await?;
             return Ok(output::write(&session.rows(COLUMNS, &found))?);
         }
-        Verb::Approve { public_key, node, tier, permissions, valid_for } => {
-            let mut body = Map::new();
+        Verb::Approve { public_key, node, grant } => {
+            let mut body = grant.fields();
             body.insert("node_id".into(), node.into());
-            body.insert("tier".into(), tier.wire().into());
-            body.insert("permissions".into(), bits(&permissions).into());
-            let validity = valid_for.map(Value::from);
-            body.extend(validity.map(|ms| ("certificate_validity_ms".to_owned(), ms)));
             let path = super::of_formation(org, app, &["enrollments", &public_key, "approve"]);
             Call::new(Method::POST, &path).body(Value::Object(body))
         }
+        Verb::Reopen { public_key } => Call::new(
+            Method::POST,
+            &super::of_formation(org, app, &["enrollments", &public_key, "reopen"]),
+        ),
         Verb::Deny { public_key, reason } => {
             let path = super::of_formation(org, app, &["enrollments", &public_key, "deny"]);
             Call::new(Method::POST, &path).body(json!({"reason": reason}))
         }
         Verb::Request { node, key_file, token_file, tier } => {
             let key = device_key(&key_file)?;
-            let now = super::now_ms();
+            let now = unix_ms();
             let signed = key.sign(statement(Purpose::Enroll, org, app, now, &node).as_bytes());
             let mut body = json!({
                 "public_key": hex::encode(key.verifying_key().to_bytes()),
@@ -200,7 +210,7 @@ impl Kept {
             let why = format!("there is no certificate in {}", self.file.display());
             Failure::new(Exit::Usage, why)
         })?;
-        let now = super::now_ms();
+        let now = unix_ms();
         let text = statement(Purpose::Renew, org, app, now, &certificate.claims().node_id);
         Ok(json!({
             "certificate": encoded,

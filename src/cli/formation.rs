@@ -11,6 +11,7 @@ use serde_json::{Map, Value, json};
 use zeroize::Zeroizing;
 
 use super::output::Column;
+use super::overview::DryRun;
 use super::{Call, Connection, Exit, Failure, amount, output};
 use crate::config::{Process, path_argument};
 
@@ -19,7 +20,7 @@ use crate::config::{Process, path_argument};
 pub(super) struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// The organisation
+    /// Id of the organisation
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -75,12 +76,13 @@ struct Enrollment {
     /// How long its certificates are valid, as 30d or 12h; 0 is for ever. A new formation's are for 30 days
     #[arg(long, value_name = "TIME", value_parser = amount::days)]
     valid_for: Option<u64>,
-    /// Whether who is enrolled gets the formation's secret, without which the mesh admits nobody. A new formation
-    /// gives it
+    /// Whether an enrolled device gets the formation's secret, without which the mesh admits
+    /// no device. A new formation shares the secret
     #[arg(long, value_name = "BOOL")]
     shares_secret: Option<bool>,
-    /// Which mesh nodes the gateway takes changes from. A new formation: whoever has its secret, until it has certified
-    /// a node; then certified nodes only. `secret`: also nodes without a certificate. Revoked ones are always refused
+    /// Which mesh nodes the gateway takes changes from. By default any node with the secret, until
+    /// the formation has certified a node; then certified nodes only. `secret`: also nodes without
+    /// a certificate. Revoked ones are always refused
     #[arg(long, value_enum)]
     mesh_access: Option<Access>,
 }
@@ -90,7 +92,7 @@ impl Enrollment {
         self.valid_for.is_some() || self.shares_secret.is_some() || self.mesh_access.is_some()
     }
 
-    /// What is given, as the API takes it; the rest stays as it is.
+    /// Returns the given options as fields of the API; omitted settings stay unchanged.
     fn body(&self) -> Value {
         let given = [
             ("certificate_validity_ms", self.valid_for.map(Value::from)),
@@ -106,9 +108,9 @@ impl Enrollment {
 enum Verb {
     /// Create a formation with its root of trust
     Create {
-        /// Its id: 1-128 letters, digits, '_' and '-'; never changed
+        /// Id of the formation: 1-128 letters, digits, '_' and '-'; never changed
         app: String,
-        /// Who may enrol
+        /// What a device needs in order to be enrolled
         #[arg(long, value_enum, default_value = "controlled")]
         policy: Policy,
         /// Mesh nodes to dial: `host:port` or `name@host:port`; may be given several times
@@ -123,16 +125,16 @@ enum Verb {
     },
     /// List the organisation's formations
     List,
-    /// Show one
+    /// Show a formation
     Get {
-        /// Its id
+        /// Id of the formation
         app: String,
     },
-    /// Change it; what isn't named stays
+    /// Change a formation; what isn't named stays
     Update {
         #[command(flatten)]
         target: Target,
-        /// Who may enrol
+        /// What a device needs in order to be enrolled
         #[arg(long, value_enum)]
         policy: Option<Policy>,
         /// Mesh nodes to dial instead of the present ones
@@ -143,23 +145,28 @@ enum Verb {
     },
     /// Stop observing its mesh
     Suspend(Target),
-    /// Observe its mesh again
+    /// Observe a suspended formation's mesh again
     Resume(Target),
-    /// Delete it with its root of trust, peers and documents
-    Delete(Target),
+    /// Delete a formation with its root of trust, peers and documents
+    Delete {
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        dry_run: DryRun,
+    },
     /// List the mesh nodes that were met
     Peers {
-        /// Its id
+        /// Id of the formation
         app: String,
     },
     /// Print the gateway's endpoint id in its mesh, for `mesh-node --enroll`
     Gateway {
-        /// Its id
+        /// Id of the formation
         app: String,
     },
-    /// Print what admits a node to its mesh, for `mesh-node --credentials`. Secret
+    /// Print the secret credentials that admit a node to the mesh, for `mesh-node --credentials`
     Credentials {
-        /// Its id
+        /// Id of the formation
         app: String,
     },
 }
@@ -175,7 +182,7 @@ const COLUMNS: &[Column] = &[
     ("REVISION", "/revision"),
 ];
 
-/// What is shown of a single one besides.
+/// Further fields that are shown of a single formation.
 const DETAIL_COLUMNS: &[Column] = &[
     ("MESH PORT", "/mesh_port"),
     ("MESH ADDRESSES", "/mesh_addresses"),
@@ -189,12 +196,14 @@ const PEER_COLUMNS: &[Column] = &[
     ("ADDRESSES", "/addresses"),
     ("LAST SEEN", "/last_seen"),
     ("DOCUMENTS STILL TO COME", "/documents_behind"),
+    ("NODE", "/node_id"),
+    ("CONNECTED SINCE", "/connected_since"),
 ];
 
 /// Runs the verb.
 ///
 /// # Errors
-/// What the gateway or the connection refuses.
+/// The gateway refuses a request or can't be reached.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let org = super::required_org(arguments.org.as_deref())?;
@@ -237,11 +246,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             };
             return Ok(output::write(&text)?);
         }
-        Verb::Delete(target) => {
+        Verb::Delete { target, dry_run } => {
             let call = Call::new(Method::DELETE, &["orgs", org, "formations", &target.app])
                 .revision(target.if_match);
-            session.client.call(call).await?;
-            return Ok(());
+            return dry_run.delete(&session, call).await;
         }
         Verb::Create { app, policy, peers, enrollment, genesis_file } => {
             let mut body = json!({"app_id": app, "enrollment_policy": policy.wire()});

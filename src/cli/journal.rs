@@ -19,7 +19,7 @@ const PAGE_EVENTS: u64 = 500;
 pub(super) struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// The organisation
+    /// Id of the organisation
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -36,7 +36,7 @@ enum Verb {
         /// Begin above this sequence instead
         #[arg(long, value_name = "SEQUENCE")]
         after: Option<u64>,
-        /// How many of the newest
+        /// How many of the newest events to print
         #[arg(short = 'n', long, default_value_t = 10, conflicts_with = "after")]
         lines: u64,
     },
@@ -53,7 +53,7 @@ const COLUMNS: &[Column] = &[
 /// Runs the verb. `-o json` prints one object a line (NDJSON), so that it can be followed too.
 ///
 /// # Errors
-/// What the gateway or the connection refuses.
+/// The gateway refuses a request or can't be reached.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let org = super::required_org(arguments.org.as_deref())?;

@@ -12,7 +12,7 @@ use super::progress::Meter;
 use super::{Call, Connection, Exit, Failure, Session, output};
 use crate::config::Process;
 
-/// Between two looks at how far it is.
+/// The pause between two polls of a re-wrapping's progress.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// How many looks in a row may fail, as while a leader is found, before waiting ends.
 const FAILED_LOOKS_MAX: u32 = 120;
@@ -30,8 +30,8 @@ pub(super) struct Arguments {
 enum Verb {
     /// Show which key seals, which keys the nodes have, and how far a move to another one is
     Status,
-    /// Seal with the key that the nodes' configuration says, and re-wrap everything under it; where it seals
-    /// already, have its provider make a new version of it
+    /// Make the nodes' configured key the sealing key, and re-wrap every secret; if that key
+    /// already seals, have its provider make a new version
     Rotate(Pace),
     /// Re-wrap everything that isn't sealed with the newest version of the key that seals
     Rewrap(Pace),
@@ -42,7 +42,7 @@ struct Pace {
     /// Most secrets that are looked at in a second
     #[arg(long, value_name = "N", default_value_t = 100)]
     rate: u32,
-    /// Return at once; `keys status` shows how far it is
+    /// Return at once; `keys status` shows the progress
     #[arg(long)]
     no_wait: bool,
 }
@@ -77,7 +77,7 @@ const PATH: [&str; 2] = ["cluster", "keys"];
 /// Runs the verb.
 ///
 /// # Errors
-/// What the gateway or the connection refuses.
+/// The gateway refuses a request or can't be reached.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     match arguments.verb {
@@ -87,10 +87,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 }
 
-/// Runs `migrate-keys`.
+/// Runs `migrate-keys`, which moves all secrets to the key that the nodes are configured with.
 ///
 /// # Errors
-/// What the gateway or the connection refuses.
+/// The gateway refuses a request or can't be reached.
 pub(super) async fn migrate(arguments: MigrateArguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let keys = session.client.call(Call::get(&PATH)).await?.body;
@@ -154,7 +154,7 @@ async fn begin(session: &Session, verb: &str, pace: &Pace) -> Result<(), Failure
     }
 }
 
-/// Waits for the end of a re-wrapping, whoever leads meanwhile.
+/// Waits for the end of a re-wrapping, across changes of leader.
 async fn wait(session: &Session, begun: Value) -> Result<Value, Failure> {
     let mut meter = Meter::new("re-wrapping");
     let mut failed_looks = 0;

@@ -1,13 +1,15 @@
 //! The commands of the binary.
 //!
 //! ```text
-//!   main ──► Cli (arguments) ─┬─► serve, dev, mesh-node     run until a signal
+//!   main ──► Cli (arguments) ─┬─► serve, mesh-node          run until a signal
+//!                             ├─► dev, bench                become programs of their own
 //!                             ├─► org, formation, sink, …   one request each, over HTTP, to any node
 //!                             └─► config check, completions
 //! ```
 //!
 //! Results go to stdout, everything else to stderr. How a command ended is its exit code ([`Exit`]).
 
+mod access;
 mod amount;
 mod audit;
 mod certificate;
@@ -16,47 +18,58 @@ mod cluster;
 mod connection;
 mod document;
 mod enrollment;
-mod exit;
 mod formation;
+mod grant;
+mod idp;
+mod job;
 mod journal;
 mod keys;
+mod login;
 mod mesh_node;
+mod newest;
 mod org;
 pub(crate) mod output;
+mod overview;
 mod progress;
+mod proof_files;
+mod ready;
 mod recover;
-mod save;
+mod rule;
+mod runtime;
 mod sink;
 mod snapshot;
 #[cfg(test)]
 mod tests;
 mod token;
+pub mod tool;
 mod upgrade;
+mod vitals;
 
-use std::error::Error;
+use std::ffi::OsString;
 use std::future::Future;
 use std::io::Write as _;
+use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 use peat_gateway_cluster::StartError;
 use peat_gateway_cluster::backup::SnapshotError;
-use tokio::runtime::Runtime;
 use tracing::error;
 
+pub use crate::causes::chain;
+pub use crate::exit::Exit;
 pub use client::{Answer, Call, CallError, Client, STREAM_STALL_TIMEOUT, Streamed};
 pub use connection::{Connection, Session};
-pub use exit::Exit;
 pub use output::Format;
 
-use crate::bench;
 use crate::config::{Config, Flags, Problems, Process};
-use crate::dev;
 use crate::leader::LeaderWork;
 use crate::serve::{self, ServeError};
-use crate::telemetry;
+use crate::{measure, parent, telemetry};
+use runtime::{
+    TASKS_END_LIMIT, consensus_runtime, node_threads, on_all_cores, on_this_thread, on_threads,
+};
 
 /// The office of peer-to-peer Peat meshes. Without a command: `serve` with what the environment says.
 #[derive(Parser, Debug)]
@@ -70,11 +83,17 @@ pub struct Cli {
 enum Command {
     /// Run a gateway node; with nothing set, a cluster of one on ./data
     Serve(Box<Flags>),
-    /// Run three nodes, a mesh node that writes documents, and a file sink, in this terminal
-    Dev(dev::Arguments),
+    /// Run three nodes, a mesh node that writes documents, and a file sink, in this terminal (source builds only)
+    Dev(tool::Arguments),
     /// Run a mesh node that writes documents into a formation
     MeshNode(mesh_node::Arguments),
-    /// Organisations
+    /// Sign in through an identity provider; later commands use the session
+    Login(login::Arguments),
+    /// End the session that `login` stored
+    Logout(login::LogoutArguments),
+    /// Identity providers of the platform or of an organisation
+    Idp(Box<idp::Arguments>),
+    /// Manage organisations and their quotas
     Org(org::Arguments),
     /// Formations: one mesh each
     Formation(formation::Arguments),
@@ -82,6 +101,8 @@ enum Command {
     Certificate(certificate::Arguments),
     /// Enrolment tokens: secrets with which devices enrol
     Token(token::Arguments),
+    /// Admission rules: which proofs of an identity provider admit a device, and as what
+    Rule(rule::Arguments),
     /// Enrolment: devices that wait for an operator, and a device's own request
     Enrollment(enrollment::Arguments),
     /// Sinks: where changes are delivered
@@ -90,27 +111,47 @@ enum Command {
     Document(document::Arguments),
     /// The journal of changes
     Journal(journal::Arguments),
+    /// Find organisations, formations, sinks, devices, tokens, documents and nodes
+    Search(overview::SearchArguments),
+    /// Print what changes as it happens, one JSON object a line
+    Watch(overview::WatchArguments),
+    /// Roles: what people and groups may do
+    Role(access::Arguments<access::role::Verb>),
+    /// API tokens: credentials of programs
+    ApiToken(access::Arguments<access::api_token::Verb>),
+    /// Sessions: who is signed in
+    Session(access::Arguments<access::session::Verb>),
+    /// Approvals: two people for what is dangerous
+    Approval(access::Arguments<access::approval::Verb>),
     /// The audit log
     Audit(audit::Arguments),
+    /// Redrives, re-wraps, verifications and backups, with their progress
+    Job(job::Arguments),
     /// The gateway's own nodes
     Cluster(cluster::Arguments),
+    /// Ask whether a node can serve; ends with 1 where it can't, as health checks of containers expect
+    Ready(Connection),
     /// The keys that seal secrets: which ones nodes have, and moving to another one
     Keys(keys::Arguments),
     /// Move all sealed secrets to the key that the configuration says: `keys rotate` under the name of earlier versions
     MigrateKeys(keys::MigrateArguments),
     /// Backups: save the whole state, look into a snapshot, make a new cluster of it
     Snapshot(snapshot::Arguments),
-    /// Measure this gateway, beside etcd where it is installed
-    Bench(Box<bench::BenchArguments>),
+    /// Measure this gateway, beside etcd where it is installed (source builds only)
+    Bench(tool::Arguments),
     /// A node that `bench` makes append to the journal
     #[command(hide = true)]
-    BenchJournalNode(bench::JournalNodeArguments),
-    /// The configuration
+    BenchJournalNode {
+        /// Directory of orders and results
+        #[arg(long)]
+        orders: PathBuf,
+    },
+    /// Check a node's configuration without starting the node
     #[command(subcommand)]
     Config(ConfigCommand),
     /// Print a completion script
     Completions {
-        /// For which shell
+        /// The shell that the script is for
         shell: Shell,
     },
 }
@@ -164,26 +205,15 @@ impl From<ServeError> for Failure {
             ServeError::Start { .. } | ServeError::Certificate(_) | ServeError::Node(_) => {
                 Exit::Failed
             }
-            ServeError::KeyFile(_) | ServeError::KeyProvider(_) | ServeError::WrongKey(_) => {
-                Exit::Configuration
-            }
+            ServeError::StatefulSet(_)
+            | ServeError::KeyFile(_)
+            | ServeError::KeyProvider(_)
+            | ServeError::WrongKey(_) => Exit::Configuration,
             ServeError::Failed(_) => Exit::NodeFailed,
             ServeError::LeaderWorkStuck => Exit::LeaderWorkStuck,
         };
         Self::new(exit, chain(&error))
     }
-}
-
-/// An error with all its causes.
-pub fn chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text.push_str(": ");
-        text.push_str(&cause.to_string());
-        source = cause.source();
-    }
-    text
 }
 
 /// The organisation that a verb needs; a global option can't be demanded by the parser.
@@ -202,34 +232,36 @@ fn of_formation<'p>(org: &'p str, app: &'p str, rest: &[&'p str]) -> Vec<&'p str
     [&["orgs", org, "formations", app], rest].concat()
 }
 
-/// This machine's clock, Unix ms.
-fn now_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
+/// Parses the command line, runs the command and returns its exit code.
+pub fn main() -> ExitCode {
+    parse_and_run(tool::redirect_help(std::env::args_os().collect()), run)
 }
 
-/// The whole program.
-pub fn main() -> ExitCode {
-    if let Err(error) = dev::die_with_parent() {
+/// Prepares the process, parses `line`, and calls `run`. Prints a failure, and returns the exit code.
+pub fn parse_and_run<A: Parser>(
+    line: impl IntoIterator<Item = OsString>,
+    run: impl FnOnce(A) -> Result<(), Failure>,
+) -> ExitCode {
+    if let Err(error) = parent::die_with_parent() {
         return report(&Failure::new(Exit::Failed, error.to_string()));
     }
     // One provider for HTTP clients, peers and sinks; a second installation can't happen here.
     drop(rustls::crypto::ring::default_provider().install_default());
-    let cli = match Cli::try_parse() {
-        Ok(cli) => cli,
+    let arguments = match A::try_parse_from(line) {
+        Ok(arguments) => arguments,
         Err(error) => {
             drop(error.print());
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(Exit::Usage as u8));
         }
     };
-    match run(cli) {
+    match run(arguments) {
         Ok(()) => Exit::Done.into(),
         Err(failure) => report(&failure),
     }
 }
 
 fn report(failure: &Failure) -> ExitCode {
-    // Nobody is left to tell where stderr is closed.
+    // A failure to write to stderr can't be reported anywhere.
     drop(writeln!(std::io::stderr(), "peat-gateway: {}", failure.message));
     failure.exit.into()
 }
@@ -238,32 +270,40 @@ fn run(cli: Cli) -> Result<(), Failure> {
     match cli.command {
         None => run_node(&Flags::default(), |_| std::future::ready(())),
         Some(Command::Serve(flags)) => run_node(&flags, |_| std::future::ready(())),
-        Some(Command::Dev(arguments)) => {
-            let end = on_this_thread(dev::run(arguments))?;
-            end.map_err(|error| Failure::new(error.exit(), chain(&error)))
-        }
+        Some(Command::Dev(arguments)) => Err(tool::exec("dev", &arguments)),
         Some(Command::MeshNode(arguments)) => on_all_cores(mesh_node::run(arguments))?,
+        Some(Command::Login(arguments)) => on_this_thread(login::run(arguments))?,
+        Some(Command::Logout(arguments)) => on_this_thread(login::logout(arguments))?,
+        Some(Command::Idp(arguments)) => on_this_thread(idp::run(*arguments))?,
         Some(Command::Org(arguments)) => on_this_thread(org::run(arguments))?,
         Some(Command::Formation(arguments)) => on_this_thread(formation::run(arguments))?,
         Some(Command::Certificate(arguments)) => on_this_thread(certificate::run(arguments))?,
         Some(Command::Token(arguments)) => on_this_thread(token::run(arguments))?,
+        Some(Command::Rule(arguments)) => on_this_thread(rule::run(arguments))?,
         Some(Command::Enrollment(arguments)) => on_this_thread(enrollment::run(arguments))?,
         Some(Command::Sink(arguments)) => on_this_thread(sink::run(arguments))?,
         Some(Command::Document(arguments)) => on_this_thread(document::run(arguments))?,
         Some(Command::Journal(arguments)) => on_this_thread(journal::run(arguments))?,
+        Some(Command::Search(arguments)) => on_this_thread(overview::search(arguments))?,
+        Some(Command::Watch(arguments)) => on_this_thread(overview::watch(arguments))?,
+        Some(Command::Role(arguments)) => on_this_thread(access::role::run(arguments))?,
+        Some(Command::ApiToken(arguments)) => on_this_thread(access::api_token::run(arguments))?,
+        Some(Command::Session(arguments)) => on_this_thread(access::session::run(arguments))?,
+        Some(Command::Approval(arguments)) => on_this_thread(access::approval::run(arguments))?,
+        Some(Command::Job(arguments)) => on_this_thread(job::run(arguments))?,
         Some(Command::Audit(arguments)) => on_this_thread(audit::run(arguments))?,
         Some(Command::Cluster(arguments)) => on_this_thread(cluster::run(arguments))?,
+        Some(Command::Ready(connection)) => on_this_thread(ready::run(connection))?,
         Some(Command::Keys(arguments)) => on_this_thread(keys::run(arguments))?,
         Some(Command::MigrateKeys(arguments)) => on_this_thread(keys::migrate(arguments))?,
         Some(Command::Snapshot(arguments)) => on_this_thread(snapshot::run(arguments))?,
-        Some(Command::Bench(arguments)) => on_all_cores(bench::run(*arguments))?
-            .map_err(|error| Failure::new(Exit::Failed, format!("{error:#}"))),
-        Some(Command::BenchJournalNode(arguments)) => run_node(&Flags::default(), move |work| {
-            bench::drive_journal(work, arguments.orders.clone())
-        }),
+        Some(Command::Bench(arguments)) => Err(tool::exec("bench", &arguments)),
+        Some(Command::BenchJournalNode { orders }) => {
+            run_node(&Flags::default(), move |work| measure::drive_journal(work, orders.clone()))
+        }
         Some(Command::Config(ConfigCommand::Check(flags))) => {
             let config = load(&flags)?;
-            // What a start would only warn of is said here too.
+            // The log shows the warnings that a start would give.
             start_log(&config)?;
             serve::check(&config).map_err(refused)?;
             Ok(output::write("the configuration is valid\n")?)
@@ -308,56 +348,4 @@ where
     });
     consensus.shutdown_timeout(TASKS_END_LIMIT);
     ended?
-}
-
-/// Threads for consensus and what nodes say to each other: a quarter of the processors, at least one.
-///
-/// So heartbeats and votes don't wait for the requests that a node is answering.
-fn consensus_runtime() -> std::io::Result<Runtime> {
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    runtime.worker_threads(processors().div_ceil(4)).thread_name("consensus").enable_all().build()
-}
-
-/// For work that fills a machine.
-fn on_all_cores<T>(work: impl Future<Output = T>) -> std::io::Result<T> {
-    on_threads(None, work)
-}
-
-/// Threads for a node's other tasks: half of the processors, unless `TOKIO_WORKER_THREADS` says how many.
-///
-/// The other half has the syncs, RocksDB's compaction, and what is hashed and sealed. A write is a chain of short
-/// tasks, and each that another thread takes over costs more to wake than to do.
-fn node_threads() -> Option<usize> {
-    if std::env::var_os("TOKIO_WORKER_THREADS").is_some() {
-        return None;
-    }
-    Some(processors().div_ceil(2))
-}
-
-fn processors() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from)
-}
-
-/// Runs on so many threads; `None`: as many as there are processors.
-fn on_threads<T>(threads: Option<usize>, work: impl Future<Output = T>) -> std::io::Result<T> {
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    if let Some(threads) = threads {
-        runtime.worker_threads(threads);
-    }
-    let runtime = runtime.enable_all().build()?;
-    let result = runtime.block_on(work);
-    // Tasks may hold the store: it must be closed before the process takes RocksDB's own threads down.
-    runtime.shutdown_timeout(TASKS_END_LIMIT);
-    Ok(result)
-}
-
-/// How long tasks may take to end once the work is done; what still blocks then is left behind.
-const TASKS_END_LIMIT: Duration = Duration::from_secs(5);
-
-/// For work that waits; `dev` must start its children on the main thread.
-fn on_this_thread<T>(work: impl Future<Output = T>) -> std::io::Result<T> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let result = runtime.block_on(work);
-    runtime.shutdown_background();
-    Ok(result)
 }

@@ -5,7 +5,8 @@ use reqwest::Method;
 use serde_json::{Map, json};
 
 use super::output::Column;
-use super::{Call, Connection, Failure, amount, output};
+use super::overview::DryRun;
+use super::{Call, Connection, Failure, Format, Session, amount, output};
 use crate::config::Process;
 
 /// Arguments of `org`.
@@ -21,7 +22,7 @@ pub(super) struct Arguments {
 enum Verb {
     /// Create an organisation
     Create {
-        /// Its id: 1-128 letters, digits, '_' and '-'; never changed
+        /// Id of the organisation: 1-128 letters, digits, '_' and '-'; never changed
         org: String,
         /// Name for people; the id where none is given
         #[arg(long)]
@@ -29,14 +30,19 @@ enum Verb {
     },
     /// List all organisations
     List,
-    /// Show one
-    Get {
-        /// Its id
+    /// Show what an organisation uses of each quota
+    Usage {
+        /// The organisation's id
         org: String,
     },
-    /// Change its name or quotas; what isn't named stays
+    /// Show an organisation
+    Get {
+        /// Id of the organisation
+        org: String,
+    },
+    /// Change an organisation's name or quotas; what isn't named stays
     Update {
-        /// Its id
+        /// Id of the organisation
         org: String,
         /// Name for people
         #[arg(long)]
@@ -47,19 +53,21 @@ enum Verb {
         #[arg(long, value_name = "REVISION")]
         if_match: Option<u64>,
     },
-    /// Delete it with its formations, sinks, documents and journal
+    /// Delete an organisation with its formations, sinks, documents and journal
     Delete {
-        /// Its id
+        /// Id of the organisation
         org: String,
         /// Refuse unless this is its revision
         #[arg(long, value_name = "REVISION")]
         if_match: Option<u64>,
+        #[command(flatten)]
+        dry_run: DryRun,
     },
 }
 
 #[derive(Args, Debug)]
 struct Quotas {
-    /// Most formations
+    /// Most formations that may exist at once
     #[arg(long, value_name = "N")]
     max_formations: Option<u32>,
     /// Most valid certificates in one formation
@@ -68,7 +76,7 @@ struct Quotas {
     /// Most documents in one formation
     #[arg(long, value_name = "N")]
     max_documents_per_formation: Option<u32>,
-    /// Most sinks
+    /// Most sinks that may exist at once
     #[arg(long, value_name = "N")]
     max_cdc_sinks: Option<u32>,
     /// Most enrolments in one hour
@@ -91,7 +99,7 @@ const COLUMNS: &[Column] = &[
 /// Runs the verb.
 ///
 /// # Errors
-/// What the gateway or the connection refuses.
+/// The gateway refuses a request or can't be reached.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let call = match arguments.verb {
@@ -104,6 +112,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             Call::new(Method::POST, &["orgs"])
                 .body(json!({"org_id": org, "display_name": display_name}))
         }
+        Verb::Usage { org } => return usage(&session, &org).await,
         Verb::Get { org } => Call::get(&["orgs", &org]),
         Verb::Update { org, display_name, quotas, if_match } => {
             let mut body = Map::new();
@@ -116,14 +125,29 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
             Call::new(Method::PATCH, &["orgs", &org]).body(body.into()).revision(if_match)
         }
-        Verb::Delete { org, if_match } => {
+        Verb::Delete { org, if_match, dry_run } => {
             let call = Call::new(Method::DELETE, &["orgs", &org]).revision(if_match);
-            session.client.call(call).await?;
-            return Ok(());
+            return dry_run.delete(&session, call).await;
         }
     };
     let org = session.client.call(call).await?.body;
     Ok(output::write(&session.record(COLUMNS, &org))?)
+}
+
+async fn usage(session: &Session, org: &str) -> Result<(), Failure> {
+    let usage = session.client.call(Call::get(&["orgs", org, "usage"])).await?.body;
+    if session.format == Format::Json {
+        return Ok(output::write(&output::json(&usage))?);
+    }
+    let mut rows = Vec::new();
+    for owner in [&usage].into_iter().chain(usage["by_formation"].as_array().into_iter().flatten())
+    {
+        let quotas = owner.as_object().into_iter().flatten().filter(|(_, value)| value.is_object());
+        rows.extend(quotas.map(|(name, quota)| json!([name, owner["app_id"], quota])));
+    }
+    let columns =
+        [("QUOTA", "/0"), ("FORMATION", "/1"), ("USED", "/2/used"), ("ALLOWED", "/2/allowed")];
+    Ok(output::write(&session.rows(&columns, &rows))?)
 }
 
 impl Quotas {

@@ -12,7 +12,7 @@ use crate::hidden::with_marks;
 /// Form of the output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// Aligned columns.
+    /// Aligned columns, for people.
     #[default]
     Table,
     /// The API's own JSON.
@@ -29,7 +29,7 @@ const CELL_CHARACTERS_MAX: usize = 64;
 ///
 /// # Errors
 /// Stdout can't be written for another reason.
-pub(crate) fn write(text: &str) -> io::Result<()> {
+pub fn write(text: &str) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
     match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
@@ -37,8 +37,8 @@ pub(crate) fn write(text: &str) -> io::Result<()> {
     }
 }
 
-/// Whether whoever read stdout has gone. A command that goes on until it is stopped must ask: where it has nothing to
-/// write, nothing else tells it.
+/// Whether the reader of stdout has gone. A command that runs until it is stopped must ask, because
+/// without a write no error tells it.
 pub(crate) fn is_unread() -> bool {
     let stdout = io::stdout();
     let mut output = [PollFd::new(&stdout, PollFlags::empty())];
@@ -47,7 +47,7 @@ pub(crate) fn is_unread() -> bool {
         && output.iter().any(|output| output.revents().intersects(PollFlags::ERR | PollFlags::HUP))
 }
 
-/// Renders rows.
+/// Renders rows as a table of `columns`, or whole as a JSON array.
 pub(crate) fn rows(format: Format, columns: &[Column], rows: &[Value]) -> String {
     match format {
         Format::Json => json(&Value::Array(rows.to_vec())),
@@ -80,7 +80,7 @@ fn table(columns: &[Column], rows: &[Value]) -> String {
     let mut lines = vec![columns.iter().map(|(heading, _)| (*heading).to_owned()).collect()];
     for row in rows {
         let cells: Vec<String> =
-            columns.iter().map(|(_, pointer)| cut(field(row, pointer))).collect();
+            columns.iter().map(|(_, pointer)| table_cell(row, pointer)).collect();
         lines.push(cells);
     }
     let widths: Vec<usize> = (0..columns.len())
@@ -98,6 +98,7 @@ fn table(columns: &[Column], rows: &[Value]) -> String {
 
 /// Fields of the API that hold a moment, in Unix ms.
 const MOMENTS: &[&str] = &[
+    "admitted_at",
     "began_at",
     "clock_ms",
     "created_at",
@@ -106,13 +107,22 @@ const MOMENTS: &[&str] = &[
     "finished_at",
     "last_modified",
     "last_seen",
+    "connected_since",
+    "next_at",
+    "saved_at",
+    "set_at",
+    "api_certificate_expires_at",
+    "peer_certificate_expires_at",
+    "last_used_at",
     "next_try_at",
+    "observed_at",
     "off_at",
     "refused_at",
     "removed_at",
     "requested_at",
     "revoked_at",
     "set_aside_at",
+    "signed_at",
     "since",
     "timestamp_ms",
     "updated_at",
@@ -130,8 +140,18 @@ fn field(record: &Value, pointer: &str) -> String {
 }
 
 /// Renders one value, cut where it is long.
-pub(crate) fn cell(value: Option<&Value>) -> String {
+pub fn cell(value: Option<&Value>) -> String {
     cut(cell_whole(value))
+}
+
+/// Ids with their organisation in front are never cut: people copy them into the next command.
+fn table_cell(row: &Value, pointer: &str) -> String {
+    let text = field(row, pointer);
+    if ["/api_token_id", "/binding_id", "/session_id"].contains(&pointer) {
+        text
+    } else {
+        cut(text)
+    }
 }
 
 fn cut(text: String) -> String {
@@ -141,7 +161,7 @@ fn cut(text: String) -> String {
     text.chars().take(CELL_CHARACTERS_MAX - 1).chain(['…']).collect()
 }
 
-/// Text that came from the network never reaches a terminal with characters in it that act, or that nobody sees.
+/// Text from the network never reaches a terminal with control characters or invisible characters.
 pub(crate) fn cell_whole(value: Option<&Value>) -> String {
     let text = match value {
         None | Some(Value::Null) => "-".to_owned(),

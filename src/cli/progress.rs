@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::backup::Progress;
 
-/// Between two looks on a terminal.
+/// The pause between two updates of the progress on a terminal.
 const TERMINAL_INTERVAL: Duration = Duration::from_millis(200);
-/// Between two lines in a log.
+/// The pause between two lines in a log.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Shows how far work is.
@@ -25,7 +25,7 @@ impl Meter {
         Self { doing, terminal, began: Instant::now(), shown: None }
     }
 
-    /// Shows how far it is, unless that was shown just now.
+    /// Shows the progress, unless that was shown just now.
     pub(super) fn show(&mut self, progress: Progress) {
         let interval = if self.terminal { TERMINAL_INTERVAL } else { LOG_INTERVAL };
         let ended = progress.rows_total > 0 && progress.rows == progress.rows_total;
@@ -34,7 +34,7 @@ impl Meter {
         }
         self.shown = Some(Instant::now());
         let line = line(self.doing, progress, self.began.elapsed());
-        // Nobody is left to tell where stderr is closed.
+        // A failure to write to stderr can't be reported anywhere.
         if self.terminal {
             let end = if ended { "\n" } else { "" };
             drop(write!(std::io::stderr(), "\r\x1b[K{line}{end}"));

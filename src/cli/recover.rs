@@ -26,10 +26,10 @@ pub(super) struct Arguments {
     /// Take the state from this snapshot, where the directory can't be read
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     from_snapshot: Option<PathBuf>,
-    /// Keep the log's last entries too, of which nobody knows whether they were acknowledged
+    /// Also keep the log's last entries, which may never have been acknowledged
     #[arg(long, conflicts_with = "from_snapshot")]
     keep_unconfirmed_entries: bool,
-    /// The beginning of the state's hash as this command shows it: do it, and accept what is lost
+    /// Recover, and accept the loss. Takes the beginning of the state's hash, as shown by a run without this option
     #[arg(long, value_name = "STATE HASH")]
     i_accept_data_loss: Option<String>,
 }

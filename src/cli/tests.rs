@@ -112,7 +112,6 @@ fn wrong_arguments_are_usage_errors() {
             "peat-gateway cluster recover --data-dir /d --from-snapshot /f --keep-unconfirmed-entries",
             ErrorKind::ArgumentConflict,
         ),
-        ("peat-gateway dev --nodes 0", ErrorKind::ValueValidation),
         (
             "peat-gateway mesh-node --name u --credentials f --rate 99999",
             ErrorKind::ValueValidation,

@@ -2,11 +2,12 @@
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
-use super::certificate::{Permission, Tier, bits};
+use super::grant::Grant;
 use super::output::Column;
 use super::{Call, Connection, Failure, amount, output};
+use crate::clock::unix_ms;
 use crate::config::Process;
 
 /// Arguments of `token`.
@@ -14,7 +15,7 @@ use crate::config::Process;
 pub(super) struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// The organisation
+    /// Id of the organisation
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -23,48 +24,44 @@ pub(super) struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Make a token and print it. It is shown this once
+    /// Make a token and print it, this once only
     Create {
-        /// The formation that it lets devices into
+        /// The formation that the token lets devices into
         formation: String,
-        /// For people: what it is for
+        /// A note on what the token is for
         #[arg(long)]
         label: String,
-        /// How many devices it may enrol; any number without it
+        /// How many devices the token may enrol; by default any number
         #[arg(long, value_name = "COUNT")]
         uses: Option<u32>,
-        /// How long it is honoured, as 7d or 12h; until it is revoked without it
+        /// How long the token is honoured, as 7d or 12h; by default until it is revoked
         #[arg(long, value_name = "TIME", value_parser = amount::days)]
         expires_in: Option<u64>,
-        /// The tier of those whom it admits
-        #[arg(long, value_enum, default_value = "endpoint")]
-        tier: Tier,
-        /// What they may do; may be given several times
-        #[arg(long = "permit", value_enum, value_name = "PERMISSION", value_delimiter = ',')]
-        permissions: Vec<Permission>,
-        /// How long their certificates are valid, as 30d or 12h; as long as the formation's without it
-        #[arg(long, value_name = "TIME", value_parser = amount::days)]
-        valid_for: Option<u64>,
+        #[command(flatten)]
+        grant: Grant,
     },
     /// List a formation's tokens
     List {
-        /// The formation
+        /// Id of the formation
         formation: String,
     },
-    /// Show one
+    /// Show a token, without its secret
     Get {
-        /// Its id
-        token: String,
+        /// Id of the token
+        #[arg(value_name = "TOKEN")]
+        id: String,
     },
-    /// End it: it admits nobody from then on
+    /// End a token, so that no further device enrols with it
     Revoke {
-        /// Its id
-        token: String,
+        /// Id of the token
+        #[arg(value_name = "TOKEN")]
+        id: String,
     },
-    /// Delete it
+    /// Delete a token
     Delete {
-        /// Its id
-        token: String,
+        /// Id of the token
+        #[arg(value_name = "TOKEN")]
+        id: String,
     },
 }
 
@@ -84,22 +81,19 @@ const COLUMNS: &[Column] = &[
 /// Runs the verb.
 ///
 /// # Errors
-/// What the gateway or the connection refuses.
+/// The gateway refuses a request or can't be reached.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let org = super::required_org(arguments.org.as_deref())?;
     let call = match arguments.verb {
-        Verb::Create { formation, label, uses, expires_in, tier, permissions, valid_for } => {
-            let mut body = Map::new();
+        Verb::Create { formation, label, uses, expires_in, grant } => {
+            let mut body = grant.fields();
             body.insert("app_id".into(), formation.into());
             body.insert("label".into(), label.into());
-            body.insert("tier".into(), tier.wire().into());
-            body.insert("permissions".into(), bits(&permissions).into());
-            let now = super::now_ms();
+            let now = unix_ms();
             let optional = [
                 ("max_uses", uses.map(u64::from)),
                 ("expires_at", expires_in.map(|end| now.saturating_add(end))),
-                ("certificate_validity_ms", valid_for),
             ];
             for (name, value) in optional {
                 body.extend(value.map(|value| (name.to_owned(), value.into())));
@@ -117,15 +111,13 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let tokens = session.client.list(call).await?;
             return Ok(output::write(&session.rows(COLUMNS, &tokens))?);
         }
-        Verb::Delete { token } => {
-            let call = Call::new(Method::DELETE, &["orgs", org, "tokens", &token]);
+        Verb::Delete { id } => {
+            let call = Call::new(Method::DELETE, &["orgs", org, "tokens", &id]);
             session.client.call(call).await?;
             return Ok(());
         }
-        Verb::Get { token } => Call::get(&["orgs", org, "tokens", &token]),
-        Verb::Revoke { token } => {
-            Call::new(Method::POST, &["orgs", org, "tokens", &token, "revoke"])
-        }
+        Verb::Get { id } => Call::get(&["orgs", org, "tokens", &id]),
+        Verb::Revoke { id } => Call::new(Method::POST, &["orgs", org, "tokens", &id, "revoke"]),
     };
     let token = session.client.call(call).await?.body;
     Ok(output::write(&session.record(COLUMNS, &token))?)

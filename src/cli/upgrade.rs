@@ -9,7 +9,7 @@ use super::{Call, Failure, Session, amount, output};
 
 #[derive(Args, Debug)]
 pub(super) struct Changes {
-    /// Who finishes an upgrade: the leader by itself, or an operator; needs cluster version 2
+    /// Whether the leader finishes an upgrade by itself, or waits for an operator
     #[arg(long, value_parser = ["auto", "manual"])]
     upgrade: Option<String>,
     /// How long answers are kept for retries, as 24h; a mere number is in ms
@@ -30,7 +30,7 @@ const SETTINGS: &[Column] = &[
 /// Finishes an upgrade.
 ///
 /// # Errors
-/// What the gateway or the connection refuses.
+/// The gateway refuses a request or can't be reached.
 pub(super) async fn upgrade(session: &Session, without: &[String]) -> Result<(), Failure> {
     let call = Call::new(Method::POST, &["cluster", "upgrade"]);
     let call = call.body(json!({ "without": without }));

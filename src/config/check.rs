@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use reqwest::Url;
 
+use super::addresses::{check_advertised, check_brokers};
 use super::given::Given;
 use super::log_filter;
 use super::{Backup, Cdc, Gateway, Log, Mesh, Secret, Storage};
-use crate::service::mesh_address;
 
 /// Fewest bytes of a token: shorter ones could be guessed.
 const TOKEN_BYTES_MIN: usize = 16;
@@ -22,10 +22,14 @@ const DISK_STALL_MS_MIN: u64 = 100;
 const DISK_FREE_PERCENT_MAX: u64 = 50;
 /// Smallest bound of the log: a few entries of the largest size, and room to purge in steps.
 const LOG_MIB_MIN: u64 = 8;
-/// Longest lead time of a planned stop: whoever ends the process by force waits no longer.
+/// Longest lead time of a planned stop: a supervisor that ends the process by force waits no
+/// longer.
 const DRAIN_LEAD_MAX: Duration = Duration::from_secs(60);
 
 pub(super) fn gateway(given: &mut Given, gateway: &Gateway) {
+    if gateway.audit_checkpoint_interval_s == 0 {
+        given.problem("gateway.audit_checkpoint_interval_s: must be at least 1".into());
+    }
     let open = !gateway.bind.ip().is_loopback() && gateway.admin_token.is_none();
     // A token that was given but can't be read is a problem of its own.
     if open && !gateway.insecure_open && !given.has("gateway.admin_token") {
@@ -57,6 +61,14 @@ pub(super) fn gateway(given: &mut Given, gateway: &Gateway) {
             gateway.drain_lead_ms,
             DRAIN_LEAD_MAX.as_millis()
         ));
+    }
+    for name in &gateway.trusted_proxy_names {
+        if !name.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)) {
+            given.problem(format!(
+                "gateway.trusted_proxy_names: {name:?} is no host name; leave out scheme and port, and put networks \
+                 into PEAT_TRUSTED_PROXIES"
+            ));
+        }
     }
     if let Some(url) = &gateway.http_advertise
         && !has_scheme(url, &["http", "https"])
@@ -131,7 +143,7 @@ pub(super) fn storage(given: &mut Given, storage: &Storage) {
 
 pub(super) fn mesh(given: &mut Given, mesh: &Mesh) {
     for entry in &mesh.advertise {
-        if let Err(problem) = mesh_address::check(entry) {
+        if let Err(problem) = check_advertised(entry) {
             given.problem(format!("mesh.advertise: {problem}"));
         }
     }
@@ -156,7 +168,7 @@ pub(super) fn cdc(given: &mut Given, cdc: &Cdc) {
     {
         given.problem(format!("cdc.webhook_proxy: {problem}"));
     }
-    match cdc.kafka_brokers.as_deref().map(crate::cdc::sinks::check_brokers) {
+    match cdc.kafka_brokers.as_deref().map(check_brokers) {
         Some(_) if !cfg!(feature = "kafka") => {
             given.problem(
                 "cdc.kafka_brokers needs the feature kafka, which this build doesn't have".into(),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::Cluster;
 use super::check::check_cluster_token;
+use super::check_keys::is_private;
 use super::given::Given;
 
 /// Most first members; a larger cluster is grown from a smaller one.
@@ -63,6 +64,9 @@ fn founding(given: &mut Given, cluster: &Cluster) {
                 .into(),
         );
     }
+    if cluster.stateful_set.is_some() {
+        return stateful_set(given, cluster);
+    }
     let expect = usize::try_from(cluster.expect).unwrap_or(usize::MAX);
     if !cluster.discover.is_empty() && !(1..=INITIAL_PEERS_MAX).contains(&expect) {
         given.problem(format!(
@@ -71,6 +75,32 @@ fn founding(given: &mut Given, cluster: &Cluster) {
     }
     if cluster.discover.is_empty() && cluster.expect != 0 {
         given.problem("cluster.expect: set, but PEAT_DISCOVER is not".into());
+    }
+}
+
+fn stateful_set(given: &mut Given, cluster: &Cluster) {
+    if cluster.discover.is_empty() {
+        given.problem(
+            "cluster.stateful_set: set PEAT_DISCOVER to the headless Service, as host:port".into(),
+        );
+    }
+    if !cluster.kubernetes_url.as_deref().is_some_and(is_private) {
+        given.problem(
+            "cluster.stateful_set: set PEAT_KUBERNETES_URL, usually to https://kubernetes.default.svc; http:// is for \
+             loopback only".into(),
+        );
+    }
+    for (variable, is_set) in [
+        ("PEAT_EXPECT", cluster.expect != 0),
+        ("PEAT_BOOTSTRAP", cluster.bootstrap == "wait"),
+        ("PEAT_MANUAL_PROMOTION", cluster.manual_promotion),
+        ("PEAT_JOIN_LEARNER_ONLY", cluster.join_learner_only),
+    ] {
+        if is_set {
+            given.problem(format!(
+                "cluster.stateful_set: the StatefulSet decides who is a voter; unset {variable}"
+            ));
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use super::given::Given;
 use super::{Cluster, Keys};
 
 impl Keys {
-    /// Who wraps the data keys, `auto` resolved.
+    /// Returns the name of the key provider, with `auto` resolved.
     pub fn provider(&self) -> &str {
         match self.provider.as_str() {
             "auto" if self.kms_key_arn.is_some() => "aws-kms",
@@ -108,7 +108,7 @@ fn vault(given: &mut Given, keys: &Keys) {
         ("vault_auth_mount", keys.vault_auth_mount.as_ref()),
     ];
     for (key, name) in names {
-        // They become parts of a path.
+        // These names become parts of a URL's path.
         let fits = |c: char| c.is_ascii_alphanumeric() || "_-./".contains(c);
         if name.is_some_and(|name| !name.chars().all(fits) || name.contains("..")) {
             given.problem(format!("keys.{key}: may have letters, digits, '_', '-', '.' and '/'"));
@@ -121,7 +121,7 @@ fn vault(given: &mut Given, keys: &Keys) {
 }
 
 /// Whether nobody between this node and that address reads along.
-fn is_private(address: &str) -> bool {
+pub(super) fn is_private(address: &str) -> bool {
     Url::parse(address).is_ok_and(|url| match (url.scheme(), url.host_str()) {
         ("https", Some(_)) => true,
         ("http", Some(host)) => ["localhost", "127.0.0.1", "[::1]"].contains(&host),

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use super::given::Given;
 use super::network::Network;
-use super::secret::Secret;
 use super::setting::{Section, Setting, Value, components};
 use crate::keys::Kek;
+use crate::secret::Secret;
 
 components! {
     /// The HTTP API and where this node keeps its data.
@@ -22,6 +22,9 @@ components! {
         /// it: `http://`, or `https://` with `tls_cert`, and `bind`, with the host's name in the place of a wildcard
         /// address.
         http_advertise: Option<String> = "", "PEAT_HTTP_ADVERTISE", "http-advertise";
+        /// Folder whose UI is served at `/_/` instead of the one in the binary: `ui/dist/site`, or any folder with an
+        /// `index.html`. The folder is read for each request, and all its files are public.
+        ui_dir: Option<PathBuf> = "", "PEAT_UI_DIR", "ui-dir";
         /// Bearer token of the administrator: at least 16 bytes. Without it only loopback is served. Several, one a
         /// line, are all let in, so that a token can be replaced without a gap.
         admin_token: Option<Secret> = "", "PEAT_ADMIN_TOKEN", "admin-token";
@@ -36,6 +39,9 @@ components! {
         /// headers `X-Forwarded-For` and `X-Forwarded-Proto` say who the client is and whether it spoke TLS; name only
         /// proxies that set both themselves.
         trusted_proxies: Vec<Network> = "", "PEAT_TRUSTED_PROXIES", "trusted-proxies";
+        /// Host names whose addresses are trusted like `trusted_proxies`, looked up every 2 seconds. On Kubernetes: a
+        /// headless Service that selects the ingress controller's pods.
+        trusted_proxy_names: Vec<String> = "", "PEAT_TRUSTED_PROXY_NAMES", "trusted-proxy-names";
         /// Serves other machines over plain HTTP too, so that tokens and secrets travel in clear. For closed test
         /// networks only; `--insecure-open` implies it.
         allow_plain_http: bool = "false", "PEAT_ALLOW_PLAIN_HTTP", "allow-plain-http";
@@ -46,27 +52,62 @@ components! {
         /// Milliseconds between looks at the files of certificates and tokens, 100 to 3600000. What changed is used without
         /// a restart; SIGHUP looks at once. The sealing key is read at the start only.
         reload_check_ms: u64 = "2000", "PEAT_RELOAD_CHECK_MS", "reload-check-ms";
+        /// Seconds between two signed checkpoints of the audit log. The leader's value counts.
+        audit_checkpoint_interval_s: u64 = "3600", "PEAT_AUDIT_CHECKPOINT_INTERVAL_S", "audit-checkpoint-interval-s";
+    }
+
+    /// Signing in through identity providers; the same on all nodes.
+    Identity in "identity" {
+        /// URL at which browsers reach the gateway, as `https://gateway.example.com`; providers send people back to it.
+        /// Without it: each node's own `gateway.http_advertise`.
+        public_url: Option<String> = "", "PEAT_PUBLIC_URL", "public-url";
+        /// Lets the providers of organisations be at loopback, link-local and private addresses, and be asked through
+        /// `https_proxy`. The platform's providers always may.
+        allow_private: bool = "false", "PEAT_IDP_ALLOW_PRIVATE", "idp-allow-private";
+        /// Asks clients of the HTTP API for a certificate, such as a smart card's; clients without one are served too.
+        /// Needs `gateway.tls_cert`.
+        client_certificates: bool = "false", "PEAT_TLS_CLIENT_CERTIFICATES", "tls-client-certificates";
+        /// Issuer of an OpenID provider for the whole platform, which gets the id `sso`. Needs the feature `oidc`.
+        oidc_issuer_url: Option<String> = "", "PEAT_OIDC_ISSUER_URL", "oidc-issuer-url";
+        /// The gateway's client id at that provider.
+        oidc_client_id: Option<String> = "", "PEAT_OIDC_CLIENT_ID", "oidc-client-id";
+        /// The client's secret. A public client has none.
+        oidc_client_secret: Option<Secret> = "", "PEAT_OIDC_CLIENT_SECRET", "oidc-client-secret";
+        /// The provider's group whose members have the role `platform-admin`.
+        oidc_admin_group: Option<String> = "", "PEAT_OIDC_ADMIN_GROUP", "oidc-admin-group";
+        /// The claim that lists groups; a nested one is written as `realm_access.roles`. Without it: `groups`.
+        oidc_groups_claim: Option<String> = "", "PEAT_OIDC_GROUPS_CLAIM", "oidc-groups-claim";
+        /// The claim that names a person; people must not be able to choose its value. Without it: a verified `email`.
+        oidc_name_claim: Option<String> = "", "PEAT_OIDC_NAME_CLAIM", "oidc-name-claim";
+        /// Scopes that a sign-in asks for besides `openid`. Without them: `profile` and `email`.
+        oidc_scopes: Vec<String> = "", "PEAT_OIDC_SCOPES", "oidc-scopes";
+        /// Audiences of which an access token must name one. Without them: the client id.
+        oidc_audiences: Vec<String> = "", "PEAT_OIDC_AUDIENCES", "oidc-audiences";
+        /// PEM file of the only authorities that may sign the provider's certificate. Default: the authorities that this
+        /// machine trusts.
+        oidc_ca: Option<PathBuf> = "", "PEAT_OIDC_CA", "oidc-ca";
     }
 
     /// Keys that seal secrets before they are stored. Every key that is given here opens; the cluster knows which one
     /// seals, and `peat-gateway keys rotate` changes it to the one that `provider` says.
     Keys in "keys" {
-        /// Who wraps the data keys: `local` (the key of `PEAT_KEK`), `vault` (Vault or OpenBao), `aws-kms`, or
-        /// `plaintext` (nothing is sealed; for experiments only, and only when asked for by this name). `auto` is
-        /// `aws-kms` where `kms_key_arn` is set, else `vault` where `vault_addr` is, else `local`.
+        /// The provider that wraps the data keys: `local` (the key of `PEAT_KEK`), `vault` (Vault
+        /// or OpenBao), `aws-kms`, or `plaintext` (nothing is sealed; for experiments only, and
+        /// only when asked for by this name). `auto` is `aws-kms` where `kms_key_arn` is set, else
+        /// `vault` where `vault_addr` is, else `local`.
         provider: String = "auto", "PEAT_KEY_PROVIDER", "key-provider";
         /// The key-encryption key: 64 hexadecimal digits or 32 bytes in base64, the same on all nodes of a cluster. Without it
         /// a cluster of one makes a key in its data directory and warns, and a cluster of several is
         /// refused.
         kek: Option<Kek> = "", "PEAT_KEK", "kek";
-        /// The key-encryption key before: it opens what was sealed with it, until everything is re-wrapped.
+        /// The previous key-encryption key, which opens older secrets until all are re-wrapped.
         kek_previous: Option<Kek> = "", "PEAT_KEK_PREVIOUS", "kek-previous";
-        /// Also opens secrets that stand in clear, while a cluster moves away from `plaintext`. Whoever can write to
-        /// the disks could plant such secrets meanwhile.
+        /// Also opens secrets that stand in clear, while a cluster moves away from `plaintext`.
+        /// Anybody who can write to the disks could plant such secrets meanwhile.
         accept_plaintext: bool = "false", "PEAT_KEY_ACCEPT_PLAINTEXT", "key-accept-plaintext";
         /// Vault's or OpenBao's address, `https://host:port`; `http` to loopback only. Needs the feature `vault`.
         vault_addr: Option<String> = "", "PEAT_VAULT_ADDR", "vault-addr";
-        /// Token at Vault. From a file it is read again when Vault refuses it, so that an agent may replace it.
+        /// Token at Vault. A token's file is read again after each refusal, so that an agent may replace the token.
         vault_token: Option<Secret> = "", "PEAT_VAULT_TOKEN", "vault-token";
         /// Instead of a token: the role id of an AppRole, together with `vault_secret_id`, or without it the role of
         /// this pod's Kubernetes service account.
@@ -79,18 +120,19 @@ components! {
         vault_jwt_file: PathBuf = "/var/run/secrets/kubernetes.io/serviceaccount/token", "PEAT_VAULT_JWT_FILE", "vault-jwt-file";
         /// Namespace of Vault Enterprise or OpenBao.
         vault_namespace: Option<String> = "", "PEAT_VAULT_NAMESPACE", "vault-namespace";
-        /// PEM file of the only authorities that may sign Vault's certificate. Without it: those that this machine trusts.
+        /// PEM file of the only authorities that may sign Vault's certificate. By default the
+        /// authorities that this machine trusts.
         vault_ca: Option<PathBuf> = "", "PEAT_VAULT_CA", "vault-ca";
         /// Where the Transit engine is mounted.
         vault_mount: String = "transit", "PEAT_VAULT_MOUNT", "vault-mount";
         /// Name of the Transit key; it must have been made with `derived=true`.
         vault_transit_key: String = "peat-gateway", "PEAT_VAULT_TRANSIT_KEY", "vault-transit-key";
-        /// Name of the Transit key before: it opens what was sealed with it, until everything is re-wrapped.
+        /// Name of the previous Transit key, which opens older secrets until all are re-wrapped.
         vault_transit_key_previous: Option<String> = "", "PEAT_VAULT_TRANSIT_KEY_PREVIOUS", "vault-transit-key-previous";
         /// ARN of the AWS KMS key, not of an alias. Credentials and endpoint are taken from where AWS' own tools take
         /// them. Needs the feature `aws-kms`.
         kms_key_arn: Option<String> = "", "PEAT_KMS_KEY_ARN", "kms-key-arn";
-        /// ARN of the AWS KMS key before: it opens what was sealed with it, until everything is re-wrapped.
+        /// ARN of the previous AWS KMS key, which opens older secrets until all are re-wrapped.
         kms_key_arn_previous: Option<String> = "", "PEAT_KMS_KEY_ARN_PREVIOUS", "kms-key-arn-previous";
     }
 
@@ -121,6 +163,14 @@ components! {
         discover: Vec<String> = "", "PEAT_DISCOVER", "discover";
         /// With `discover`: how many first members there are, the same on each.
         expect: u64 = "0", "PEAT_EXPECT", "expect";
+        /// With `discover`, in the place of `expect`: the Kubernetes StatefulSet that this node is a pod of. The members
+        /// then follow its replicas, a pod with a new volume takes its lost member's place, only voters are ready, and
+        /// the leader's pod has the label `peat-gateway/leader`.
+        stateful_set: Option<String> = "", "PEAT_STATEFUL_SET", "stateful-set";
+        /// With `stateful_set`: the Kubernetes API, usually `https://kubernetes.default.svc`; `http` to loopback only.
+        kubernetes_url: Option<String> = "", "PEAT_KUBERNETES_URL", "kubernetes-url";
+        /// With `stateful_set`: the directory with the service account's `token`, `ca.crt` and `namespace`.
+        kubernetes_account_dir: PathBuf = "/var/run/secrets/kubernetes.io/serviceaccount", "PEAT_KUBERNETES_ACCOUNT_DIR", "kubernetes-account-dir";
         /// Learners get a vote by `peat-gateway cluster promote` only. Counts on the leader.
         manual_promotion: bool = "false", "PEAT_MANUAL_PROMOTION", "manual-promotion";
         /// For how long a learner must lack fewer than 1000 entries before it gets a vote by itself,
@@ -171,7 +221,8 @@ components! {
         /// Clients' writes are refused while the data directory has less than this many MiB free. 0 takes no
         /// notice of the space and keeps no ballast.
         disk_free_mib_min: u64 = "512", "PEAT_DISK_FREE_MIB_MIN", "disk-free-mib-min";
-        /// The same in percent of the file system; the lower of the two limits counts. 0 as above.
+        /// The least free space in percent of the file system; the lower of the two limits counts.
+        /// 0 switches both off.
         disk_free_percent_min: u64 = "5", "PEAT_DISK_FREE_PERCENT_MIN", "disk-free-percent-min";
         /// MiB held back by the file `ballast`, at most half of the limit above. It is removed when a quarter
         /// of the limit is left, so that the log can be written while the node drains.
@@ -191,7 +242,7 @@ components! {
     /// The observer of meshes, on the leader.
     Mesh in "mesh" {
         /// UDP address at which formations are reached, the same on all nodes of a cluster. The first formation has this
-        /// port, the next one the port after it, and so on: each keeps its own for its whole life (`mesh_port`). Port
+        /// port, and further ones count up. A formation keeps its port for life (`mesh_port`). Port
         /// 0 chooses one per formation at each start. `0.0.0.0` and `[::]` both stand for all IPv4 and IPv6 addresses.
         bind: SocketAddr = "0.0.0.0:0", "PEAT_MESH_BIND", "mesh-bind";
         /// Where devices reach the gateway, if not at the address above: hosts or `host:port`, separated by commas. With a

@@ -6,15 +6,15 @@ use std::path::PathBuf;
 use peat_gateway_cluster::saved_text::{trim, unquoted};
 use zeroize::Zeroizing;
 
-use super::environment::Environment;
 use super::path;
 use super::setting::{Kind, Value};
+use crate::environment::Environment;
 
 /// A value as it was written.
 pub(super) enum Written {
     /// The text itself.
     Text(Zeroizing<String>),
-    /// The path of a file that holds it (secrets only).
+    /// The path of a file that holds the value (secrets only).
     File(String),
 }
 

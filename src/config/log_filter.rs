@@ -34,7 +34,7 @@ const LEVELS: &[(&str, &str)] = &[
 /// Reads a filter and returns it as the log takes it: levels and `module=level`, separated by commas.
 ///
 /// # Errors
-/// It has a word that is neither; the text says which levels there are.
+/// A directive is neither a level nor `module=level`; the message lists the levels.
 pub(super) fn read(text: &str) -> Result<String, String> {
     // The fields of a span have an `=` of their own.
     let filter = if text.contains('[') {

@@ -7,21 +7,21 @@
 //!                       └── every problem, all at once ──► Problems
 //! ```
 //!
-//! Nothing is ignored: an unknown key of the file or an unknown `PEAT_*` variable refuses the start. Only
-//! this module reads the environment, through [`Environment`].
+//! Nothing is ignored: an unknown key of the file or an unknown `PEAT_*` variable refuses the start. Variables
+//! and files are read through [`Environment`].
 
+pub(crate) mod addresses;
 mod check;
 mod check_cluster;
+mod check_identity;
 mod check_keys;
 mod components;
-mod environment;
 mod flags;
 mod given;
 mod log_filter;
 mod network;
 mod path;
 pub mod reference;
-mod secret;
 mod setting;
 mod sources;
 #[cfg(test)]
@@ -30,13 +30,14 @@ mod tests;
 use std::fmt;
 use std::path::PathBuf;
 
+pub use crate::environment::{Environment, Process};
+pub use crate::secret::Secret;
 pub(crate) use check::{check_admin_tokens, check_cluster_token};
-pub use components::{Backup, Cdc, Cluster, Gateway, Keys, Log, Mesh, SECTIONS, Storage};
-pub use environment::{Environment, Process};
+pub use components::{Backup, Cdc, Cluster, Gateway, Identity, Keys, Log, Mesh, SECTIONS, Storage};
 pub use flags::Flags;
 pub use network::Network;
-pub(crate) use path::{argument as path_argument, read as read_path};
-pub use secret::Secret;
+pub use path::argument as path_argument;
+pub(crate) use path::read as read_path;
 pub use setting::{Kind, Section, Setting};
 
 use given::Given;
@@ -46,34 +47,38 @@ use given::Given;
 pub struct Config {
     /// HTTP API and data directory.
     pub gateway: Gateway,
-    /// Sealing.
+    /// Signing in through providers.
+    pub identity: Identity,
+    /// The provider that `identity` describes, with the file of its authorities read.
+    pub oidc: Option<peat_gateway_identity::oidc::Settings>,
+    /// The keys and key providers that seal secrets.
     pub keys: Keys,
     /// Part in a cluster. `node_name` is always present after loading, `peer_address` where `peer_bind` is.
     pub cluster: Cluster,
-    /// Disk.
+    /// Limits on the data directory's disk, and how it is watched.
     pub storage: Storage,
-    /// Observer.
+    /// How the leader observes meshes.
     pub mesh: Mesh,
-    /// Delivery.
+    /// How changes are delivered to sinks.
     pub cdc: Cdc,
-    /// Snapshots that it saves by itself.
+    /// Snapshots that the node saves by itself.
     pub backup: Backup,
-    /// Logging.
+    /// The level and format of the node's log output.
     pub log: Log,
     /// Files of secrets that are taken up again when they change.
     pub secret_files: SecretFiles,
 }
 
-/// Files of secrets, where they were given by one.
+/// The files that secrets were read from, so that they can be read again.
 #[derive(Clone, Debug, Default)]
 pub struct SecretFiles {
-    /// Of the administrator's tokens.
+    /// The file of the administrator's tokens.
     pub admin_token: Option<PathBuf>,
-    /// Of the cluster's token.
+    /// The file of the cluster's token.
     pub cluster_token: Option<PathBuf>,
-    /// Of the token at Vault.
+    /// The file of the token at Vault.
     pub vault_token: Option<PathBuf>,
-    /// Of the secret id at Vault.
+    /// The file of the secret id at Vault.
     pub vault_secret_id: Option<PathBuf>,
 }
 
@@ -120,6 +125,7 @@ impl Config {
         sources::read_flags(&mut given, flags);
 
         let gateway = Gateway::read(&mut given);
+        let identity = Identity::read(&mut given);
         let keys = Keys::read(&mut given);
         let cluster = Cluster::read(&mut given);
         let storage = Storage::read(&mut given);
@@ -131,6 +137,10 @@ impl Config {
         if let Some(gateway) = &gateway {
             check::gateway(&mut given, gateway);
         }
+        let oidc = identity.as_ref().and_then(|identity| {
+            check_identity::identity(&mut given, identity);
+            check_identity::provider(&mut given, identity, environment)
+        });
         if let Some(keys) = &keys {
             check_keys::keys(&mut given, keys, cluster.as_ref());
         }
@@ -161,9 +171,10 @@ impl Config {
             vault_secret_id: given.file("keys.vault_secret_id"),
         };
         let problems = given.into_problems();
-        match (gateway, keys, cluster, storage, mesh, cdc, backup, log) {
+        match (gateway, identity, keys, cluster, storage, mesh, cdc, backup, log) {
             (
                 Some(gateway),
+                Some(identity),
                 Some(keys),
                 Some(cluster),
                 Some(storage),
@@ -172,8 +183,19 @@ impl Config {
                 Some(backup),
                 Some(log),
             ) if problems.is_empty() => {
-                let mut config =
-                    Self { gateway, keys, cluster, storage, mesh, cdc, backup, log, secret_files };
+                let mut config = Self {
+                    gateway,
+                    identity,
+                    oidc,
+                    keys,
+                    cluster,
+                    storage,
+                    mesh,
+                    cdc,
+                    backup,
+                    log,
+                    secret_files,
+                };
                 config.fill_in(&environment.host_name());
                 Ok(config)
             }

@@ -23,6 +23,12 @@ impl Network {
     }
 }
 
+impl From<IpAddr> for Network {
+    fn from(address: IpAddr) -> Self {
+        Self { address: bits(address), prefix_bits: u128::BITS }
+    }
+}
+
 /// The address as an IPv6 one.
 fn bits(address: IpAddr) -> u128 {
     match address {

@@ -12,7 +12,7 @@ use peat_gateway_cluster::saved_text::{trim, unquoted};
 /// Reads a path.
 ///
 /// # Errors
-/// It holds what only a shell replaces; the text completes "… is".
+/// The path is empty or has something that only a shell expands; the message completes "… is".
 pub(crate) fn read(text: &str) -> Result<PathBuf, String> {
     let path = unquoted(trim(text));
     if path.is_empty() {
@@ -31,7 +31,7 @@ pub(crate) fn read(text: &str) -> Result<PathBuf, String> {
 }
 
 /// Reads the paths among a command's arguments.
-pub(crate) fn argument() -> impl TypedValueParser<Value = PathBuf> {
+pub fn argument() -> impl TypedValueParser<Value = PathBuf> {
     OsStringValueParser::new().try_map(|text: OsString| match text.to_str() {
         Some(text) => read(text).map_err(|why| format!("it is {why}")),
         None => Ok(text.into()),

@@ -1,4 +1,4 @@
-//! One setting: where it may be given, how it is written, what it means.
+//! One setting: its names as key, variable and flag, its type and its meaning.
 //!
 //! A component's struct and its rows in [`Setting`] come from one declaration, so that flags, variables,
 //! file keys and the reference page can't drift apart.
@@ -9,15 +9,15 @@ use std::path::PathBuf;
 use peat_gateway_cluster::saved_text::{trim, unquoted};
 
 use super::path;
-use super::secret::Secret;
 use crate::keys::Kek;
+use crate::secret::Secret;
 
 /// How a setting is written in a TOML file; variables and flags are always text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A string.
+    /// A TOML string, in quotes.
     Text,
-    /// An integer.
+    /// A TOML integer, without quotes.
     Number,
     /// `true` or `false`.
     Boolean,
@@ -40,7 +40,7 @@ pub struct Setting {
     pub file_flag: &'static str,
     /// The default as text; empty where there is none.
     pub default: &'static str,
-    /// How it is written.
+    /// The TOML type of the value.
     pub kind: Kind,
     /// The field's doc comment.
     pub doc: &'static str,
@@ -49,21 +49,21 @@ pub struct Setting {
 /// A component: a section of the file.
 #[derive(Clone, Copy, Debug)]
 pub struct Section {
-    /// Its name in the file.
+    /// The section's name in the file.
     pub name: &'static str,
     /// The struct's doc comment.
     pub doc: &'static str,
-    /// Its settings.
+    /// The settings that the section may hold.
     pub settings: &'static [Setting],
 }
 
 /// A type that a setting may have.
 pub(super) trait Value: Sized {
-    /// How it is written.
+    /// The TOML type of the value.
     const KIND: Kind;
     /// Reads the text; the error completes "… is".
     fn parse(text: &str) -> Result<Self, String>;
-    /// What it is where nothing was given and there is no default.
+    /// Returns the value where nothing was given and there is no default.
     fn absent() -> Option<Self> {
         None
     }

@@ -12,14 +12,11 @@ use super::{SECTIONS, settings};
 
 /// Variables of the command line and of `dev`, which are no settings of a node.
 pub(super) const OTHER_VARIABLES: &[&str] =
-    &["PEAT_CONFIG", "PEAT_URL", "PEAT_CA", crate::dev::DIE_WITH_PARENT];
+    &["PEAT_CONFIG", "PEAT_URL", "PEAT_CA", "PEAT_UI", crate::parent::DIE_WITH_PARENT];
 
 /// Variables (by prefix) of features that this build doesn't have.
-const MISSING_FEATURES: &[(&str, &str)] = &[
-    ("PEAT_STORAGE_", "postgres-storage"),
-    ("PEAT_INGRESS_NATS_", "ingress"),
-    ("PEAT_UI_DIR", "ui"),
-];
+const MISSING_FEATURES: &[(&str, &str)] =
+    &[("PEAT_STORAGE_", "postgres-storage"), ("PEAT_INGRESS_NATS_", "ingress")];
 
 /// Reads the file: weakest source. Problems name the key's path.
 pub(super) fn read_file(given: &mut Given, path: &Path, text: &str) {

@@ -333,7 +333,7 @@ fn the_settings_of_key_providers_belong_together() {
     let alias = "arn:aws:kms:eu-central-1:111122223333:alias/peat";
     refused(Planted::default().variable("PEAT_KMS_KEY_ARN", alias), "an alias");
     assert!(vault("PEAT_VAULT_ADDR", "http://127.0.0.1:8200").load().is_ok());
-    // Both are there while a cluster moves; the provider that is named is the one to move to.
+    // Both providers are configured during a move, and `PEAT_KEY_PROVIDER` names the target.
     let moving = vault("PEAT_KMS_KEY_ARN", ARN).variable("PEAT_KEY_PROVIDER", "vault");
     assert_eq!(moving.load().unwrap().keys.provider(), "vault");
 }

@@ -1,12 +1,14 @@
-//! What all HTTP clients of this product have in common: whom they believe, and through which proxy they go.
+//! What all HTTP clients of this product have in common: trusted authorities and proxies.
 //!
 //! ```text
 //!   request ──► on this machine, or in NO_PROXY? ──► directly ──┐
 //!                          └── no ──► http_proxy, https_proxy ──┴──► TLS: trust
 //! ```
 //!
-//! Webhooks are an exception: they go to addresses that tenants name, and through `PEAT_WEBHOOK_PROXY` only.
+//! Webhooks are an exception: they go to addresses that tenants name, and through `PEAT_WEBHOOK_PROXY` only. The
+//! identity providers of tenants are asked directly while `guard` must see their addresses.
 
+pub(crate) mod guard;
 pub(crate) mod proxy;
 pub(crate) mod public;
 pub(crate) mod trust;
@@ -14,10 +16,10 @@ pub(crate) mod trust;
 use reqwest::ClientBuilder;
 use rustls::pki_types::CertificateDer;
 
-use crate::config::{Environment, Process};
+use crate::environment::{Environment, Process};
 
-/// Begins a client. `authorities` are the only ones that may sign the servers' certificates; without them it is those that
-/// this machine trusts.
+/// Begins a client. `authorities` are the only ones that may sign the servers' certificates; `None`
+/// means the authorities that this machine trusts.
 ///
 /// # Errors
 /// A variable names a proxy that is none.
@@ -27,7 +29,8 @@ pub(crate) fn builder(
     let proxies = proxy::read(&Process.variables())?;
     let client = reqwest::Client::builder()
         .tls_backend_preconfigured(trust::settings(authorities))
-        // Else it would read the variables itself, and send what is for this machine to a proxy.
+        // Otherwise reqwest would read the variables itself, and send requests for this machine to
+        // a proxy.
         .no_proxy();
     Ok(proxies.into_iter().fold(client, ClientBuilder::proxy))
 }

@@ -1,6 +1,6 @@
-//! Through which proxy a request goes: as curl decides it by `http_proxy`, `https_proxy`, `all_proxy` and `no_proxy`, in
-//! small letters or capitals. Whatever they say, this machine is asked directly: a proxy elsewhere would look for the gateway
-//! on its own machine, and get the administrator's token.
+//! Chooses a request's proxy as curl does, by `http_proxy`, `https_proxy`, `all_proxy` and
+//! `no_proxy` in either case. Requests to this machine never use a proxy: a remote proxy would look
+//! for the gateway on its own machine, and get the administrator's token.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,7 +14,7 @@ const OWN: &str = "localhost,localhost.,127.0.0.0/8,0.0.0.0,::1,::,::ffff:7f00:0
 /// Reads the proxies that the environment names.
 ///
 /// # Errors
-/// One is no URL; the text doesn't show it, for it may hold a password.
+/// A variable is no URL. The message leaves out the value, which may hold a password.
 pub(crate) fn read(variables: &BTreeMap<String, String>) -> Result<Vec<Proxy>, String> {
     let direct = NoProxy::from_string(&direct(value(variables, "no_proxy").unwrap_or_default()));
     let mut proxies = Vec::new();
@@ -27,7 +27,8 @@ pub(crate) fn read(variables: &BTreeMap<String, String>) -> Result<Vec<Proxy>, S
     Ok(proxies)
 }
 
-/// Returns the proxy for HTTPS and the list of those that are asked directly, for clients that take them so.
+/// Returns the proxy for HTTPS and the hosts that bypass it, for clients that are configured with
+/// this pair.
 ///
 /// # Errors
 /// As [`read`].
@@ -44,7 +45,7 @@ pub(crate) fn for_https(
 /// directly, this machine's own among them: a proxy for webhooks may well stand in front of other receivers.
 ///
 /// # Errors
-/// The text is no URL; the message doesn't show it, for it may hold a password.
+/// The text is no URL. The message leaves out the text, which may hold a password.
 #[cfg(feature = "webhook")]
 pub(crate) fn for_webhooks(
     text: &str,
@@ -87,7 +88,7 @@ fn url(text: &str) -> Option<Url> {
     url.ok().filter(Url::has_host)
 }
 
-/// Returns the list of those that are asked directly, as the client takes it.
+/// Returns the hosts that bypass the proxy, in the client's syntax.
 fn direct(list: &str) -> String {
     OWN.to_owned() + &listed(list)
 }
@@ -132,7 +133,7 @@ mod tests {
         given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
 
-    /// Serves this answer to everybody who comes, as a host or as a proxy.
+    /// Serves this answer to every client, as a host or as a proxy.
     async fn serve(answer: &'static str) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

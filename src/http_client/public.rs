@@ -1,5 +1,6 @@
-//! Which addresses belong to the public internet: the only ones that a tenant's webhook may reach, unless the operator
-//! allows more. Requests to others would come out of the network that the gateway stands in.
+//! Tells public addresses from private addresses. A tenant's webhook may reach only public
+//! addresses unless the operator allows more, because requests come from inside the gateway's
+//! network.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -15,8 +16,7 @@ pub(crate) fn is_public(address: IpAddr) -> bool {
     }
 }
 
-/// Returns the IPv4 address that an IPv6 one leads to: as sockets map it, or through NAT64 (RFC 6052), by which hosts
-/// without IPv4 reach all of it.
+/// Returns the IPv4 address embedded in an IPv4-mapped or NAT64 (RFC 6052) address.
 fn carried(address: Ipv6Addr) -> Option<Ipv4Addr> {
     let [a, b, c, d, e, f, high, low] = address.segments();
     let is_nat64 = [a, b, c, d, e, f] == [0x64, 0xff9b, 0, 0, 0, 0];

@@ -1,4 +1,4 @@
-//! Whose certificates clients believe.
+//! Which server certificates this product's TLS clients trust.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, UNIX_EPOCH};
@@ -11,11 +11,23 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// Returns the TLS settings of a client. `given` are the only certificates that it believes, and what they have signed;
-/// without them it is the authorities of this machine.
+/// Returns a client's TLS settings. The client trusts only the `given` certificates and what they
+/// have signed; with `None`, this machine's authorities.
 pub(crate) fn settings(given: Option<Vec<CertificateDer<'static>>>) -> ClientConfig {
+    build(given, true)
+}
+
+/// Returns the TLS settings of a client that asks the node beside it, and has read the node's own certificate file.
+/// The server must show a certificate of that file and prove that it has the key. The certificate's names don't count,
+/// because they seldom include loopback.
+pub(crate) fn pinned(chain: Vec<CertificateDer<'static>>) -> ClientConfig {
+    build(Some(chain), false)
+}
+
+fn build(given: Option<Vec<CertificateDer<'static>>>, by_name: bool) -> ClientConfig {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let verifier = Verifier { provider: provider.clone(), given, authorities: OnceLock::new() };
+    let verifier =
+        Verifier { provider: provider.clone(), given, by_name, authorities: OnceLock::new() };
     let mut settings = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("this provider speaks the default versions")
@@ -31,7 +43,9 @@ pub(crate) fn settings(given: Option<Vec<CertificateDer<'static>>>) -> ClientCon
 struct Verifier {
     provider: Arc<CryptoProvider>,
     given: Option<Vec<CertificateDer<'static>>>,
-    /// Read by the first handshake: who speaks no TLS needs none, and minimal images have none.
+    /// Whether names and authorities are checked; else only the given certificates themselves are believed.
+    by_name: bool,
+    /// Read by the first handshake: a client without TLS needs none, and minimal images have none.
     authorities: OnceLock<Result<Arc<WebPkiServerVerifier>, String>>,
 }
 
@@ -82,6 +96,12 @@ impl ServerCertVerifier for Verifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        if !self.by_name {
+            let is_pinned = self.given.iter().flatten().any(|given| given == shown);
+            let other =
+                || Error::General("the node doesn't show the certificate of PEAT_TLS_CERT".into());
+            return is_pinned.then(ServerCertVerified::assertion).ok_or_else(other);
+        }
         let verified = self.authorities()?.verify_server_cert(shown, between, name, ocsp, now);
         match verified {
             Err(_) if self.is_given(shown, name, now) => Ok(ServerCertVerified::assertion()),
@@ -122,7 +142,7 @@ mod tests {
 
     use super::*;
 
-    /// A certificate as `openssl req -x509` makes it: one that signed itself and may sign others.
+    /// Returns a self-signed CA certificate, like the output of `openssl req -x509`.
     fn usual(name: &str, until_year: i32) -> CertificateDer<'static> {
         let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -135,7 +155,7 @@ mod tests {
         shown: &CertificateDer<'_>,
     ) -> Result<(), Error> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let verifier = Verifier { provider, given, authorities: OnceLock::new() };
+        let verifier = Verifier { provider, given, by_name: true, authorities: OnceLock::new() };
         let name = ServerName::try_from("gw.example").unwrap();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
         let now = UnixTime::since_unix_epoch(Duration::from_secs(now.as_secs()));

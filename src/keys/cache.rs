@@ -1,4 +1,4 @@
-//! Data keys that a provider has unwrapped, kept for a while so that not every use asks it again.
+//! A cache of unwrapped data keys, which saves a request to the provider at each use.
 //!
 //! ```text
 //!   0 ─────────────── 10 min ───────────────────────── 24 h
@@ -14,30 +14,30 @@ use prometheus::IntGauge;
 use zeroize::Zeroizing;
 
 use super::envelope::KEY_BYTES;
-use super::key::Trouble;
+use super::trouble::Trouble;
 
-/// Most data keys; the oldest goes when another comes.
+/// Most cached data keys. At the limit the oldest is evicted.
 pub(super) const DATA_KEYS_MAX: usize = 4_096;
-/// How long a data key is used without asking its provider: so late does a node notice that a key was
-/// taken away from it.
+/// How long a cached data key is used without asking its provider. A node may take this long to
+/// notice a withdrawn key.
 pub(super) const DATA_KEY_AGE_MAX: Duration = Duration::from_secs(10 * 60);
-/// How long it is used while its provider doesn't answer.
+/// How long a data key is used while its provider doesn't answer.
 const DATA_KEY_OUTAGE_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// What names a data key: a hash of its wrapped form and of what it is bound to.
+/// Identifies a data key by a hash of its wrapped form and its binding.
 pub(super) type Id = [u8; 32];
 
-/// A data key. Wiped when it goes.
+/// A data key, wiped from memory when dropped.
 pub(super) type DataKey = Zeroizing<[u8; KEY_BYTES]>;
 
-/// The data keys that are at hand.
+/// The cache of unwrapped data keys.
 pub(super) struct DataKeys {
     entries: Mutex<HashMap<Id, (DataKey, Instant)>>,
     count: IntGauge,
 }
 
 impl DataKeys {
-    /// Begins with none; `count` shows how many there are.
+    /// Creates an empty cache, whose size the gauge `count` shows.
     pub(super) fn new(count: IntGauge) -> Self {
         Self { entries: Mutex::default(), count }
     }
@@ -60,11 +60,11 @@ impl DataKeys {
         self.show(&entries);
     }
 
-    /// Returns a data key that may be used although its provider has just failed like this.
+    /// Returns a cached data key, if the kind of the provider's failure allows its use.
     pub(super) fn during(&self, trouble: &Trouble, id: &Id) -> Option<DataKey> {
         match trouble {
             Trouble::Unavailable(_) => self.get(id, DATA_KEY_OUTAGE_AGE_MAX),
-            // Who takes a key away from this node means what it has opened before, too.
+            // A key that the provider has withdrawn must not live on in cached data keys.
             Trouble::Denied(_) => None,
             Trouble::Refused(_) => {
                 self.forget(id);
@@ -73,14 +73,14 @@ impl DataKeys {
         }
     }
 
-    /// Forgets one that the provider refuses now.
+    /// Forgets a data key that the provider refuses now.
     fn forget(&self, id: &Id) {
         let mut entries = self.lock();
         entries.remove(id);
         self.show(&entries);
     }
 
-    /// Forgets all that are too old for any use.
+    /// Evicts the data keys that are too old even for an outage.
     pub(super) fn forget_old(&self) {
         let mut entries = self.lock();
         entries.retain(|_, (_, since)| since.elapsed() <= DATA_KEY_OUTAGE_AGE_MAX);

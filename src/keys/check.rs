@@ -1,16 +1,16 @@
 //! The cluster's key check: a known text, sealed, that every node opens before it seals anything.
 //!
-//! It shows a wrong key at once, and which key seals: the one that sealed it.
+//! The check shows a wrong key at once. The key that sealed the check is the cluster's sealing key.
 
 use peat_gateway_state::{ReadError, Reader, keys, query};
 
 use super::ring::sealed_with;
 use super::{Binding, KeyError, Keyring, SecretKind};
 
-/// What is sealed.
+/// The known plaintext of the key check.
 pub const KEY_CHECK_TEXT: &[u8] = b"peat-gateway key check";
 
-/// What it is bound to.
+/// Returns the binding under which the key check is sealed.
 pub fn key_check_binding(seal_domain: [u8; 16]) -> Binding<'static> {
     Binding { seal_domain, org: "", kind: SecretKind::KeyCheck, record: "cluster", version: 1 }
 }
@@ -18,11 +18,12 @@ pub fn key_check_binding(seal_domain: [u8; 16]) -> Binding<'static> {
 /// Secrets that are sealed with a key that a node doesn't have.
 #[derive(Debug)]
 pub struct Lacking {
-    /// What opening the first of them says.
+    /// The error that opening the first such secret gave.
     pub first: KeyError,
-    /// How many there are.
+    /// The number of secrets that this node can't open.
     pub secrets: u64,
-    /// Whether they are to be moved to the cluster's key yet: until then every node needs the old one.
+    /// Whether a re-wrap has yet to move the secrets to the cluster's key. Until then every node
+    /// needs the old key.
     pub is_moving: bool,
 }
 
@@ -62,7 +63,7 @@ pub async fn pass(
     seal_domain: [u8; 16],
     key_check: &[u8],
 ) -> Result<(), KeyError> {
-    // Even where the provider doesn't answer now: nothing may be sealed with another key.
+    // Activate the key even if its provider is down, so that nothing is sealed with another key.
     keyring.activate(key_check);
     let binding = key_check_binding(seal_domain);
     if keyring.open(&binding, key_check).await?.as_slice() == KEY_CHECK_TEXT {

@@ -46,7 +46,7 @@ pub enum Fault {
     /// The bytes are no envelope.
     #[error("it is no envelope")]
     NotAnEnvelope,
-    /// It ends too early.
+    /// The envelope ends inside a field.
     #[error("it is truncated")]
     Truncated,
     /// A version that this path doesn't read.
@@ -58,7 +58,7 @@ pub enum Fault {
     /// The data key doesn't unwrap.
     #[error("its data key doesn't open: it is damaged, or belongs to another record or cluster")]
     DataKey,
-    /// The data key isn't the one that it was sealed with.
+    /// The envelope was sealed with another data key.
     #[error("its data key isn't the one that it was sealed with")]
     Commitment,
     /// The ciphertext doesn't open.
@@ -69,15 +69,15 @@ pub enum Fault {
 /// A version 2 envelope, taken apart; borrows from its bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Envelope<'a> {
-    /// Who wrapped the data key.
+    /// The number of the provider that wrapped the data key.
     pub provider: u8,
-    /// With which key.
+    /// The provider's id of the key that wrapped the data key.
     pub key_id: &'a [u8],
-    /// What the provider made of the data key.
+    /// The data key as the provider wrapped it.
     pub wrapped_key: &'a [u8],
     /// The ciphertext's nonce.
     pub nonce: &'a [u8; NONCE_BYTES],
-    /// What the data key must commit to.
+    /// The commitment that the unwrapped data key must match.
     pub commitment: &'a [u8; KEY_BYTES],
     /// The ciphertext with its tag.
     pub ciphertext: &'a [u8],
@@ -91,7 +91,7 @@ pub(super) struct Wrapped<'a> {
 }
 
 impl<'a> Envelope<'a> {
-    /// Takes an envelope apart. Checks its form only.
+    /// Parses an envelope, checking only its structure.
     ///
     /// # Errors
     /// Says what is wrong with the form.
@@ -117,7 +117,7 @@ impl<'a> Envelope<'a> {
         Ok(Self { provider, key_id, wrapped_key, nonce, commitment, ciphertext })
     }
 
-    /// Returns the bytes.
+    /// Encodes the envelope for storage.
     ///
     /// # Panics
     /// A key id of more than 255 bytes or a wrapped key of more than 65 535: providers make neither.
@@ -178,14 +178,14 @@ impl<'a> Envelope<'a> {
 ///   "PENV" │ 1 │ u16 LE n │ wrapped data key (n) │ nonce (12) │ ciphertext │ tag (16)
 /// ```
 pub(super) struct EnvelopeV1<'a> {
-    /// What the provider made of the data key.
+    /// The data key as the provider wrapped it.
     pub(super) wrapped_key: &'a [u8],
     nonce: &'a [u8; NONCE_BYTES],
     ciphertext: &'a [u8],
 }
 
 impl<'a> EnvelopeV1<'a> {
-    /// Takes an envelope apart. Checks its form only.
+    /// Parses an envelope, checking only its structure.
     pub(super) fn parse(bytes: &'a [u8]) -> Result<Self, Fault> {
         let rest = bytes.strip_prefix(MAGIC).ok_or(Fault::NotAnEnvelope)?;
         let (&version, rest) = rest.split_first().ok_or(Fault::Truncated)?;
@@ -199,7 +199,8 @@ impl<'a> EnvelopeV1<'a> {
         Ok(Self { wrapped_key, nonce, ciphertext })
     }
 
-    /// Who wrapped the data key. The envelope doesn't say it, but each provider's wrap has a form of its own.
+    /// Returns the provider that wrapped the data key. Version 1 doesn't name the provider, but
+    /// each provider's wrap has a form of its own.
     pub(super) fn provider(&self) -> u8 {
         if self.wrapped_key.starts_with(b"vault:") {
             PROVIDER_VAULT
@@ -216,7 +217,7 @@ impl<'a> EnvelopeV1<'a> {
     }
 }
 
-/// What a data key commits to.
+/// Derives the commitment of a data key.
 pub(super) fn commitment(data_key: &[u8; KEY_BYTES]) -> [u8; KEY_BYTES] {
     derive(data_key, None, &[b"peat-gateway/envelope/2/commit"])
 }
@@ -232,7 +233,7 @@ pub(super) fn wrap_context(provider: u8, key_id: &[u8], binding: &[u8]) -> Vec<u
     [MAGIC.as_slice(), &[VERSION, provider], &key_id_bytes, key_id, binding].concat()
 }
 
-/// HKDF-SHA256 to 32 bytes.
+/// Derives `N` bytes with HKDF-SHA256.
 pub(super) fn derive<const N: usize>(key: &[u8], salt: Option<&[u8]>, info: &[&[u8]]) -> [u8; N] {
     let mut derived = [0; N];
     Hkdf::<Sha256>::new(salt, key)
@@ -241,7 +242,7 @@ pub(super) fn derive<const N: usize>(key: &[u8], salt: Option<&[u8]>, info: &[&[
     derived
 }
 
-/// AES-256-GCM; the tag follows the ciphertext.
+/// Encrypts with AES-256-GCM, and appends the tag to the ciphertext.
 pub(super) fn encrypt(
     key: &[u8; KEY_BYTES],
     nonce: &[u8; NONCE_BYTES],
@@ -253,14 +254,14 @@ pub(super) fn encrypt(
         .expect("secrets are far below the limit of GCM")
 }
 
-/// The reverse of [`encrypt`]; `None` where anything differs.
+/// Reverses [`encrypt`]; `None` if authentication fails.
 pub(super) fn decrypt(
     key: &[u8; KEY_BYTES],
     nonce: &[u8; NONCE_BYTES],
     ciphertext: &[u8],
     context: &[u8],
 ) -> Option<Zeroizing<Vec<u8>>> {
-    // In place, so that no plaintext is left behind in a buffer that nobody wipes.
+    // Decrypt in place, so that no plaintext is left in a buffer that isn't wiped.
     let mut buffer = Zeroizing::new(ciphertext.to_vec());
     Aes256Gcm::new(key.into())
         .decrypt_in_place(&Nonce::from(*nonce), context, &mut *buffer)

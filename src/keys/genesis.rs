@@ -7,11 +7,13 @@ use super::{Binding, KeyError, Keyring};
 impl Keyring {
     /// Opens a formation's genesis, and checks that it is of the formation's mesh.
     ///
-    /// A formation that was deleted and made again under the same name has all that an envelope is bound to again, the
-    /// record version included: the old genesis would open in the new one's place.
+    /// A formation that is deleted and created again under the same name has the same binding,
+    /// including the record version. Without this check, the old genesis would open in place of the
+    /// new one.
     ///
     /// # Errors
-    /// See [`KeyError`]. `Refused` also where it is another mesh's: somebody has changed the stored data.
+    /// See [`KeyError`]. `Refused` also where the genesis belongs to another mesh, which means that
+    /// the stored data was altered.
     pub async fn open_genesis(
         &self,
         binding: &Binding<'_>,

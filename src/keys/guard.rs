@@ -1,5 +1,4 @@
-//! What stands between this node and a key provider in the network: a bound of time, a pause after a failure,
-//! and what is measured.
+//! Guards requests to a remote key provider with a timeout, a circuit breaker and metrics.
 //!
 //! ```text
 //!   answers ──failure──► pause ──over──► one request tries ──► answers
@@ -17,7 +16,7 @@ use prometheus::{
 };
 use tracing::{info, warn};
 
-use super::key::Trouble;
+use super::trouble::Trouble;
 
 /// How long a provider may take for one answer, a login included; then it counts as unreachable.
 pub(super) const PROVIDER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -28,20 +27,20 @@ pub(super) const LOG_IN: &str = "log in";
 /// Upper bounds of the duration histogram, seconds.
 const DURATION_BUCKETS_SECONDS: &[f64] = &[0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 3.0];
 
-/// What is measured about key providers.
+/// The metrics of key providers.
 #[derive(Clone)]
 pub(super) struct Metrics {
     requests: IntCounterVec,
     durations: HistogramVec,
     available: IntGaugeVec,
-    /// Data keys at hand.
+    /// The number of cached data keys.
     pub(super) data_keys: IntGauge,
-    /// Uses of a data key that was at hand.
+    /// Uses of a cached data key.
     pub(super) data_keys_used: IntCounter,
 }
 
 impl Metrics {
-    /// Makes them; nobody sees them before [`Metrics::register`].
+    /// Creates the metrics, which no scraper sees before [`Metrics::register`].
     pub(super) fn new() -> Self {
         let opts = |name: &str, help: &str| Opts::new(name, help);
         Self {
@@ -77,7 +76,7 @@ impl Metrics {
         }
     }
 
-    /// Shows them.
+    /// Adds the metrics to the registry that `/metrics` shows.
     pub(super) fn register(&self, registry: &Registry) {
         let collectors: [Box<dyn Collector>; 5] = [
             Box::new(self.requests.clone()),
@@ -94,15 +93,15 @@ impl Metrics {
     }
 }
 
-/// Since when a provider fails.
+/// The state of a provider's current outage.
 struct Failing {
     since: Instant,
     trouble: Trouble,
-    /// Before this moment nobody tries.
+    /// The earliest time for the next request.
     next: Instant,
 }
 
-/// Guards one provider.
+/// The timeout and circuit breaker of one provider.
 pub(super) struct Guard {
     key: String,
     failing: Mutex<Option<Failing>>,
@@ -110,13 +109,13 @@ pub(super) struct Guard {
 }
 
 impl Guard {
-    /// Begins; `key` names the provider's key in metrics and logs.
+    /// Creates a guard; `key` names the provider's key in metrics and logs.
     pub(super) fn new(key: String, metrics: Metrics) -> Self {
         metrics.available.with_label_values(&[&key]).set(1);
         Self { key, failing: Mutex::default(), metrics }
     }
 
-    /// Returns what is wrong with the provider, `None` while it answers.
+    /// Returns the provider's current failure, if any.
     pub(super) fn problem(&self) -> Option<String> {
         let failing = self.lock();
         let Failing { since, trouble, .. } = failing.as_ref()?;
@@ -132,7 +131,8 @@ impl Guard {
         })
     }
 
-    /// Asks the provider, for at most [`PROVIDER_TIMEOUT`]; refuses at once while it is left alone.
+    /// Asks the provider, for at most [`PROVIDER_TIMEOUT`]. Fails at once during the pause after a
+    /// failure.
     pub(super) async fn ask<T>(
         &self,
         operation: &'static str,
@@ -162,14 +162,14 @@ impl Guard {
             .observe(began.elapsed().as_secs_f64());
         match &answer {
             Err(trouble @ (Trouble::Unavailable(_) | Trouble::Denied(_))) => self.failed(trouble),
-            // Who may log in may not use the key for that.
+            // A successful login doesn't show that the key may be used again.
             Ok(_) if operation == LOG_IN && self.is_denied() => {}
             _ => self.answered(),
         }
         answer
     }
 
-    /// Why nobody asks now; else the caller is the one who tries.
+    /// Returns why the provider isn't asked now; with `None` the caller may try.
     fn left_alone(&self) -> Option<Trouble> {
         let mut failing = self.lock();
         let failing = failing.as_mut()?;
@@ -183,7 +183,7 @@ impl Guard {
                 }
             });
         }
-        // Others are refused until this try has ended, or could have.
+        // Other requests are refused until this attempt has ended or timed out.
         failing.next = now + PROVIDER_TIMEOUT + PROVIDER_PAUSE;
         None
     }

@@ -1,4 +1,4 @@
-//! One key of this node: who wraps data keys with it, and how it is named.
+//! One key of this node: its provider and its name.
 
 #[cfg(any(feature = "vault", feature = "aws-kms"))]
 use futures_util::{FutureExt, future::BoxFuture};
@@ -13,42 +13,31 @@ use super::kms::KmsKey;
 use super::local::{self, Local};
 #[cfg(feature = "vault")]
 use super::transit::TransitKey;
+use super::trouble::Trouble;
 
 /// The name of the key that seals nothing.
 pub(super) const PLAINTEXT: &str = "plaintext";
 
-/// A provider doesn't wrap or unwrap.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Trouble {
-    /// It doesn't answer, or not now.
-    Unavailable(String),
-    /// It answers that this can't be opened with this key.
-    Refused(String),
-    /// It answers that this node may not use the key: disabled, deleted or forbidden. That is no outage, during which
-    /// what was opened before may go on.
-    Denied(String),
-}
-
-/// Who wraps data keys.
+/// The service or local key that wraps data keys.
 pub(super) enum Provider {
-    /// Nobody: secrets stand in clear.
+    /// No provider: secrets are stored unencrypted.
     Plaintext,
-    /// This node itself.
+    /// A key-encryption key that this node holds itself.
     Local(Local),
     /// Vault or OpenBao.
     #[cfg(feature = "vault")]
     Vault(TransitKey),
-    /// AWS.
+    /// A key in AWS KMS.
     #[cfg(feature = "aws-kms")]
     AwsKms(KmsKey),
 }
 
-/// One key.
+/// A key that wraps data keys, under the name that the cluster knows it by.
 pub(super) struct Key {
     pub(super) provider: Provider,
     /// `plaintext`, or provider and id: `local:83f1…`, `vault:transit/peat-gateway`, `aws-kms:arn:aws:kms:…`.
     pub(super) name: String,
-    /// For a provider in the network.
+    /// The guard of a remote provider; `None` for other providers.
     pub(super) guard: Option<Guard>,
 }
 
@@ -80,7 +69,7 @@ impl Key {
         }
     }
 
-    /// What names the key at its provider; empty for `plaintext`.
+    /// Returns the key's id at its provider; empty for `plaintext`.
     pub(super) fn id(&self) -> &str {
         match &self.provider {
             Provider::Plaintext => "",
@@ -212,7 +201,8 @@ impl Key {
         }
     }
 
-    /// Requests are boxed: they are large, and few.
+    /// Runs a request under the provider's guard, if there is one. Requests are large and few, so
+    /// they are boxed.
     #[cfg(any(feature = "vault", feature = "aws-kms"))]
     async fn guarded<T>(
         &self,

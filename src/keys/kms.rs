@@ -1,9 +1,9 @@
 //! A key of AWS KMS.
 //!
-//! Credentials, endpoint and proxy come from where all of AWS' tools take them: `AWS_*` variables, profiles with SSO or
-//! `credential_process`, web identity, the instance. What a secret is bound to is the request's encryption context, which AWS writes into
-//! CloudTrail in clear: ids only. AWS' own yearly rotation keeps the ARN and opens what older material wrapped,
-//! so nothing is to be re-wrapped after it.
+//! Credentials, endpoint and proxy come from AWS' standard sources: `AWS_*` variables, profiles
+//! with SSO or `credential_process`, web identity, the instance. A secret's binding is the
+//! request's encryption context, which AWS writes into CloudTrail in clear: ids only. AWS' own
+//! yearly rotation keeps the ARN and still opens older wraps, so a rotation needs no re-wrapping.
 
 use std::collections::HashMap;
 
@@ -22,11 +22,11 @@ use zeroize::Zeroizing;
 
 use super::Binding;
 use super::cache::DataKey;
-use super::key::Trouble;
-use crate::config::{Environment, Process};
+use super::trouble::Trouble;
+use crate::environment::{Environment, Process};
 use crate::http_client::proxy;
 
-/// Answers of AWS KMS that are about the key, or what this node may do with it, and not about the service.
+/// Errors of AWS KMS that concern the key or this node's permissions, and not the service's health.
 const DENIED: [&str; 5] = [
     "AccessDeniedException",
     "DisabledException",
@@ -42,7 +42,7 @@ pub struct KmsKey {
 }
 
 impl KmsKey {
-    /// Names a key by its ARN; nothing is asked yet.
+    /// Refers to a key by its ARN, without contacting AWS.
     pub fn new(arn: &str) -> Self {
         Self { arn: arn.to_owned(), client: OnceCell::new() }
     }
@@ -92,7 +92,7 @@ impl KmsKey {
         context: Option<HashMap<String, String>>,
         wrapped_key: &[u8],
     ) -> Result<DataKey, Trouble> {
-        // With the key named, AWS refuses what another key wrapped, instead of looking for that key.
+        // Naming the key makes AWS refuse a data key that another key wrapped.
         let request = self.client().await.decrypt().key_id(&self.arn);
         let request = request.ciphertext_blob(Blob::new(wrapped_key));
         let answer = request.set_encryption_context(context).send().await;
@@ -134,7 +134,7 @@ impl KmsKey {
     }
 }
 
-/// The proxy that the environment names for HTTPS. `config check` has read the variables; a wrong one is said there.
+/// Returns the environment's proxy for HTTPS. Malformed variables are reported by `config check`.
 fn proxy() -> ProxyConfig {
     let named = proxy::for_https(&Process.variables()).ok().flatten();
     let config = named.and_then(|(url, direct)| {

@@ -32,7 +32,7 @@ const KEK_FILE_BYTES_MAX: u64 = 4096;
 #[derive(Clone)]
 pub struct Kek(Zeroizing<[u8; KEY_BYTES]>);
 
-/// The text is no key. Says nothing about what it was.
+/// The text is no key. The error shows nothing of the text.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[error(
     "could not read the key-encryption key: it must be 64 hexadecimal digits, or 32 bytes in base64"
@@ -45,20 +45,20 @@ pub enum KekFileError {
     /// The file system refused.
     #[error("could not {action} the key file {}", path.display())]
     File {
-        /// What was attempted.
+        /// The operation that failed, worded to fit into the error's message.
         action: &'static str,
-        /// Which file.
+        /// The key file that the operation failed on.
         path: PathBuf,
-        /// Why.
+        /// The operating system's error.
         #[source]
         source: std::io::Error,
     },
-    /// It holds no key.
+    /// The file's content is not a key.
     #[error("the key file {} holds no key", path.display())]
     Malformed {
-        /// Which file.
+        /// The key file that was read.
         path: PathBuf,
-        /// Why.
+        /// What is wrong with the content.
         #[source]
         source: NotAKek,
     },
@@ -98,8 +98,8 @@ impl Kek {
         Ok(Self(key))
     }
 
-    /// Reads the key in a file, or makes a key and writes it there (mode 0600, synced) where there is
-    /// no file yet. Returns whether it was made now. Blocks; for start only.
+    /// Reads the key in a file, or makes a key and writes it there (mode 0600, synced) where there
+    /// is no file yet. Returns whether the key is new. Blocks; for start only.
     ///
     /// # Errors
     /// See [`KekFileError`].
@@ -127,7 +127,7 @@ impl Kek {
         }
     }
 
-    /// Reads the key in a file, and has nobody but its owner read it from then on. Blocks; for start only.
+    /// Reads the key in a file, and restricts the file to its owner. Blocks; for start only.
     ///
     /// # Errors
     /// See [`KekFileError`].
@@ -147,8 +147,8 @@ impl Kek {
     }
 }
 
-/// Takes the others' permissions away. Not theirs to refuse a start: Kubernetes gives a volume's group all files again at
-/// each start of a pod with an `fsGroup`.
+/// Removes the permissions of group and others. Wide permissions don't refuse a start, because
+/// Kubernetes restores the group's access at each start of a pod with an `fsGroup`.
 fn close(path: &Path, file: &File, mode: u32) {
     let closed = file.set_permissions(Permissions::from_mode(0o600));
     tracing::warn!(
@@ -165,13 +165,13 @@ impl fmt::Debug for Kek {
     }
 }
 
-/// What one wrap needs of chance.
+/// The random values that one wrap needs.
 pub(super) struct Random {
     pub(super) salt: [u8; SALT_BYTES],
     pub(super) nonce: [u8; NONCE_BYTES],
 }
 
-/// A KEK at work.
+/// Wraps and unwraps data keys with a local key-encryption key.
 pub(super) struct Local {
     kek: Kek,
     key_id: String,
@@ -200,7 +200,7 @@ impl Local {
         [random.salt.as_slice(), &random.nonce, &wrapped].concat()
     }
 
-    /// Unwraps an envelope's data key; it must name this key.
+    /// Unwraps the data key of an envelope that names this key.
     pub(super) fn unwrap(
         &self,
         binding: &[u8],
@@ -225,7 +225,7 @@ impl Local {
     }
 }
 
-/// A data key from what was unwrapped.
+/// Converts decrypted bytes into a data key.
 pub(super) fn data_key(
     opened: Option<Zeroizing<Vec<u8>>>,
 ) -> Result<Zeroizing<[u8; KEY_BYTES]>, Fault> {

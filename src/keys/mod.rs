@@ -14,10 +14,11 @@
 //! * [`ring`]: all keys of this node; the cluster says which of them seals. `genesis`: opening a root of trust.
 //! * [`envelope`]: the bytes, version 2, and the older version 1 that is only read.
 //! * [`local`]: the provider with one key-encryption key on every node.
-//! * `vault`, `transit`: Vault and OpenBao. `kms`: AWS KMS. Both are asked over the network, so that [`guard`]
-//!   bounds how long anybody waits for them, and [`cache`] keeps data keys.
-//! * [`check`]: how a node finds out that it has the cluster's key. [`report`]: how the others learn which it has.
-//! * [`prefetch`]: keeps the data keys that a new leader needs at hand. [`rewrap`]: moves all secrets to another key.
+//! * `vault`, `transit`: Vault and OpenBao. `kms`: AWS KMS. Both are asked over the network, so
+//!   [`guard`] bounds each wait, and [`cache`] keeps data keys.
+//! * [`check`]: verifies that a node has the cluster's key. [`report`]: tells the cluster a node's
+//!   keys.
+//! * [`prefetch`]: keeps the data keys that a new leader needs at hand.
 
 #[cfg_attr(
     not(any(feature = "vault", feature = "aws-kms")),
@@ -39,12 +40,12 @@ pub mod local;
 mod plaintext;
 pub mod prefetch;
 pub mod report;
-pub mod rewrap;
 pub mod ring;
 #[cfg(test)]
 mod tests;
 #[cfg(feature = "vault")]
 mod transit;
+mod trouble;
 #[cfg(feature = "vault")]
 mod vault;
 
@@ -63,14 +64,14 @@ pub use vault::{GivenSecret, Login, Vault, VaultError, VaultSettings};
 /// Most bytes of a secret; a larger one is refused.
 pub const SECRET_BYTES_MAX: usize = 256 << 10;
 
-/// What a sealed secret is bound to: it opens nowhere else.
+/// Identifies the record that a secret is sealed for. An envelope opens only with the same binding.
 #[derive(Clone, Copy, Debug)]
 pub struct Binding<'a> {
     /// The cluster's seal domain, which a restore keeps.
     pub seal_domain: [u8; 16],
-    /// The organisation; empty for the cluster's own.
+    /// The organisation's id; empty for the cluster's own secrets.
     pub org: &'a str,
-    /// What kind of secret.
+    /// The kind of secret that the record holds.
     pub kind: SecretKind,
     /// The record's id within its kind: an app id, a sink id.
     pub record: &'a str,
@@ -96,15 +97,21 @@ impl Binding<'_> {
     }
 }
 
-/// Kinds of secrets.
+/// The kind of a sealed secret, which is part of its binding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SecretKind {
     /// A formation's genesis.
     Genesis,
     /// A sink's credentials (JSON).
     SinkCredentials,
+    /// An identity provider's secret. The platform's providers are bound to the empty organisation.
+    ProviderSecret,
     /// The known plaintext that shows a wrong key at start.
     KeyCheck,
+    /// The Ed25519 key that signs audit checkpoints.
+    AuditKey,
+    /// The credentials with which an audit chain is forwarded (JSON).
+    ForwardingCredentials,
 }
 
 impl SecretKind {
@@ -113,16 +120,22 @@ impl SecretKind {
         match self {
             SecretKind::Genesis => "genesis",
             SecretKind::SinkCredentials => "sink credentials",
+            SecretKind::ProviderSecret => "provider secret",
             SecretKind::KeyCheck => "key check",
+            SecretKind::AuditKey => "audit key",
+            SecretKind::ForwardingCredentials => "forwarding credentials",
         }
     }
 
-    /// The kind of secret that a space holds; `None` for one that isn't among
+    /// The kind of secret that a space holds; `None` for a space that isn't among
     /// [`peat_gateway_state::space::SEALED`].
     pub const fn of(space: Space) -> Option<Self> {
         match space {
             Space::Genesis => Some(SecretKind::Genesis),
             Space::SinkCredentials => Some(SecretKind::SinkCredentials),
+            Space::ProviderSecret => Some(SecretKind::ProviderSecret),
+            Space::AuditKey => Some(SecretKind::AuditKey),
+            Space::ForwardingCredentials => Some(SecretKind::ForwardingCredentials),
             _ => None,
         }
     }
@@ -134,21 +147,21 @@ pub enum KeyError {
     /// The envelope is damaged, or bound to another record, version or cluster.
     #[error("could not open the sealed {kind} of {record}: {reason}")]
     Refused {
-        /// What kind of secret.
+        /// The name of the secret's kind.
         kind: &'static str,
-        /// Which record.
+        /// Names the record whose secret could not be opened.
         record: String,
-        /// What is wrong.
+        /// Why the envelope didn't open.
         reason: String,
     },
-    /// This node has other keys.
+    /// This node lacks the key that sealed the secret.
     #[error(
         "could not open the sealed {kind} of {record}: it was sealed with {sealed_with}, this node has {have}"
     )]
     WrongKey {
-        /// What kind of secret.
+        /// The name of the secret's kind.
         kind: &'static str,
-        /// Which record.
+        /// Names the record whose secret could not be opened.
         record: String,
         /// Name of the key in the envelope.
         sealed_with: String,
@@ -158,7 +171,7 @@ pub enum KeyError {
     /// The secret is larger than [`SECRET_BYTES_MAX`].
     #[error("could not seal a secret of {bytes} bytes: at most {SECRET_BYTES_MAX} are allowed")]
     TooLarge {
-        /// Its size.
+        /// The size of the refused secret.
         bytes: usize,
     },
     /// The key provider doesn't answer; nothing happened.

@@ -1,4 +1,4 @@
-//! The provider that seals nothing: secrets stand in clear, after a hash of what they are bound to.
+//! The provider that seals nothing: secrets are stored unencrypted, after a hash of their binding.
 
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
@@ -6,10 +6,10 @@ use zeroize::Zeroizing;
 
 use super::Binding;
 
-/// First bytes of what it writes; never those of a sealed envelope.
+/// The first bytes of an unsealed secret, with which no sealed envelope begins.
 const MAGIC: &[u8; 5] = b"PRAW\x01";
 
-/// Whether this was written in clear.
+/// Whether a stored secret is unencrypted.
 pub(super) fn is_clear(blob: &[u8]) -> bool {
     blob.starts_with(MAGIC)
 }
@@ -19,7 +19,7 @@ pub(super) fn write(binding: &Binding<'_>, secret: &[u8]) -> Vec<u8> {
     [MAGIC.as_slice(), Sha256::digest(binding.bytes()).as_slice(), secret].concat()
 }
 
-/// Reads it back; the error says what is wrong.
+/// Returns the secret of an unsealed blob after checking its binding; the error says what is wrong.
 pub(super) fn read(binding: &Binding<'_>, blob: &[u8]) -> Result<Zeroizing<Vec<u8>>, &'static str> {
     let rest = blob.strip_prefix(MAGIC).unwrap_or_default();
     let (digest, secret) = rest.split_at_checked(32).ok_or("it is truncated")?;

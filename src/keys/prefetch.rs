@@ -1,10 +1,11 @@
-//! What every node does for its key providers while it runs.
+//! Each node's background work for its key providers.
 //!
-//! * It stays logged in.
-//! * It asks now and then whether the cluster's key still opens, so that an outage is known before somebody
-//!   needs the provider.
-//! * It keeps the data keys of what a leader opens first at hand: formations that are observed, sinks that are
-//!   delivered to. A failover during an outage then goes on without the provider.
+//! * The node stays logged in.
+//! * The node asks now and then whether the cluster's key still opens, so that an outage is known
+//!   before a request needs the provider.
+//! * The node keeps the data keys of what a leader opens first at hand: formations that are
+//!   observed, sinks that are delivered to. A failover during an outage then goes on without the
+//!   provider.
 
 use std::time::Duration;
 
@@ -19,9 +20,9 @@ use super::cache::DATA_KEYS_MAX;
 use super::check::key_check_binding;
 use super::{Binding, KeyError, Keyring, SecretKind};
 
-/// Between two rounds, where nothing changes.
+/// The pause between two rounds, where nothing changes.
 const ROUND_INTERVAL: Duration = Duration::from_secs(20);
-/// Pause before a change leads to another round: a burst of changes is one.
+/// The pause between a change and the next round, so that a burst of changes causes one round.
 const CHANGE_PAUSE: Duration = Duration::from_secs(1);
 
 /// A secret that a leader opens at once.
@@ -33,7 +34,7 @@ struct Needed {
     envelope: Vec<u8>,
 }
 
-/// Runs until it is dropped; does nothing on a node that has all its keys itself.
+/// Keeps logins and data keys fresh until dropped; does nothing on a node with only local keys.
 pub async fn run(handle: Handle, keyring: Keyring) {
     if !keyring.asks_others() {
         return std::future::pending().await;
@@ -77,7 +78,7 @@ async fn round(handle: &Handle, keyring: &Keyring) -> Result<(), String> {
     let mut last = Ok(());
     for Needed { kind, org, record, version, envelope } in &needed {
         let binding = Binding { seal_domain, org, kind: *kind, record, version: *version };
-        // One that can't be opened is not the others' fault.
+        // A secret that can't be opened doesn't stop the others from being fetched.
         if let Err(error) = keyring.keep_warm(&binding, envelope).await {
             last = Err(error.to_string());
         }

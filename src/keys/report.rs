@@ -1,4 +1,5 @@
-//! Tells the cluster which keys this node has, so that nobody begins to seal with one that a node can't open.
+//! Tells the cluster which keys this node has, so that the cluster never seals with a key that some
+//! node lacks.
 
 use std::time::Duration;
 
@@ -14,8 +15,8 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before a report that failed is made again.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// Reports once the cluster is initialised, and again where the cluster has something else. Runs until it is
-/// dropped.
+/// Reports once the cluster is initialised, and again whenever the stored report differs. Runs
+/// until dropped.
 pub async fn run(handle: Handle, keyring: Keyring) {
     let keys = keyring.key_names();
     let mut changes = handle.changes();
@@ -42,7 +43,7 @@ async fn report(handle: &Handle, keys: &[String]) -> Result<(), String> {
     let node = handle.node_id();
     let command = Command::ReportKeys(ReportKeys { node, keys: keys.to_vec() });
     if !query::is_initialized(&handle.local_view()).map_err(|error| error.to_string())? {
-        // The first settings are a change that leads here again.
+        // Writing the first settings triggers another report.
         return Ok(());
     }
     let known = query::node_keys(&handle.local_view()).map_err(|error| error.to_string())?;
@@ -50,7 +51,7 @@ async fn report(handle: &Handle, keys: &[String]) -> Result<(), String> {
         return Ok(());
     }
     let principal = format!("node:{node}");
-    let actor = Actor { principal, source: String::new(), request_id: String::new() };
+    let actor = Actor { principal, source: String::new(), request_id: String::new(), method: None };
     let proposed = handle.propose(&Envelope::new(actor, command), REPORT_TIMEOUT).await;
     match proposed.map_err(|error| error.to_string())? {
         Committed { outcome: Outcome::Refused(refusal), .. } => Err(refusal.detail),

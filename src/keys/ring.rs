@@ -6,8 +6,9 @@
 //!   cluster's key check, sealed with local:83f1… ─────┘              this one seals
 //! ```
 //!
-//! Nodes get a new key one after another; none may seal with it before the last one can open. So it isn't the
-//! configuration that says which key seals, but the cluster: the key with which its key check is sealed.
+//! Nodes get a new key one after another, and no node may seal with the key before all nodes have
+//! it. So the cluster, not the configuration, chooses the sealing key: the key under which the key
+//! check is sealed.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,17 +23,18 @@ use zeroize::Zeroizing;
 use super::cache::{DATA_KEY_AGE_MAX, DataKey, DataKeys, Id};
 use super::envelope::{Envelope, EnvelopeV1, Fault, NONCE_BYTES, Wrapped};
 use super::guard::{Guard, Metrics};
-use super::key::{Key, PLAINTEXT, Provider, Trouble, name_of, provider_name};
+use super::key::{Key, PLAINTEXT, Provider, name_of, provider_name};
 #[cfg(feature = "aws-kms")]
 use super::kms::KmsKey;
 use super::local::{Kek, Local};
 #[cfg(feature = "vault")]
 use super::transit::TransitKey;
+use super::trouble::Trouble;
 use super::{Binding, KeyError, SECRET_BYTES_MAX, plaintext};
 
 /// One key, as the configuration gives it.
 pub enum KeySource {
-    /// Seals nothing. For experiments only: secrets stand in clear on every disk.
+    /// Seals nothing. For experiments only: secrets are unencrypted on every disk.
     Plaintext,
     /// A key-encryption key on this node.
     Local(Kek),
@@ -58,14 +60,15 @@ impl KeySource {
     }
 }
 
-/// Seals and opens. Cheap to clone; `Debug` shows the names of keys only.
+/// Seals and opens secrets with this node's keys. Cheap to clone; `Debug` shows the names of keys
+/// only.
 #[derive(Clone)]
 pub struct Keyring(Arc<Ring>);
 
 struct Ring {
-    /// Never empty. The first is the one that the configuration would seal with.
+    /// Never empty. The first key is the configuration's choice for sealing.
     keys: Vec<Key>,
-    /// The one that seals.
+    /// The position of the key that seals new secrets.
     sealing: AtomicUsize,
     data_keys: DataKeys,
     metrics: Metrics,
@@ -75,7 +78,7 @@ impl Keyring {
     /// Returns a ring of keys; until [`Keyring::activate`] says otherwise the first one seals.
     ///
     /// # Panics
-    /// There is none.
+    /// `sources` is empty.
     pub fn new(sources: Vec<KeySource>) -> Self {
         assert!(!sources.is_empty(), "a ring has at least one key");
         let metrics = Metrics::new();
@@ -94,7 +97,7 @@ impl Keyring {
                 "" => PLAINTEXT.to_owned(),
                 id => format!("{}:{id}", key.provider().0),
             };
-            // The same key twice, as where an old setting was left beside the new one.
+            // A key can be given twice, as when an old setting was left beside its successor.
             if keys.iter().any(|known| known.name == key.name) {
                 continue;
             }
@@ -110,7 +113,8 @@ impl Keyring {
         Self::new(vec![KeySource::Local(kek)])
     }
 
-    /// Returns a ring that seals nothing. For experiments only: secrets stand in clear on every disk.
+    /// Returns a ring that seals nothing. For experiments only: secrets are unencrypted on every
+    /// disk.
     pub fn plaintext() -> Self {
         Self::new(vec![KeySource::Plaintext])
     }
@@ -121,7 +125,7 @@ impl Keyring {
         &self.sealing().name
     }
 
-    /// Returns the names of all keys; the first is the one that the configuration would seal with.
+    /// Returns the names of all keys; the first is the configuration's choice for sealing.
     pub fn key_names(&self) -> Vec<String> {
         self.0.keys.iter().map(|key| key.name.clone()).collect()
     }
@@ -137,14 +141,15 @@ impl Keyring {
         self.0.keys.iter().any(|key| key.guard.is_some())
     }
 
-    /// Shows what is measured about key providers.
+    /// Registers the metrics of key providers, if any provider is remote.
     pub fn register(&self, registry: &Registry) {
         if self.asks_others() {
             self.0.metrics.register(registry);
         }
     }
 
-    /// Seals with the key from now on that sealed the cluster's key check; `false` where this ring doesn't have it.
+    /// Makes the key that sealed the cluster's key check the sealing key; returns `false` if this
+    /// ring lacks that key.
     pub fn activate(&self, key_check: &[u8]) -> bool {
         let name = sealed_with(key_check);
         let Some(at) = self.0.keys.iter().position(|key| Some(&key.name) == name.as_ref()) else {
@@ -165,7 +170,7 @@ impl Keyring {
         self.seal_under(self.sealing(), binding, secret).await
     }
 
-    /// Seals a secret with the key of this name, whichever seals otherwise.
+    /// Seals a secret with the named key instead of the current sealing key.
     ///
     /// # Errors
     /// As [`Keyring::seal`]; `Unavailable` also where this ring has no such key.
@@ -181,7 +186,7 @@ impl Keyring {
     /// Has the provider of a key make a new version of it.
     ///
     /// # Errors
-    /// `Unavailable` where it doesn't answer, or makes none.
+    /// `Unavailable` where the provider doesn't answer, or makes no new version.
     pub async fn rotate(&self, name: &str) -> Result<(), KeyError> {
         self.named(name)?.rotate().await.map_err(|trouble| match trouble {
             Trouble::Unavailable(reason) | Trouble::Refused(reason) | Trouble::Denied(reason) => {
@@ -209,10 +214,11 @@ impl Keyring {
             .map_err(|fault| refused(binding, fault.to_string()))
     }
 
-    /// Returns the same secret under the newest version of the key that seals; `None` where it is that already.
+    /// Re-wraps a secret under the newest version of the sealing key; `None` if the secret already
+    /// uses that version.
     ///
-    /// The secret is opened before, and the new wrap is unwrapped again: what can't be read isn't passed on,
-    /// and what was read can be read afterwards.
+    /// The secret is opened first, and the new wrap is verified by unwrapping. So an unreadable
+    /// secret is never passed on, and a readable secret stays readable.
     ///
     /// # Errors
     /// See [`KeyError`].
@@ -253,8 +259,8 @@ impl Keyring {
         Ok(Some(rewrapped.encode()))
     }
 
-    /// Has the data key of an envelope at hand, no older than half of what is allowed, so that nobody who opens
-    /// it waits for its provider.
+    /// Caches an envelope's data key, refreshing it at half its allowed age, so that opening the
+    /// envelope never waits for the provider.
     ///
     /// # Errors
     /// See [`KeyError`].
@@ -269,7 +275,7 @@ impl Keyring {
         Ok(())
     }
 
-    /// Asks the provider of an envelope's key whether it still opens it, whatever is at hand.
+    /// Asks the provider to unwrap an envelope's data key, bypassing the cache.
     ///
     /// # Errors
     /// See [`KeyError`].
@@ -289,8 +295,8 @@ impl Keyring {
         Ok(())
     }
 
-    /// Keeps this node logged in at all providers, so that a login doesn't end while nobody needs it. Those that
-    /// fail are among [`Keyring::problems`].
+    /// Keeps this node logged in at all providers, so that an idle login doesn't expire. Failed
+    /// logins are among [`Keyring::problems`].
     pub(super) async fn stay_logged_in(&self) {
         for key in &self.0.keys {
             drop(key.stay_logged_in().await);
@@ -299,9 +305,9 @@ impl Keyring {
 
     /// Opens an envelope of version 1, as the earlier single-node gateway wrote it.
     ///
-    /// Such an envelope is bound to nothing, so only an import may call this, on what an operator brought from
-    /// that gateway's own store; `record` is for the error's text. [`Keyring::open`] never falls back
-    /// to it.
+    /// Such an envelope is bound to nothing, so only an import may call this, on data that an
+    /// operator brought from that gateway's own store; `record` is for the error's text.
+    /// [`Keyring::open`] never falls back to this format.
     ///
     /// # Errors
     /// `Refused` for anything but a version 1 envelope under one of this ring's keys; `Unavailable` where its provider
@@ -320,7 +326,7 @@ impl Keyring {
             provider_name(provider)
         ));
         for key in self.0.keys.iter().filter(|key| key.provider().1 == provider) {
-            // It doesn't name its key, so all are tried.
+            // A version 1 envelope doesn't name its key, so all are tried.
             match key.unwrap_v1(parsed.wrapped_key).await {
                 Ok(data_key) => {
                     return parsed.decrypt(&data_key).map_err(|fault| refused(fault.to_string()));
@@ -328,7 +334,7 @@ impl Keyring {
                 Err(Trouble::Unavailable(reason) | Trouble::Denied(reason)) => {
                     failure = KeyError::Unavailable(reason);
                 }
-                // One that doesn't answer may be the right one.
+                // A provider that doesn't answer may have the right key, so its error is kept.
                 Err(Trouble::Refused(_)) if matches!(failure, KeyError::Unavailable(_)) => {}
                 Err(Trouble::Refused(reason)) => failure = refused(reason),
             }
@@ -396,8 +402,8 @@ impl Keyring {
         })
     }
 
-    /// Returns an envelope's data key: from what is at hand, else from the provider, else, while that doesn't
-    /// answer, what was at hand longer ago.
+    /// Returns an envelope's data key from the cache or else the provider. While the provider
+    /// doesn't answer, an expired cache entry is used.
     async fn data_key(
         &self,
         key: &Key,
@@ -427,7 +433,7 @@ impl Keyring {
         }
     }
 
-    /// Keeps a data key whose provider would have to be asked over the network.
+    /// Caches a data key if its provider is remote.
     fn keep(&self, key: &Key, binding: &Binding<'_>, wrapped_key: &[u8], data_key: DataKey) {
         if key.guard.is_some() {
             self.0.data_keys.keep(id(key, binding, wrapped_key), data_key);
@@ -455,7 +461,7 @@ impl Keyring {
     }
 }
 
-/// Returns the name of the key that sealed this; `None` where it is no envelope.
+/// Returns the name of the key that sealed an envelope; `None` for malformed bytes.
 pub fn sealed_with(envelope: &[u8]) -> Option<String> {
     if plaintext::is_clear(envelope) {
         return Some(PLAINTEXT.to_owned());

@@ -92,7 +92,7 @@ async fn an_envelope_opens_in_no_other_place() {
         ("another organisation", Binding { org: "acm", ..here }),
         ("another record", Binding { record: "alph", ..here }),
         ("another kind", Binding { kind: SecretKind::SinkCredentials, ..here }),
-        // The same bytes, split elsewhere: lengths are part of what is bound.
+        // The same bytes, split elsewhere: lengths are part of the binding.
         ("shifted parts", Binding { org: "acmegenesis", record: "", ..here }),
     ];
     for (what, place) in elsewhere {
@@ -164,7 +164,7 @@ async fn a_rewrap_under_another_key_leaves_the_ciphertext() {
     assert_eq!((after.ciphertext, after.nonce), (before.ciphertext, before.nonce));
     assert_eq!(ring(&[2]).open(&binding(), &new).await.unwrap().as_slice(), SECRET);
     assert!(ring(&[1]).open(&binding(), &new).await.is_err());
-    // Until all are moved both open, and what is moved is left alone.
+    // During a rotation old envelopes still open, and new envelopes aren't re-wrapped again.
     assert!(moving.open(&binding(), &old).await.is_ok());
     assert_eq!(moving.rewrap(&binding(), &new).await.unwrap(), None);
 }

@@ -1,9 +1,9 @@
 //! A key of the Transit engine of Vault or OpenBao.
 //!
-//! The key must be a derived one: the server then encrypts with a key that it derives from a context, and the
-//! context is what the secret is bound to. So a wrapped data key opens for its own record only. Such a key is made
-//! by `vault write -f transit/keys/peat-gateway derived=true`. A server ignores the context of a key that isn't
-//! derived, so this is tried before anything is wrapped.
+//! The key must be a derived key: the server then encrypts with a key derived from a context, which
+//! is the secret's binding. So a wrapped data key opens for its own record only. Such a key is made
+//! by `vault write -f transit/keys/peat-gateway derived=true`. A server ignores the context of a
+//! key that isn't derived, so derivation is tested before anything is wrapped.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,7 +19,7 @@ use zeroize::Zeroizing;
 use super::Binding;
 use super::cache::DataKey;
 use super::envelope::{KEY_BYTES, PROVIDER_VAULT, wrap_context};
-use super::key::Trouble;
+use super::trouble::Trouble;
 use super::vault::{Vault, Wiped};
 
 /// A key of the Transit engine.
@@ -64,9 +64,9 @@ struct Decrypted {
 }
 
 impl TransitKey {
-    /// Names a key of a server.
+    /// Refers to a Transit key, without contacting the server.
     pub fn new(vault: Arc<Vault>, mount: &str, name: &str) -> Self {
-        // `vault secrets list` shows it as `transit/`.
+        // `vault secrets list` shows a mount with a trailing slash, as in `transit/`.
         let mount = mount.trim_matches('/');
         let mut id = format!("{mount}/{name}");
         if let Some(namespace) = vault.namespace() {
@@ -126,12 +126,13 @@ impl TransitKey {
         self.vault.post::<Option<Value>>(&path, &nothing).await.map(drop)
     }
 
-    /// Renews the login where it is time.
+    /// Renews the login when due.
     pub(super) async fn stay_logged_in(&self) -> Result<(), Trouble> {
         self.vault.stay_logged_in().await
     }
 
-    /// Tries whether what was encrypted for one context opens for another.
+    /// Checks that the key is derived: a sample encrypted for one context must not decrypt for
+    /// another.
     async fn try_derived(&self) -> Result<(), Trouble> {
         let sample = Zeroizing::new([0; KEY_BYTES]);
         let encrypted = self.encrypt(&STANDARD.encode("one context"), &sample).await?;
@@ -145,7 +146,7 @@ impl TransitKey {
         }
     }
 
-    /// What the server derives the key from, in base64.
+    /// Returns the context from which the server derives the key, in base64.
     fn context(&self, binding: &Binding<'_>) -> String {
         let context = wrap_context(PROVIDER_VAULT, self.id.as_bytes(), &binding.bytes());
         STANDARD.encode(Sha256::digest(context))
@@ -157,7 +158,8 @@ impl TransitKey {
         let answer = self.vault.post(&path, &Encrypt { plaintext, context }).await;
         let Answer { data: Encrypted { ciphertext } } =
             answer.map_err(|trouble| match trouble {
-                // There is nothing yet that could be refused: it is about the key.
+                // Encryption has no ciphertext to refuse, so a refusal means that the key is
+                // unusable.
                 Trouble::Refused(reason) => Trouble::Unavailable(reason),
                 trouble => trouble,
             })?;

@@ -1,11 +1,11 @@
-//! A server of Vault or OpenBao: who this node is there, and requests with a token that is always good.
+//! A client of Vault or OpenBao that logs in and keeps its token valid.
 //!
 //! ```text
 //!   login ──► token, valid for its lease ──► renewed when two thirds are over ──► refused? login again
 //! ```
 //!
-//! A token that is given, and not got by a login, is read from its file again when it is refused: an agent beside
-//! the gateway may have replaced it.
+//! When a configured token is refused, the token's file is read again, because an agent beside the
+//! gateway may have written a new token.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -21,61 +21,63 @@ use tokio::time::sleep;
 use zeroize::Zeroizing;
 
 use super::guard::PROVIDER_TIMEOUT;
-use super::key::Trouble;
-use crate::config::Secret;
+use super::trouble::Trouble;
 use crate::http_client;
+use crate::secret::Secret;
 
 /// Most bytes of an answer; a data key and its wrapped form have a few hundred.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// Pause before a request is sent again to a server that isn't up to date.
 const SYNC_PAUSE: Duration = Duration::from_millis(100);
-/// How long no login is tried against refusals after one was in vain: each leaves a lease behind at the server.
+/// The pause after a new login failed to cure a refusal. Each login leaves a lease behind at the
+/// server.
 const VAIN_LOGIN_PAUSE: Duration = Duration::from_secs(5 * 60);
-/// What the Transit engine says where a key was deleted.
+/// The Transit engine's message for a deleted key.
 const NO_SUCH_KEY: &str = "encryption key not found";
 
 /// Where the server is, and how this node logs in.
 pub struct VaultSettings {
-    /// `https://host:port`.
+    /// The server's base URL, such as `https://host:port`.
     pub address: String,
-    /// The namespace, where there are some.
+    /// The Vault namespace, if the server uses namespaces.
     pub namespace: Option<String>,
-    /// PEM file of the authorities that may sign the server's certificate; without it, those of this machine.
+    /// PEM file of the authorities that may sign the server's certificate; by default this
+    /// machine's authorities.
     pub ca: Option<PathBuf>,
-    /// Who this node is there.
+    /// How this node authenticates at the server.
     pub login: Login,
 }
 
-/// Who this node is at the server.
+/// The ways to authenticate at the server.
 pub enum Login {
-    /// The holder of a token.
+    /// A token from the configuration.
     Token(GivenSecret),
-    /// An AppRole.
+    /// An AppRole login, by role id and secret id.
     AppRole {
         /// Where the method is mounted.
         mount: String,
         /// The role's id.
         role_id: String,
-        /// Its secret id.
+        /// The secret half of the AppRole's credentials.
         secret_id: GivenSecret,
     },
     /// A Kubernetes service account.
     Kubernetes {
         /// Where the method is mounted.
         mount: String,
-        /// The role.
+        /// The Vault role that the service account is bound to.
         role: String,
         /// File with the account's token, which Kubernetes replaces now and then.
         token_file: PathBuf,
     },
 }
 
-/// A secret from the configuration, read again from its file where it came from one.
+/// A secret from the configuration. A secret that came from a file can be read again.
 pub struct GivenSecret {
-    /// As it was at the start.
+    /// The secret as it was read at the start.
     pub text: Zeroizing<String>,
-    /// Its file.
+    /// The file from which a newer secret can be read.
     pub file: Option<PathBuf>,
 }
 
@@ -98,13 +100,13 @@ async fn read(path: &PathBuf) -> Result<Wiped, Trouble> {
     Ok(Wiped(Zeroizing::new(secret.expose().to_owned())))
 }
 
-/// A client of the server can't be made.
+/// Why the Vault client could not be created.
 #[derive(Debug, Error)]
 pub enum VaultError {
     /// The authorities' file can't be used; the text names it.
     #[error("could not read the authorities of Vault's certificate: {0}")]
     Ca(String),
-    /// The environment names a proxy that is none.
+    /// The environment's proxy setting is malformed.
     #[error("could not find out the way to Vault: {0}")]
     Proxy(String),
     /// TLS can't be set up.
@@ -112,26 +114,26 @@ pub enum VaultError {
     Client(#[source] reqwest::Error),
 }
 
-/// The server, as this node sees it.
+/// A client of one Vault or OpenBao server, with its current login.
 pub struct Vault {
     client: Client,
     address: String,
     namespace: Option<String>,
     login: Login,
     session: Mutex<Option<Session>>,
-    /// When a login didn't help against a refusal.
+    /// When a new login last failed to cure a refusal.
     vain_login: Mutex<Option<Instant>>,
 }
 
-/// A token and for how long it is good.
+/// A Vault token with its lease.
 struct Session {
     token: Wiped,
-    /// When to renew it, and when it ends; `None` for a token that doesn't end.
+    /// When the token is renewed, and when it expires; `None` for a token without expiry.
     lease: Option<(Instant, Instant)>,
     renewable: bool,
 }
 
-/// A text in a message that is wiped when it goes.
+/// A text in a message, wiped from memory when dropped.
 #[derive(Clone)]
 pub(super) struct Wiped(pub(super) Zeroizing<String>);
 
@@ -147,7 +149,7 @@ impl Serialize for Wiped {
     }
 }
 
-/// What a login or a renewal gives.
+/// The server's answer to a login or a renewal.
 #[derive(Deserialize)]
 struct Granted {
     auth: Grant,
@@ -160,7 +162,7 @@ struct Grant {
     renewable: bool,
 }
 
-/// What the server knows about a token.
+/// The server's answer to a token lookup.
 #[derive(Deserialize)]
 struct LookedUp {
     data: TokenFacts,
@@ -168,7 +170,7 @@ struct LookedUp {
 
 #[derive(Deserialize)]
 struct TokenFacts {
-    /// Seconds; 0 for one that doesn't end.
+    /// Seconds; 0 for a token without expiry.
     ttl: u64,
     #[serde(default)]
     renewable: bool,
@@ -180,7 +182,7 @@ struct Refusals {
     errors: Vec<String>,
 }
 
-/// What a request came to: an answer, or status and reason.
+/// A decoded answer, or the status and reason of a refusal.
 type Answer<T> = Result<T, (StatusCode, String)>;
 
 impl Session {
@@ -194,7 +196,7 @@ impl Session {
 }
 
 impl Vault {
-    /// Prepares a client; nothing is asked yet. Reads the authorities' file; for start only.
+    /// Creates a client without contacting the server. Reads the authorities' file; for start only.
     ///
     /// # Errors
     /// See [`VaultError`].
@@ -218,7 +220,7 @@ impl Vault {
         })
     }
 
-    /// The namespace.
+    /// Returns the Vault namespace of all requests, if one is configured.
     pub(super) fn namespace(&self) -> Option<&str> {
         self.namespace.as_deref()
     }
@@ -236,7 +238,8 @@ impl Vault {
             self.session.lock().await.take();
             let token = self.token().await?;
             answer = self.send_until_synced(path, &token, body).await?;
-            // Then it isn't the token: a policy is missing, which no login brings.
+            // A refusal right after a login means a missing policy, which another login won't
+            // bring.
             let vain = is_forbidden(&answer).then(Instant::now);
             *self.vain_login.lock().await = vain;
         }
@@ -248,12 +251,13 @@ impl Vault {
         })
     }
 
-    /// Whether a new login may cure a refusal: not where the last one for that reason was in vain a short while ago.
+    /// Whether to try a new login after a refusal; `false` if that recently failed to help.
     async fn may_log_in_again(&self) -> bool {
         self.vain_login.lock().await.is_none_or(|vain| vain.elapsed() >= VAIN_LOGIN_PAUSE)
     }
 
-    /// Posts a request, again while the server that was reached hasn't heard yet of the token's login at another one.
+    /// Posts a request, and retries while the login hasn't been replicated to the server that
+    /// answers.
     async fn send_until_synced<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -265,17 +269,17 @@ impl Vault {
             if !matches!(&answer, Err((StatusCode::PRECONDITION_FAILED, _))) {
                 return Ok(answer);
             }
-            // Whoever asks waits for PROVIDER_TIMEOUT at most.
+            // The caller waits for PROVIDER_TIMEOUT at most.
             sleep(SYNC_PAUSE).await;
         }
     }
 
-    /// Renews the token where it is time, so that it doesn't end while nobody needs it.
+    /// Renews the token when due, so that an unused token doesn't expire.
     pub(super) async fn stay_logged_in(&self) -> Result<(), Trouble> {
         self.token().await.map(drop)
     }
 
-    /// Returns a token that is good.
+    /// Returns a valid token, renewing it or logging in as needed.
     async fn token(&self) -> Result<Wiped, Trouble> {
         let mut session = self.session.lock().await;
         if let Some(known) = session.as_ref() {
@@ -323,8 +327,8 @@ impl Vault {
                 let none: Option<&()> = None;
                 let answer = self.send::<LookedUp>(Method::GET, path, Some(&token), none).await?;
                 let TokenFacts { ttl, renewable } = match answer {
-                    // Only the policy `default` lets a token look at itself. Whether it is good shows when it is used, and
-                    // one that has ended is read from its file again.
+                    // Only the policy `default` lets a token look itself up. The first use shows
+                    // whether the token works, and an expired token is read from its file again.
                     Err((StatusCode::FORBIDDEN, _)) => TokenFacts { ttl: 0, renewable: false },
                     answer => answer.map_err(refused)?.data,
                 };
@@ -346,7 +350,7 @@ impl Vault {
                 (mount, Credentials { role: Some(role), jwt: Some(jwt), ..Credentials::default() })
             }
         };
-        // `vault auth list` shows it as `approle/`, and other commands as `auth/approle`.
+        // `vault auth list` shows a mount as `approle/`, and other commands as `auth/approle`.
         let mount = mount.trim_matches('/');
         let path = format!("auth/{}/login", mount.strip_prefix("auth/").unwrap_or(mount));
         let answer = self.send::<Granted>(Method::POST, &path, None, Some(&body)).await?;
@@ -397,7 +401,7 @@ impl Vault {
     }
 }
 
-/// What happened, without what it led to: `connection refused`.
+/// Returns the message of an error's root cause, such as `connection refused`.
 fn first_cause(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(next) = cause.source() {

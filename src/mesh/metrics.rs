@@ -1,15 +1,16 @@
-//! What the observer counts.
+//! The observer's Prometheus metrics.
 
 use prometheus::{IntCounter, IntGauge, Registry};
 
-/// Counters and gauges `peat_mesh_*`. Made once per process, whatever leads; cheap to clone.
+/// The `peat_mesh_*` counters and gauges. Registered once per process, across changes of leader.
+/// Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     /// Frames received, entries of batches counted singly.
     pub frames: IntCounter,
     /// Frames of kinds that the observer has no use for.
     pub frames_ignored: IntCounter,
-    /// Frames whose payload made no sense.
+    /// Frames with a malformed payload.
     pub frames_malformed: IntCounter,
     /// Changes, snapshots and tombstones that were new to the observer.
     pub changes_observed: IntCounter,
@@ -17,9 +18,9 @@ pub struct Metrics {
     pub changes_journalled: IntCounter,
     /// Events that the cluster had already.
     pub changes_known: IntCounter,
-    /// Whole documents that brought nothing, as their heads told.
+    /// Snapshots that were skipped because their heads were already known.
     pub snapshots_known: IntCounter,
-    /// Answers made.
+    /// Answers to sync messages that the observer has made.
     pub answers: IntCounter,
     /// Times a document was left unanswered: over a quota, too large, or damaged.
     pub documents_unanswered: IntCounter,
@@ -40,10 +41,10 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Makes and registers them.
+    /// Creates the metrics and adds them to the registry.
     ///
     /// # Errors
-    /// They are registered already.
+    /// The registry already has metrics of these names.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let counter = |name: &str, help: &str| -> Result<IntCounter, prometheus::Error> {
             let counter = IntCounter::new(name, help)?;

@@ -9,41 +9,22 @@
 //!                                                               └─► answer, held until committed ──► link
 //! ```
 //!
-//! Only the leader observes, under its epoch. The observer never writes into a mesh: no change, no
-//! tombstone, no snapshot, no question about a document that a node hasn't mentioned. What it answers
-//! is built from the committed state (ADR 0003), so the next leader goes on where this one ended.
+//! Only the leader observes, under its epoch. The observer relays no change, tombstone or snapshot, and asks about no
+//! document that a node hasn't mentioned. Its only writes into a mesh are the gateway's certificate and revocations.
+//! Answers are built from the committed state (ADR 0003), so the next leader goes on where this one ended.
 
-mod access;
-mod admission;
-mod chunks;
-mod compaction;
-mod connection;
-mod credentials;
-mod dialing;
-mod event;
-mod exchange;
+mod answer;
+mod document;
 mod formation;
-mod held;
 mod journal;
-mod latest;
-mod leader_journal;
+mod link;
 mod metrics;
 mod observation;
+mod observer;
 mod organization;
-mod outbox;
-mod peers;
-mod pipeline;
-mod ports;
-mod proposer;
-mod replica;
-mod replicas;
 mod sighting;
 #[cfg(test)]
 mod tests;
-mod troubles;
-mod twins;
-mod vigil;
-mod waiting;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -57,43 +38,26 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::leader::LeaderWork;
-use crate::service::Service;
-use leader_journal::LeaderJournal;
+use journal::leader::LeaderJournal;
+use journal::proposer::Proposer;
 use organization::Organization;
-use proposer::Proposer;
 
+pub use link::peers::{ConnectedPeer, Peers};
+pub use link::ports::Ports;
+pub use link::troubles::Troubles;
 pub use metrics::Metrics;
-pub use peers::{ConnectedPeer, Peers};
-pub use ports::Ports;
-pub use troubles::Troubles;
+pub use observer::Observer;
 
 /// How long closing may take after shutdown; what is left is dropped.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait before the formations are read again after that failed.
 const REREAD_DELAY: Duration = Duration::from_millis(500);
 
-/// What the observer is told by the node's configuration, and where it shows what it does.
-#[derive(Clone)]
-pub struct Settings {
-    /// The gateway's node name in every mesh; its endpoint id is derived from it.
-    pub node_name: String,
-    /// What is counted; registered once per process.
-    pub metrics: Metrics,
-    /// Filled with who is connected, while this node leads.
-    pub peers: Peers,
-    /// Which UDP ports formations had: they get them again when this node leads again.
-    pub ports: Ports,
-    /// Mesh nodes that can't be joined.
-    pub troubles: Troubles,
-    /// Decides about devices that enrol over a mesh, and knows where formations listen.
-    pub service: Service,
-}
-
 /// Observes every active formation until `work.shutdown` is cancelled; returns when all connections closed.
 ///
 /// A formation that can't be observed (its genesis can't be opened, no UDP port is free) is tried again and
 /// holds up no other. Returns within two seconds after shutdown.
-pub async fn run(work: LeaderWork, settings: Settings) {
+pub async fn run(work: LeaderWork, observer: Observer) {
     let mut changes = work.handle.changes();
     let mut organizations: BTreeMap<OrgId, Observed> = BTreeMap::new();
     let mut tasks = JoinSet::new();
@@ -104,7 +68,7 @@ pub async fn run(work: LeaderWork, settings: Settings) {
         if seen != Some(newest) {
             match query::active_formations(&work.handle.local_view()) {
                 Ok(formations) => {
-                    reconcile(&mut organizations, &mut tasks, formations, &work, &settings);
+                    reconcile(&mut organizations, &mut tasks, formations, &work, &observer);
                     seen = Some(newest);
                 }
                 Err(error) => {
@@ -115,7 +79,7 @@ pub async fn run(work: LeaderWork, settings: Settings) {
         }
         tokio::select! {
             () = work.shutdown.cancelled() => break,
-            // Every write moves some counter; only this one is a reason to read.
+            // Every write moves some counter, but only a change of formations needs a new read.
             changed = changes.wait_for(|now| now.formations != newest) => if changed.is_err() { break },
             () = tokio::time::sleep(REREAD_DELAY), if reread => {}
             Some(_) = tasks.join_next() => {}
@@ -142,7 +106,7 @@ fn reconcile(
     tasks: &mut JoinSet<()>,
     formations: Vec<Formation>,
     work: &LeaderWork,
-    settings: &Settings,
+    observer: &Observer,
 ) {
     let mut wanted: BTreeMap<OrgId, Vec<Formation>> = BTreeMap::new();
     for formation in formations {
@@ -170,13 +134,9 @@ fn reconcile(
             proposer: Proposer {
                 org: org.clone(),
                 journal: LeaderJournal { work: work.clone() },
-                metrics: settings.metrics.clone(),
+                metrics: observer.metrics.clone(),
             },
-            node_name: settings.node_name.clone(),
-            peers: settings.peers.clone(),
-            ports: settings.ports.clone(),
-            troubles: settings.troubles.clone(),
-            service: settings.service.clone(),
+            observer: observer.clone(),
         };
         tasks.spawn(organization.run(receiver, close.clone()));
         organizations.insert(org, Observed { formations: sender, close });

@@ -13,32 +13,25 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::compaction;
 use super::formation::{self, Surroundings};
 use super::journal::Journal;
-use super::peers::Peers;
-use super::pipeline::{self, QUEUE_ITEMS_MAX};
-use super::ports::Ports;
-use super::proposer::{Broken, Proposer};
-use super::troubles::Troubles;
-use crate::service::Service;
+use super::journal::compaction;
+use super::journal::pipeline::{self, QUEUE_ITEMS_MAX};
+use super::journal::proposer::{Broken, Proposer};
+use super::observer::Observer;
 
 /// First wait before everything begins again; doubles while it keeps breaking.
 const RESTART_DELAY_MIN: Duration = Duration::from_millis(200);
-/// Longest such wait.
+/// The longest pause before the organisation's observation begins again.
 const RESTART_DELAY_MAX: Duration = Duration::from_secs(5);
 /// How long all tasks may take to close before they are dropped.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// What an organisation's observation needs besides its formations.
+/// The context in which one organisation's formations are observed.
 #[derive(Clone)]
 pub(super) struct Organization<J> {
     pub proposer: Proposer<J>,
-    pub node_name: String,
-    pub peers: Peers,
-    pub ports: Ports,
-    pub troubles: Troubles,
-    pub service: Service,
+    pub observer: Observer,
 }
 
 impl<J: Journal> Organization<J> {
@@ -74,7 +67,7 @@ impl<J: Journal> Organization<J> {
         }
     }
 
-    /// One life of all tasks.
+    /// Runs all of the organisation's tasks once, until shutdown or a failure.
     async fn observe(
         &self,
         formations: &mut watch::Receiver<Vec<Formation>>,
@@ -93,11 +86,7 @@ impl<J: Journal> Organization<J> {
             proposer: self.proposer.clone(),
             jobs,
             compactions,
-            node_name: self.node_name.clone(),
-            peers: self.peers.clone(),
-            ports: self.ports.clone(),
-            troubles: self.troubles.clone(),
-            service: self.service.clone(),
+            observer: self.observer.clone(),
             shutdown: shutdown.clone(),
         };
         let mut observed: BTreeMap<AppId, Observed> = BTreeMap::new();
@@ -124,7 +113,7 @@ impl<J: Journal> Organization<J> {
         outcome
     }
 
-    /// Closes what isn't wanted any more or has other peers, and begins what is new.
+    /// Stops formations that are gone or have changed, and starts the missing ones.
     fn reconcile(
         &self,
         observed: &mut BTreeMap<AppId, Observed>,
@@ -161,7 +150,7 @@ impl<J: Journal> Organization<J> {
             tasks.spawn(async move {
                 let _ended = ended.drop_guard();
                 if let Some(before) = before {
-                    // It has the UDP port, which devices know.
+                    // The previous task must first release the UDP port, which devices know.
                     before.cancelled().await;
                 }
                 formation::run(around, formation).await
@@ -177,7 +166,7 @@ struct Observed {
     ended: CancellationToken,
 }
 
-/// What makes a formation begin again when it changes: another genesis, other peers, or another port.
+/// The settings whose change restarts a formation: its genesis, peers and port.
 #[derive(PartialEq, Eq)]
 struct Identity {
     mesh_id: String,

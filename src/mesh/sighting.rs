@@ -1,4 +1,4 @@
-//! A received frame, as what it says about one document.
+//! Splits received frames into sightings, each about one document.
 
 use bytes::Bytes;
 use peat_gateway_mesh::batch::SyncBatch;
@@ -7,16 +7,17 @@ use peat_gateway_mesh::tombstone::Tombstone;
 
 use super::metrics::Metrics;
 
-/// What a node said about one document.
+/// A mesh node's message about one document.
 #[derive(Clone, Debug)]
 pub(super) enum Sighting {
     /// An Automerge sync message.
     Sync {
         /// The document's key, not checked.
         key: String,
-        /// The message.
+        /// The encoded sync message, not yet checked.
         payload: Bytes,
-        /// Whether it came in a list of several documents: the node doesn't wait for an answer.
+        /// Whether the message came in a list of several documents: the node doesn't wait for an
+        /// answer.
         is_listed: bool,
     },
     /// A whole saved document.
@@ -26,21 +27,21 @@ pub(super) enum Sighting {
         /// Automerge's saved form.
         payload: Bytes,
     },
-    /// A deletion.
+    /// A tombstone, which says that the document was deleted.
     Tombstone {
         /// The document's key, not checked.
         key: String,
-        /// The node that deleted it.
+        /// The node that deleted the document.
         deleted_by: String,
         /// The tombstone in the form in which it travels alone.
         payload: Bytes,
     },
-    /// A frame that makes no sense; the text says why.
+    /// A malformed frame, with the reason.
     Malformed(String),
 }
 
 impl Sighting {
-    /// The document's key, not checked; or why there is none.
+    /// Returns the document's unchecked key, or the reason why the frame is malformed.
     pub(super) fn key(&self) -> Result<&str, &str> {
         match self {
             Self::Sync { key, .. } | Self::Snapshot { key, .. } | Self::Tombstone { key, .. } => {
@@ -51,7 +52,7 @@ impl Sighting {
     }
 }
 
-/// Takes a frame apart, batches too; what the observer has no use for is counted and gone.
+/// Splits a frame or batch into sightings. Frames of unused kinds are counted and dropped.
 pub(super) fn sightings(frame: Frame, is_listed: bool, metrics: &Metrics) -> Vec<Sighting> {
     if frame.kind != FrameKind::SyncBatch {
         return single(frame, is_listed, metrics);

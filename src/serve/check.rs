@@ -1,10 +1,11 @@
-//! What a start reads beside the configuration itself, for `config check`.
+//! Checks the files that the configuration names, for `config check`.
 
 use peat_gateway_cluster::check_peer_tls;
 
 use super::{ServeError, http, keyring, peer_tls};
-use crate::cli::chain;
+use crate::causes::chain;
 use crate::config::{Config, Problems};
+use crate::kubernetes::StatefulSet;
 
 /// Reads the files of certificates as a start does, and starts nothing. Blocks on the disk.
 ///
@@ -19,6 +20,7 @@ pub fn check(config: &Config) -> Result<(), Problems> {
         http::certificate(config).map(drop).map_err(|error: ServeError| chain(&error)),
         peers.map_err(|reason| format!("could not use the certificates between nodes: {reason}")),
         keyring::check(config).map_err(|error| chain(&error)),
+        StatefulSet::of(&config.cluster).map(drop),
     ]
     .into_iter()
     .filter_map(Result::err)

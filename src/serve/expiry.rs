@@ -1,4 +1,4 @@
-//! How many certificates expire soon, for whoever watches the metrics.
+//! Counts the certificates that expire soon, for the metrics.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -6,12 +6,12 @@ use peat_gateway_cluster::Handle;
 use peat_gateway_state::query;
 use prometheus::{IntGauge, Registry};
 
-/// What counts as soon: 7 days.
+/// Certificates that expire within this time are counted.
 const SOON: Duration = Duration::from_secs(7 * 24 * 3600);
-/// How often they are counted.
+/// How often expiring certificates are counted.
 const INTERVAL: Duration = Duration::from_secs(60);
 
-/// Counts for as long as it is polled. Each node counts what it has applied.
+/// Counts expiring certificates in this node's applied state, until dropped.
 pub(super) async fn watch(registry: &Registry, handle: Handle) {
     let gauge = IntGauge::new(
         "peat_certificates_expiring",

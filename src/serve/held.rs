@@ -4,12 +4,12 @@ use peat_gateway_cluster::Handle;
 use peat_gateway_state::query;
 use tokio_util::sync::CancellationToken;
 
-use crate::api::Notices;
+use crate::notices::Notices;
 
-/// The name of the notice.
+/// The name of the notice that a restored cluster awaits its release.
 const NOTICE: &str = "restored";
 
-/// Waits until the cluster may deliver and observe; returns whether it may, or `shutdown` came first.
+/// Waits until the cluster may deliver and observe; returns `false` if `shutdown` came first.
 pub(super) async fn released(
     handle: &Handle,
     notices: &Notices,
@@ -18,7 +18,7 @@ pub(super) async fn released(
     let mut changes = handle.changes();
     loop {
         let settings = changes.borrow_and_update().settings;
-        // What can't be read is no release.
+        // If the state can't be read, the cluster counts as not released.
         let is_held = query::origin(&handle.local_view())
             .map_or(true, |origin| origin.is_some_and(|origin| origin.is_held == Some(true)));
         if !is_held {

@@ -1,4 +1,4 @@
-//! The HTTP API over this node: who is let in, how requests may travel, and what it serves.
+//! Sets up this node's HTTP API: authentication, TLS and the service behind the routes.
 
 use peat_gateway_cluster::Handle;
 use prometheus::Registry;
@@ -6,42 +6,65 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::ServeError;
-use crate::api::{Access, ApiSettings, Notices, ServerCertificate, Tokens};
+use crate::api::{Access, ApiSettings, ServerCertificate, Tokens, Ui};
 use crate::config::{self, Config};
 use crate::keys::Keyring;
+use crate::notices::Notices;
 use crate::service::mesh_address::MeshAddresses;
-use crate::service::{Service, Settings};
+use crate::service::{Service, Settings, providers};
 
 /// Builds the use cases over a running node.
 pub(super) fn service(config: &Config, handle: &Handle, keyring: &Keyring) -> Service {
     let settings = Settings {
         sinks: super::sink_settings(config),
+        providers: provider_settings(config),
         mesh_node_name: config.mesh.node_name.clone(),
         mesh: MeshAddresses { bind: config.mesh.bind, advertise: config.mesh.advertise.clone() },
     };
     Service::new(handle.clone(), keyring.clone(), settings)
 }
 
-/// Reads the API's certificate, where it has one. Blocks shortly; for start only.
+fn provider_settings(config: &Config) -> providers::Settings {
+    let identity = &config.identity;
+    let public_url = identity.public_url.as_ref().or(config.gateway.http_advertise.as_ref());
+    providers::Settings {
+        public_url: public_url.map_or("", |url| url.trim().trim_end_matches('/')).to_owned(),
+        allow_private: identity.allow_private,
+        client_certificates: identity.client_certificates,
+        configured: config.oidc.clone().map(|settings| providers::Configured {
+            settings,
+            secret: identity.oidc_client_secret.clone(),
+            admin_group: identity.oidc_admin_group.clone(),
+        }),
+    }
+}
+
+/// Reads the API's certificate, if configured. Blocks shortly; for start only.
 ///
 /// # Errors
-/// Its files can't be used.
+/// The certificate's or the key's file can't be used.
 pub(super) fn certificate(config: &Config) -> Result<Option<ServerCertificate>, ServeError> {
     let config::Gateway { tls_cert, tls_key, .. } = &config.gateway;
     let (Some(cert), Some(key)) = (tls_cert, tls_key) else {
         return Ok(None);
     };
-    ServerCertificate::load(cert.clone(), key.clone()).map(Some).map_err(ServeError::Certificate)
+    ServerCertificate::load(cert.clone(), key.clone(), config.identity.client_certificates)
+        .map(Some)
+        .map_err(ServeError::Certificate)
 }
 
-/// Says at the start what plain HTTP means for other machines: they are refused, or others can read along.
+/// Warns at the start that plain HTTP from other machines is either refused or open to
+/// eavesdropping.
 fn warn_of_plain_http(gateway: &config::Gateway, allowed: bool) {
     if allowed {
         warn!(
             "PEAT_ALLOW_PLAIN_HTTP or --insecure-open lets plain HTTP of other machines pass: whoever can listen \
              there reads their tokens and secrets"
         );
-    } else if gateway.tls_cert.is_none() && gateway.trusted_proxies.is_empty() {
+    } else if gateway.tls_cert.is_none()
+        && gateway.trusted_proxies.is_empty()
+        && gateway.trusted_proxy_names.is_empty()
+    {
         warn!(
             "the HTTP API has no certificate, so other machines are refused; set PEAT_TLS_CERT and PEAT_TLS_KEY, \
              or PEAT_TRUSTED_PROXIES where a proxy speaks TLS for it"
@@ -49,8 +72,8 @@ fn warn_of_plain_http(gateway: &config::Gateway, allowed: bool) {
     }
 }
 
-/// What the API is told. `registry` is where all of this node's metrics are, `draining` says that a
-/// planned stop has begun.
+/// Builds the API's settings. `registry` holds this node's metrics, and `draining` signals a
+/// planned stop.
 pub(super) fn settings(
     config: &Config,
     certificate: Option<ServerCertificate>,
@@ -72,8 +95,9 @@ pub(super) fn settings(
         registry: registry.clone(),
         draining: draining.clone(),
         notices: Notices::default(),
+        ui: Ui { folder: gateway.ui_dir.clone() },
         certificate,
-        trusted_proxies: gateway.trusted_proxies.clone(),
+        trusted_proxies: gateway.trusted_proxies.iter().copied().collect(),
         allow_plain_http,
     }
 }

@@ -11,19 +11,19 @@ use peat_gateway_state::{Command, Outcome};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::leadership::LeadershipError;
-use crate::api::Notices;
+use super::leadership_error::LeadershipError;
 use crate::keys::check::{self, KEY_CHECK_TEXT, Lacking, key_check_binding};
 use crate::keys::{KeyError, Keyring};
 use crate::leader::LeaderWork;
+use crate::notices::Notices;
 
 /// How long answers are kept for retries: longer than any client should go on trying.
 const IDEMPOTENCY_RETENTION: Duration = Duration::from_secs(24 * 3600);
-/// How long delivered journal rows are kept: so long can one look back by `journal tail`.
+/// How long delivered journal rows are kept, and so how far `journal tail` can look back.
 const JOURNAL_RETENTION: Duration = Duration::from_secs(3600);
 /// How long the members of a new cluster may take to say which versions they support.
 const VERSIONS_TIMEOUT: Duration = Duration::from_secs(5);
-/// Pause before they are asked again.
+/// The pause before the members are asked again for their versions.
 const VERSIONS_PAUSE: Duration = Duration::from_millis(100);
 /// Pause before a key provider that doesn't answer is asked again.
 const PROVIDER_RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -76,10 +76,10 @@ pub(super) async fn initialize(
     }
 }
 
-/// The version of a new cluster: what all its members support.
+/// Returns the version for a new cluster: the newest that all members support.
 ///
-/// One that doesn't say so in time counts as one of the oldest: the version can be raised any time, and
-/// never lowered.
+/// A member that doesn't answer in time counts as supporting only the oldest version: the version
+/// can be raised any time, and never lowered.
 async fn first_version(handle: &Handle) -> u16 {
     let asked = Instant::now();
     loop {
@@ -98,8 +98,8 @@ fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).expect("retentions are days, not ages")
 }
 
-/// Checks the key before this node serves anything, where it has the settings from an earlier run:
-/// nothing is ever sealed with a wrong key then. A provider that doesn't answer doesn't hold up the start.
+/// Checks the key against the settings from an earlier run, if any, so that nothing is sealed with
+/// a wrong key. An unreachable provider doesn't hold up the start.
 ///
 /// # Errors
 /// The key is not the cluster's, or the state can't be read.
@@ -117,10 +117,10 @@ pub(super) async fn check_key_at_start(
     }
 }
 
-/// Looks whether this node has the keys of all secrets; says what it can't read.
+/// Checks that this node has the keys of all secrets, and describes any unreadable secrets.
 ///
 /// # Errors
-/// Secrets are being moved to another key, and this node lacks the one under which some still are.
+/// A re-wrap is under way, and this node lacks the old key that still seals some secrets.
 fn check_secrets(handle: &Handle, keyring: &Keyring) -> Result<Option<String>, LeadershipError> {
     match check::lacking(&handle.local_view(), keyring) {
         Ok(None) => Ok(None),
@@ -159,8 +159,8 @@ async fn try_key(
     }
 }
 
-/// Checks the key as soon as this node has the settings, and whenever the cluster seals with another one. Resolves
-/// only when something is wrong.
+/// Checks the key as soon as this node has the settings, and whenever the cluster seals with
+/// another key. Resolves only when a check fails.
 pub(super) fn watch_key_check(
     handle: &Handle,
     keyring: &Keyring,
@@ -195,7 +195,7 @@ pub(super) fn watch_key_check(
                 }
             }
             if changes.changed().await.is_err() {
-                // The node has ended and says so itself.
+                // The node has ended, and reports the reason itself.
                 std::future::pending().await
             }
         }

@@ -1,4 +1,4 @@
-//! Which keys a node has: all that its configuration gives it.
+//! Builds a node's keyring from all keys in its configuration.
 
 use std::path::Path;
 
@@ -35,11 +35,11 @@ pub(super) fn open(config: &Config) -> Result<Keyring, ServeError> {
     }
     let mut local = keys.kek.iter().chain(&keys.kek_previous).cloned().collect::<Vec<_>>();
     if own_file.exists() {
-        // From when this was a cluster of one without a key from elsewhere.
+        // This key file remains from the node's time as a cluster of one without a configured key.
         local.push(Kek::load(&own_file)?);
     }
     let mut others = remote(config)?;
-    // First the ones of the provider that is asked for: the very first would seal in a new cluster.
+    // The configured provider's keys come first, because the first key seals in a new cluster.
     let first = |source: &KeySource| source.provider() != keys.provider();
     sources.extend(local.into_iter().map(KeySource::Local));
     sources.append(&mut others);
@@ -53,10 +53,10 @@ pub(super) fn open(config: &Config) -> Result<Keyring, ServeError> {
     Ok(Keyring::new(sources))
 }
 
-/// Reads the files that providers in the network need, and asks nobody.
+/// Reads the files that remote key providers need, without contacting the providers.
 ///
 /// # Errors
-/// One can't be used.
+/// A file can't be used.
 pub(super) fn check(config: &Config) -> Result<(), ServeError> {
     remote(config).map(drop)
 }
@@ -73,7 +73,7 @@ fn make_own(path: &Path) -> Result<Kek, ServeError> {
     Ok(kek)
 }
 
-/// The keys at providers in the network.
+/// Returns the configured keys of remote providers.
 #[cfg_attr(
     not(any(feature = "vault", feature = "aws-kms")),
     expect(

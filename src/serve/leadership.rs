@@ -1,7 +1,7 @@
-//! Starts leader work when this node leads, and ends it when it doesn't.
+//! Runs leader work exactly while this node leads.
 //!
-//! The epoch makes a deposed leader's commands count for nothing. Its deliveries may still reach sinks,
-//! so work that doesn't end in time takes the process with it.
+//! The epoch fences off a deposed leader's commands, but its deliveries may still reach sinks. So
+//! the process exits if leader work doesn't end in time.
 
 use std::future::Future;
 use std::time::Duration;
@@ -18,7 +18,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::initialize::{check_key, initialize};
-use crate::keys::{KeyError, Keyring};
+use super::leadership_error::LeadershipError;
+use crate::keys::Keyring;
 use crate::leader::LeaderWork;
 
 /// How long leader work may take to end. Observer and delivery allow themselves two seconds.
@@ -26,18 +27,7 @@ pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 /// Pause before a step that failed is tried again.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Why the process must end.
-#[derive(Debug)]
-pub(super) enum LeadershipError {
-    /// This node's key is not the cluster's.
-    WrongKey(KeyError),
-    /// Leader work went on after its end was asked for.
-    Stuck,
-    /// Leader work panicked, or the state can't be read.
-    Failed(String),
-}
-
-/// The loop, and what it runs as leader.
+/// The loop that follows leadership, and the work to run as leader.
 pub(super) struct Leadership<W> {
     pub(super) handle: Handle,
     pub(super) keyring: Keyring,
@@ -82,7 +72,7 @@ where
         }
     }
 
-    /// One epoch: prepares, works, ends.
+    /// Prepares, runs and stops the leader work of one epoch.
     async fn lead(
         &self,
         term: u64,
@@ -107,7 +97,7 @@ where
         supervise(running, stop, deposed, shutdown).await
     }
 
-    /// The settings exist and this node has the cluster's key.
+    /// Ensures that the settings exist and that this node has the cluster's key.
     async fn prepare(&self, term: u64) -> Result<(), LeadershipError> {
         loop {
             match initialize(&self.handle, &self.keyring, term).await {
@@ -134,7 +124,7 @@ async fn supervise(
     let panicked = |error| LeadershipError::Failed(format!("leader work: {error}"));
     tokio::select! {
         ended = &mut running => {
-            // It may know before the watch that this node leads no more.
+            // The work may notice the loss of leadership before the watch does.
             return ended.map_err(panicked);
         }
         _ = deposed.changed() => {}

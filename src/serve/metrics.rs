@@ -1,4 +1,4 @@
-//! What is measured of clients' writes on this node.
+//! The metrics of clients' writes on this node.
 
 use peat_gateway_cluster::{Handle, WriteCounts};
 use prometheus::core::{Collector, Desc};

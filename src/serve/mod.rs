@@ -9,15 +9,18 @@
 //! ```
 
 mod check;
+mod chores;
 mod expiry;
 mod held;
 mod http;
 mod initialize;
 mod keyring;
 mod leadership;
+mod leadership_error;
 mod metrics;
 mod open_files;
 mod reload;
+mod respondent;
 mod signals;
 mod sink_watch;
 mod stop;
@@ -36,16 +39,19 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{error, info};
 
-use crate::api::{self, Notices};
+use crate::api;
 use crate::backup;
 use crate::cdc;
 use crate::config::{self, Config, Secret};
 use crate::keys::{self, KekFileError, KeyError, Keyring};
+use crate::kubernetes::StatefulSet;
 use crate::leader::LeaderWork;
 use crate::mesh;
+use crate::notices::Notices;
 use crate::service::Service;
 pub use check::check;
-use leadership::{Leadership, LeadershipError};
+use leadership::Leadership;
+use leadership_error::LeadershipError;
 use reload::Reload;
 pub use signals::shutdown_on_signals;
 
@@ -55,17 +61,20 @@ pub enum ServeError {
     /// The data directory or the HTTP port can't be used.
     #[error("could not {action} {target}")]
     Start {
-        /// What was attempted.
+        /// The operation that failed, worded to fit into the error's message.
         action: &'static str,
-        /// On what.
+        /// The directory or address that could not be used.
         target: String,
-        /// Why.
+        /// The operating system's error.
         #[source]
         source: std::io::Error,
     },
     /// The files of the HTTP API's certificate can't be used.
     #[error("could not use the HTTP API's certificate: {0}")]
     Certificate(String),
+    /// The StatefulSet can't be followed with these settings.
+    #[error("could not follow the StatefulSet: {0}")]
+    StatefulSet(String),
     /// The key file can't be used.
     #[error(transparent)]
     KeyFile(#[from] KekFileError),
@@ -99,8 +108,9 @@ impl From<LeadershipError> for ServeError {
     }
 }
 
-/// Runs a node until `shutdown` is cancelled, then drains it. Consensus runs on a runtime of its own. While the node
-/// leads, it does `more` beside the leader's own work; `more` ends soon after its token is cancelled.
+/// Runs a node until `shutdown` is cancelled, then drains the node. Consensus runs on a runtime of
+/// its own. While the node leads, `more` runs beside the leader's own work; `more` ends soon after
+/// its token is cancelled.
 ///
 /// # Errors
 /// See [`ServeError`]; the process should end, with the code that `docs/reference/cli.md` gives.
@@ -121,12 +131,14 @@ where
         target: data_dir.display().to_string(),
         source,
     })?;
-    // Bound before anything is started, so that a taken port is said at once.
+    // Bind the port first, so that a port in use is reported at once.
     let listener = tokio::net::TcpListener::bind(config.gateway.bind).await.map_err(|source| {
         ServeError::Start { action: "listen on", target: config.gateway.bind.to_string(), source }
     })?;
     let certificate = http::certificate(&config)?;
-    let starting = AbortOnDropHandle::new(consensus.spawn(Node::start(cluster_config(&config))));
+    let stateful_set = StatefulSet::of(&config.cluster).map_err(ServeError::StatefulSet)?;
+    let starting = Node::start(cluster_config(&config, stateful_set.as_deref()));
+    let starting = AbortOnDropHandle::new(consensus.spawn(starting));
     let mut node = tokio::select! {
         node = starting => node.map_err(start_panicked)??,
         () = shutdown.cancelled() => return Ok(()),
@@ -156,6 +168,16 @@ where
         expiry::watch(&expiry_registry, expiry_handle).await;
     }));
     let notices = api_settings.notices.clone();
+    let proxy_names = config.gateway.trusted_proxy_names.clone();
+    let proxies = api_settings.trusted_proxies.clone().follow(proxy_names, notices.clone());
+    let _proxies = AbortOnDropHandle::new(tokio::spawn(proxies));
+    let _following = stateful_set.clone().map(|set| {
+        let following = set.follow(handle.clone(), notices.clone(), registry.clone());
+        AbortOnDropHandle::new(tokio::spawn(following))
+    });
+    let backups = backup::start(&config, &handle, &registry);
+    let _respondent = respondent::start(&handle, &api_settings, &backups);
+    let _flow = AbortOnDropHandle::new(tokio::spawn(service.clone().record_flow()));
     let reload = Reload::new(&config, &handle, &api_settings);
     let reload = reload.run(Duration::from_millis(config.gateway.reload_check_ms));
     let _reload = AbortOnDropHandle::new(tokio::spawn(reload));
@@ -166,15 +188,17 @@ where
     let sink_watch = sink_watch::watch(registry.clone(), notices.clone(), handle.clone());
     let _sink_watch = AbortOnDropHandle::new(tokio::spawn(sink_watch));
     let (sink_settings, sink_registry) = (sink_settings(&config), registry.clone());
-    let mesh_settings = mesh_settings(&config, &registry, &service, notices)?;
+    let chores = chores::Chores::new(&config, &service, &notices);
+    let observer = observer(&config, &registry, &service, notices)?;
+    let providers = service.clone();
     let leadership = Leadership {
         handle: handle.clone(),
         keyring: keyring.clone(),
         work: move |work: LeaderWork| {
-            // When one gives up the other ends too, and both are started again.
+            // If the observer or delivery gives up, the other ends too, and both are restarted.
             let stop = work.shutdown.clone();
             let held = (work.handle.clone(), held_notices.clone(), work.shutdown.clone());
-            let observer = mesh::run(work.clone(), mesh_settings.clone());
+            let observer = mesh::run(work.clone(), observer.clone());
             let delivery = cdc::run(work.clone(), sink_settings.clone(), sink_registry.clone());
             let outside = async move {
                 let (handle, notices, shutdown) = held;
@@ -185,14 +209,16 @@ where
                     );
                 }
             };
-            let rewrap = keys::rewrap::run(work.clone());
+            let rewrap = crate::service::rewrap::run(work.clone());
+            let chores = chores.clone().run(work.clone());
+            let configured = Box::pin(providers.clone().store_configured_provider());
+            let configured = work.shutdown.clone().run_until_cancelled_owned(configured);
             let more = more(work);
             async move {
-                tokio::join!(outside, rewrap, more);
+                tokio::join!(outside, rewrap, chores, configured, more);
             }
         },
     };
-    let backups = backup::start(&config, &handle, &registry);
     let leadership_shutdown = CancellationToken::new();
     let mut leadership = tokio::spawn(leadership.run(leadership_shutdown.clone()));
 
@@ -215,16 +241,18 @@ where
         ended = &mut http => return Err(http_ended(ended)),
     };
     if let Err(failure) = &ended {
-        // Said now: what follows may hang on the same fault.
+        // Log the failure now, because the shutdown may hang on the same fault.
         error!(reason = %failure, "the node ends");
     }
     backups.stop().await;
-    let running = stop::Running { leadership, leadership_shutdown, http, http_shutdown };
+    let running =
+        stop::Running { leadership, leadership_shutdown, http, http_shutdown, stateful_set };
     let stopped = stop::end(node, running, ended.is_ok()).await;
     ended.and(stopped)
 }
 
-/// Opens this node's keys. The data directory is locked, and known to be a gateway's: a key may be made in it.
+/// Opens this node's keys. The node has locked and checked the data directory, so a key file may be
+/// created there.
 async fn open_keyring(config: &Config, node: &Node) -> Result<Keyring, ServeError> {
     let keyring = keyring::open(config)?;
     initialize::check_key_at_start(&node.handle(), &keyring).await?;
@@ -260,14 +288,14 @@ fn http_ended(ended: Result<(), tokio::task::JoinError>) -> ServeError {
     })
 }
 
-/// The files of the certificates between nodes, where there are some.
+/// Returns the files for TLS between nodes, if configured.
 fn peer_tls(config: &Config) -> Option<PeerTls> {
     let config::Cluster { peer_ca, peer_cert, peer_key, .. } = &config.cluster;
     Some(PeerTls { ca: peer_ca.clone()?, cert: peer_cert.clone()?, key: peer_key.clone()? })
 }
 
-/// What the cluster crate is told.
-fn cluster_config(config: &Config) -> ClusterConfig {
+/// Builds the cluster crate's configuration from the node's.
+fn cluster_config(config: &Config, stateful_set: Option<&StatefulSet>) -> ClusterConfig {
     let cluster = &config.cluster;
     ClusterConfig {
         data_dir: config.gateway.data_dir.clone(),
@@ -295,6 +323,7 @@ fn cluster_config(config: &Config) -> ClusterConfig {
             wait: cluster.bootstrap == "wait",
             auto_promote: !cluster.manual_promotion,
             promote_after: Duration::from_millis(cluster.promote_after_ms),
+            orchestrator: stateful_set.map(StatefulSet::founders),
         },
         writes: WriteLimits {
             under_way_max: places(cluster.writes_under_way_max),
@@ -324,15 +353,15 @@ fn places(number: u64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 
-fn mesh_settings(
+fn observer(
     config: &Config,
     registry: &Registry,
     service: &Service,
     notices: Notices,
-) -> Result<mesh::Settings, ServeError> {
+) -> Result<mesh::Observer, ServeError> {
     let metrics =
         mesh::Metrics::register(registry).map_err(|error| ServeError::Failed(error.to_string()))?;
-    Ok(mesh::Settings {
+    Ok(mesh::Observer {
         node_name: config.mesh.node_name.clone(),
         troubles: mesh::Troubles::new(notices, metrics.nodes_refused.clone()),
         metrics,

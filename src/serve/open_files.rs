@@ -1,9 +1,9 @@
-//! How many files this process may have open: storage needs hundreds, and each client's connection is one.
+//! Raises the limit on open files: storage needs hundreds, and each client's connection needs one.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::warn;
 
-/// As many as anybody needs. Systems that say "unlimited" mean a thousand times that.
+/// The highest limit that is requested, even if the system allows more.
 const FILES_MAX: u64 = 1 << 20;
 
 /// Raises the soft limit to the hard one. The soft one is low only for the sake of programs that use `select`.

@@ -1,4 +1,4 @@
-//! Certificates and tokens that are taken up from their files without a restart.
+//! Reloads certificates and tokens from their files without a restart.
 //!
 //! ```text
 //!  every interval, and on SIGHUP ─► read ─► same: nothing
@@ -7,8 +7,8 @@
 //!                                               in /health until the file is good again
 //! ```
 //!
-//! A file is called bad only when it is so twice in a row: whoever writes three files isn't done with all
-//! of them at once.
+//! A file is reported as bad only on the second look in a row, because several files are never
+//! replaced at the same instant.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -21,15 +21,16 @@ use tokio::time::MissedTickBehavior;
 use tracing::{error, info};
 use zeroize::Zeroizing;
 
-use crate::api::{Access, ApiSettings, Notices, ServerCertificate, Tokens};
+use crate::api::{Access, ApiSettings, ServerCertificate, Tokens};
 use crate::config::{Config, Secret, check_admin_tokens, check_cluster_token};
+use crate::notices::Notices;
 
 /// Most bytes of a token's file; a larger one is refused.
 const TOKEN_FILE_BYTES_MAX: u64 = 64 << 10;
 /// Pause between the two looks that find a file bad after SIGHUP.
 const SECOND_LOOK: Duration = Duration::from_millis(100);
 
-/// What is watched.
+/// Certificates or tokens whose files are watched.
 #[derive(Clone)]
 enum Watched {
     PeerCertificates(Handle),
@@ -39,7 +40,7 @@ enum Watched {
 }
 
 impl Watched {
-    /// As it is called in metrics, logs and problems.
+    /// Returns the name that metrics, logs and problems use.
     fn name(&self) -> &'static str {
         match self {
             Watched::PeerCertificates(_) => "peer_certificates",
@@ -49,7 +50,7 @@ impl Watched {
         }
     }
 
-    /// Looks at the files; `false` where nothing changed.
+    /// Reloads the files; returns `false` if nothing changed.
     async fn look(&self) -> Result<bool, String> {
         match self {
             Watched::PeerCertificates(handle) => handle.reload_peer_certificates().await,
@@ -86,7 +87,7 @@ async fn read(path: &Path) -> Result<Secret, String> {
 
 /// Watches this node's files.
 pub(super) struct Reload {
-    /// With what the last look at each said, if that was bad.
+    /// The watched items, each with the error of its last reload, if any.
     watched: Vec<(Watched, Option<String>)>,
     handle: Handle,
     api_certificate: Option<ServerCertificate>,
@@ -98,7 +99,7 @@ pub(super) struct Reload {
 }
 
 impl Reload {
-    /// Finds out what is to be watched. What was given as a value and not as a file stays as it is.
+    /// Collects the files to watch. A secret given as a value is never reloaded.
     pub(super) fn new(config: &Config, handle: &Handle, api: &ApiSettings) -> Self {
         let mut watched = Vec::new();
         if config.cluster.peer_cert.is_some() {
@@ -226,7 +227,7 @@ impl Reload {
                     self.reloads.with_label_values(&[what, "refused"]).inc();
                 }
             }
-            // Perhaps it is only half written.
+            // The file may be only half written.
             Err(_) => {}
         }
     }
@@ -237,7 +238,7 @@ impl Reload {
     }
 }
 
-/// Unix time; 0 for none.
+/// Converts a time to Unix seconds, and `None` to 0.
 fn seconds(time: Option<SystemTime>) -> i64 {
     let since = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     since.map_or(0, |since| since.as_secs() as i64)

@@ -4,7 +4,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::cli::Exit;
+use crate::exit::Exit;
 
 /// Returns a token that the first signal cancels. A second signal ends the process.
 ///

@@ -8,12 +8,13 @@ use peat_gateway_state::record::{Cursor, Sink};
 use peat_gateway_state::{ReadError, Reader, query};
 use prometheus::{IntGaugeVec, Opts, Registry};
 
-use crate::api::Notices;
-use crate::cdc::{SinkState, unix_ms};
+use crate::cdc::SinkState;
+use crate::clock::unix_ms;
+use crate::notices::Notices;
 
 /// How often the sinks are looked at.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// `/health` tells of a destination that has taken nothing for this long: five minutes.
+/// A destination that has failed for this long is reported in `/health`: five minutes.
 const FAILING_NOTICE_MS: u64 = 300_000;
 
 /// A sink, its cursor, and the end of its organisation's journal.

@@ -6,9 +6,11 @@
 //!         ─► leader work ends, its last cursors committed
 //!         ─► leadership is handed on; requests that come now are forwarded to the new leader
 //!         ─► HTTP drains: live streams end, no more connections, GOAWAY
+//!         ─► a pod that its StatefulSet has scaled away leaves the cluster
 //!         ─► Node::stop: other nodes' forwarded proposals are answered, then connections are cut
 //! ```
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_cluster::Node;
@@ -17,8 +19,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 use super::ServeError;
-use super::leadership::LeadershipError;
+use super::leadership_error::LeadershipError;
 use crate::api;
+use crate::kubernetes::StatefulSet;
 
 /// How long the HTTP server may take to end: its own drain time, and a little more. Then it is cut.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(api::DRAIN_TIMEOUT.as_secs() + 2);
@@ -28,15 +31,16 @@ pub(super) type Http = JoinHandle<()>;
 /// The leadership loop's task.
 pub(super) type LeaderLoop = JoinHandle<Result<(), LeadershipError>>;
 
-/// What runs beside the node, and how each part is told to end.
+/// The tasks that run beside the node, with the tokens that stop them.
 pub(super) struct Running {
     pub(super) leadership: LeaderLoop,
     pub(super) leadership_shutdown: CancellationToken,
     pub(super) http: Http,
     pub(super) http_shutdown: CancellationToken,
+    pub(super) stateful_set: Option<Arc<StatefulSet>>,
 }
 
-/// Says by `/readyz` that this node leaves, and waits until whoever follows it has seen that.
+/// Fails `/readyz`, and waits for load balancers to notice.
 pub(super) async fn announce(draining: &CancellationToken, lead: Duration) {
     draining.cancel();
     info!(
@@ -55,13 +59,17 @@ pub(super) async fn end(node: Node, running: Running, hand_on: bool) -> Result<(
     running.leadership_shutdown.cancel();
     let leader_work = running.leadership.await;
     if hand_on {
-        // Before HTTP drains: what is under way is retried at the new leader while this node serves.
+        // Hand on before HTTP drains, so that running requests are retried at the new leader while
+        // this node still serves.
         node.hand_on_leadership().await;
     }
     running.http_shutdown.cancel();
     drain(running.http).await;
     match hand_on {
         true => {
+            if let Some(set) = running.stateful_set {
+                Box::pin(set.leave_if_scaled_away(&node.handle(), node.removed())).await;
+            }
             node.stop().await;
             info!("the node has stopped");
         }

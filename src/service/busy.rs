@@ -1,9 +1,9 @@
-//! Work that keeps a thread busy, such as signatures: off the threads that serve requests, and on no more threads
-//! than there are processors.
+//! Runs processor-bound work, such as signatures, off the request threads and on at most one thread
+//! per processor.
 //!
-//! A thread goes on as long as something waits. To wake one for each signature would cost as much as the signature,
-//! and on a busy machine each would wait for its turn. What one piece of work leaves on its thread's desk may serve the
-//! next; a thread that finds nothing to do clears the desk.
+//! A thread runs until the queue is empty, because waking a thread costs as much as a signature.
+//! Each thread has a desk: a cache that consecutive pieces of work share, and that is dropped when
+//! the queue is empty.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,7 +15,8 @@ use super::Error;
 
 type Work<Desk> = Box<dyn FnOnce(&mut Desk) + Send>;
 
-/// The threads for such work, and what waits for one: at most one for each request under way. Cheap to clone.
+/// A pool of threads with its queue, which holds at most one piece of work per running request.
+/// Cheap to clone.
 pub(super) struct BusyThreads<Desk> {
     state: Arc<Mutex<State<Desk>>>,
     threads_max: usize,
@@ -41,10 +42,10 @@ impl<Desk: Default> Default for BusyThreads<Desk> {
 }
 
 impl<Desk: Default + 'static> BusyThreads<Desk> {
-    /// Does the work in its turn, and returns what it gives. It must not wait for others.
+    /// Queues `work` and returns its result. The work must not wait for other queued work.
     ///
     /// # Errors
-    /// Those of the work, or that it panicked.
+    /// The work's own error, or an internal error where the work panicked.
     pub(super) async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Desk) -> Result<T, Error> + Send + 'static,
@@ -52,7 +53,7 @@ impl<Desk: Default + 'static> BusyThreads<Desk> {
         let (answer, done) = oneshot::channel();
         let begins = {
             let mut state = self.lock();
-            // Whoever asked may have gone meanwhile.
+            // The caller may have gone meanwhile.
             state.waiting.push_back(Box::new(move |desk| drop(answer.send(work(desk)))));
             let begins = state.threads < self.threads_max;
             state.threads += usize::from(begins);
@@ -65,7 +66,7 @@ impl<Desk: Default + 'static> BusyThreads<Desk> {
         done.await.map_err(|_| Error::internal("a thread for signatures panicked"))?
     }
 
-    /// Does what waits until nothing does.
+    /// Runs queued work until the queue is empty.
     fn work(&self) {
         let mut desk = Desk::default();
         loop {
@@ -76,7 +77,7 @@ impl<Desk: Default + 'static> BusyThreads<Desk> {
                 next
             };
             let Some(work) = next else { return };
-            // Its answer is dropped with it, which is what its caller sees.
+            // A panic drops the answer's channel, which the caller sees as an error.
             if catch_unwind(AssertUnwindSafe(|| work(&mut desk))).is_err() {
                 desk = Desk::default();
             }

@@ -1,19 +1,19 @@
-//! What the service needs of a node: the seam that lets use cases be tested without consensus.
+//! The service's interface to a node, which lets use cases be tested without consensus.
 
-use std::io::Write;
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use peat_gateway_cluster::backup::SnapshotError;
 use peat_gateway_cluster::{
-    Changes, Committed, Consistency, Handle, MembershipChanged, MembershipError, MembershipOrder,
-    MembershipView, NodeHealth, NodeStatus, ProposeError, RaiseError, Raised, ReadIndexError,
-    Upgrade,
+    Changes, Committed, Consistency, Handle, KeyDepth, MemberAnswer, MembershipChanged,
+    MembershipError, MembershipOrder, MembershipView, NodeHealth, NodeStatus, ProposeError,
+    RaiseError, Raised, ReadIndexError, Tap, Upgrade,
 };
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::{Actor, Envelope, Reader};
 use tokio::sync::watch;
+
+pub use crate::backup::WriteSnapshot;
 
 /// A view of the state at one index. Holds back the deletion of old rows: drop it soon.
 pub struct Snapshot {
@@ -27,29 +27,37 @@ impl Snapshot {
         Self { reader, index }
     }
 
-    /// The rows.
+    /// Returns the rows as of the snapshot's index, for queries.
     pub fn reader(&self) -> &dyn Reader {
         self.reader.as_ref()
     }
 
-    /// The log index that they reflect.
+    /// Returns the log index that the rows reflect.
     pub fn index(&self) -> u64 {
         self.index
+    }
+
+    /// Reads on a blocking thread, for work that would hold up other requests.
+    pub(super) async fn read_long<T: Send + 'static>(
+        self,
+        read: impl FnOnce(&dyn Reader) -> Result<T, super::Error> + Send + 'static,
+    ) -> Result<super::Reply<T>, super::Error> {
+        let index = self.index;
+        let reading = tokio::task::spawn_blocking(move || read(self.reader()));
+        Ok(super::Reply { value: reading.await.map_err(super::Error::internal)??, index })
     }
 }
 
 /// A snapshot of this node's state, before it is written.
 pub struct SnapshotSource {
-    /// The log index that it reflects.
+    /// The log index that the snapshot reflects.
     pub index: u64,
-    /// Writes it; blocks for as long as the reader takes, and holds back the deletion of old rows.
+    /// Writes the snapshot; blocks for as long as the reader takes, and holds back the deletion of
+    /// old rows.
     pub write: WriteSnapshot,
 }
 
-/// Writes a snapshot into a stream.
-pub type WriteSnapshot = Box<dyn FnOnce(&mut dyn Write) -> Result<(), SnapshotError> + Send>;
-
-/// A node, as the use cases see it. See [`Handle`] for what each promises.
+/// The operations of a node that use cases need. [`Handle`] documents their promises.
 pub trait Cluster: Send + Sync + 'static {
     /// Proposes a client's command.
     fn propose<'a>(
@@ -72,10 +80,29 @@ pub trait Cluster: Send + Sync + 'static {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<SnapshotSource, ReadIndexError>>;
 
-    /// Watches what was applied here.
+    /// Subscribes to the counters that move when this node applies entries.
     fn changes(&self) -> watch::Receiver<Changes>;
 
-    /// This node.
+    /// Returns a tap on the rows that are written here; `None` without a store.
+    fn tap(&self, _depth: KeyDepth) -> Option<Tap> {
+        None
+    }
+
+    /// Returns the members' ids and names without asking them.
+    fn named_members(&self) -> Vec<(NodeId, String)> {
+        Vec::new()
+    }
+
+    /// Asks all members a question about themselves.
+    fn survey<'a>(
+        &'a self,
+        _question: &'a str,
+        _timeout: Duration,
+    ) -> BoxFuture<'a, Vec<MemberAnswer>> {
+        std::future::ready(Vec::new()).boxed()
+    }
+
+    /// Returns the id of the node that the service runs on.
     fn node_id(&self) -> NodeId;
 
     /// The cluster's id.
@@ -90,7 +117,7 @@ pub trait Cluster: Send + Sync + 'static {
     /// The cluster's version, as applied here.
     fn cluster_version(&self) -> u16;
 
-    /// The upgrade that these members are in.
+    /// Returns the unfinished upgrade that these members' versions show, if any.
     fn upgrade(&self, members: &[NodeStatus]) -> Option<Upgrade>;
 
     /// Raises the cluster's version.
@@ -101,7 +128,7 @@ pub trait Cluster: Send + Sync + 'static {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Raised, RaiseError>>;
 
-    /// Changes who belongs to the cluster, or hands leadership on.
+    /// Changes the cluster's members, or hands leadership on.
     fn change_members(
         &self,
         order: MembershipOrder,
@@ -113,10 +140,10 @@ pub trait Cluster: Send + Sync + 'static {
     /// The members as this node knows them.
     fn membership(&self) -> MembershipView;
 
-    /// Makes the cluster that a waiting node's configuration describes.
+    /// Founds the cluster that a waiting node's configuration describes.
     fn found(&self, timeout: Duration) -> BoxFuture<'_, Result<(), MembershipError>>;
 
-    /// Has a waiting node ask members to be taken in.
+    /// Asks the members at these addresses to add this waiting node.
     fn join<'a>(
         &'a self,
         addresses: &'a [String],
@@ -126,17 +153,17 @@ pub trait Cluster: Send + Sync + 'static {
     /// The leader as this node knows it.
     fn leader(&self) -> Option<NodeId>;
 
-    /// Whether this process works; else what is stuck.
+    /// Succeeds while this process works; the error names the part that is stuck.
     fn alive(&self) -> Result<(), String> {
         Ok(())
     }
 
-    /// What watching this node's disk and data has found.
+    /// Returns the results of this node's checks of its disk and data.
     fn health(&self) -> NodeHealth {
         NodeHealth::default()
     }
 
-    /// Whether this node is ready to serve; else what it waits for.
+    /// Succeeds if this node is ready to serve; the error gives the reason for waiting.
     fn ready(&self) -> Result<(), String>;
 }
 
@@ -179,6 +206,22 @@ impl Cluster for Handle {
 
     fn changes(&self) -> watch::Receiver<Changes> {
         Handle::changes(self)
+    }
+
+    fn tap(&self, depth: KeyDepth) -> Option<Tap> {
+        Some(Handle::tap(self, depth))
+    }
+
+    fn named_members(&self) -> Vec<(NodeId, String)> {
+        Handle::named_members(self)
+    }
+
+    fn survey<'a>(
+        &'a self,
+        question: &'a str,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Vec<MemberAnswer>> {
+        Handle::survey(self, question, timeout).boxed()
     }
 
     fn node_id(&self) -> NodeId {

@@ -1,4 +1,4 @@
-//! What callers must tell apart, with a stable code each.
+//! The errors of use cases. Each has a stable code, listed in `docs/reference/errors.md`.
 
 use std::borrow::Cow;
 
@@ -16,15 +16,15 @@ pub enum Kind {
     Invalid,
     /// Well-formed, but a field has a wrong type or is unknown.
     Unprocessable,
-    /// Nobody has said who asks, or not truthfully.
+    /// The caller's credentials are missing or wrong.
     Unauthenticated,
-    /// Who asks may not do this.
+    /// The caller may not do this.
     Forbidden,
-    /// What it names doesn't exist.
+    /// Something that the request names doesn't exist.
     NotFound,
     /// The path exists, this method on it doesn't.
     MethodNotAllowed,
-    /// It contradicts what is there.
+    /// The request contradicts the current state.
     Conflict,
     /// `If-Match` named another revision.
     PreconditionFailed,
@@ -38,27 +38,27 @@ pub enum Kind {
     Unavailable,
     /// The disks are nearly full: nothing happened, and trying again helps only when there is room.
     NoSpace,
-    /// It may have happened; only a retry with the same idempotency key is safe.
+    /// The change may have happened; only a retry with the same idempotency key is safe.
     UnknownOutcome,
     /// A fault of the gateway.
     Internal,
 }
 
-/// A use case failed.
+/// The failure of a use case, as reported to the client.
 #[derive(Debug, Error)]
 #[error("{detail}")]
 pub struct Error {
-    /// What the caller should do about it.
+    /// The class of the error, which tells the caller what to do.
     pub kind: Kind,
-    /// Stable, snake_case: what scripts compare.
+    /// The stable snake_case name that scripts compare.
     pub code: Cow<'static, str>,
     /// For people: what was attempted, what is wrong, what to do.
     pub detail: String,
-    /// JSON pointer of the field that is wrong, where it is one.
+    /// JSON pointer of the field that is wrong, where a single field is at fault.
     pub pointer: Option<String>,
-    /// Whether it is a refusal of the state, which stands in the audit log already.
+    /// Whether the error is a refusal of the state, which stands in the audit log already.
     pub audited: bool,
-    /// What caused it; for the log, never for the client.
+    /// The underlying error; for the log, never for the client.
     #[source]
     pub source: Option<Box<dyn std::error::Error + Send + Sync>>,
 }
@@ -86,12 +86,13 @@ impl Error {
         Self { pointer, ..Self::new(Kind::Invalid, code, detail) }
     }
 
-    /// Says that a thing doesn't exist.
+    /// Builds the error `not_found` for a kind of object and its id.
     pub fn not_found(what: &str, id: &str) -> Self {
         Self::new(Kind::NotFound, "not_found", format!("there is no {what} '{}'", shown(id)))
     }
 
-    /// A fault of the gateway: the detail goes to the log as the cause, the client learns only that.
+    /// Builds the error for a fault of the gateway. The cause goes to the log and is hidden from
+    /// the client.
     pub fn internal(cause: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
         let detail = "an internal error; the gateway's log has the details under this request id";
         let source = Some(cause.into());
@@ -112,13 +113,13 @@ impl Error {
     }
 }
 
-/// Cuts what a client sent to a length that fits in a sentence.
+/// Shortens a client's text for quoting in a message.
 fn shown(text: &str) -> &str {
     const SHOWN_BYTES_MAX: usize = 128;
     text.get(..text.floor_char_boundary(SHOWN_BYTES_MAX)).unwrap_or_default()
 }
 
-/// Which field of a body a refusal of the state is about.
+/// Returns the JSON pointer of the body field that a refusal's code is about.
 fn pointer_of(code: &str) -> Option<&'static str> {
     Some(match code {
         "invalid_org_id" => "/org_id",
@@ -226,7 +227,8 @@ impl From<ReadIndexError> for Error {
 
 impl From<ReadError> for Error {
     fn from(error: ReadError) -> Self {
-        // The storage says it by this word; the node has taken itself out of service by now.
+        // The storage reports damage with this prefix, and the node has already taken itself out of
+        // service.
         if let ReadError::Store { source, .. } = &error
             && source.to_string().starts_with("Corruption")
         {

@@ -13,13 +13,12 @@ use peat_gateway_state::command::{
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{
-    EnrollmentPolicy, EnrollmentSettings, Formation, FormationStatus, MeshAccess, Peer,
-    SealedSecret,
+    EnrollmentPolicy, EnrollmentSettings, Formation, FormationStatus, MeshAccess, SealedSecret,
 };
 use peat_gateway_state::{Command, Outcome, query};
 use zeroize::Zeroizing;
 
-use super::access::{Operation, authorize};
+use super::access::{Operation, Resource, authorize};
 use super::meant::check_enrollment;
 use super::mesh_address::MeshAddresses;
 use super::{
@@ -31,17 +30,17 @@ use crate::keys::{KeyError, SecretKind};
 
 /// How often a new genesis is made where its 32-bit mesh id is taken; then the request is a conflict.
 const GENESIS_ATTEMPTS_MAX: usize = 8;
-/// How often a change is tried again that somebody else's change has overtaken.
+/// Most attempts of an update that concurrent updates keep overtaking.
 const UPDATE_ATTEMPTS_MAX: usize = 8;
 /// The record version of a genesis: it never changes.
 const GENESIS_VERSION: u64 = 1;
 
-/// What a new formation is made of.
+/// The request to create a formation.
 #[derive(Clone, Debug)]
 pub struct NewFormation {
-    /// Its id; also the mesh's name.
+    /// The formation's id; also the mesh's name.
     pub app_id: String,
-    /// Who may enrol.
+    /// What a device needs in order to be enrolled.
     pub enrollment_policy: EnrollmentPolicy,
     /// Mesh nodes to dial: `host:port` or `name@host:port`.
     pub static_peers: Vec<String>,
@@ -49,32 +48,32 @@ pub struct NewFormation {
     pub enrollment: Option<EnrollmentSettings>,
 }
 
-/// What to change in a formation; `None` stays.
+/// Changes to a formation. A field that is `None` keeps its value.
 #[derive(Clone, Debug, Default)]
 pub struct FormationChanges {
-    /// Who may enrol.
+    /// What a device needs in order to be enrolled.
     pub enrollment_policy: Option<EnrollmentPolicy>,
-    /// Suspends or resumes.
+    /// Suspends or resumes the observation of the mesh.
     pub status: Option<FormationStatus>,
     /// Mesh nodes to dial.
     pub static_peers: Option<Vec<String>>,
-    /// How certificates are made, and what they are needed for.
+    /// The settings for certificates and mesh access.
     pub enrollment: Option<EnrollmentChanges>,
 }
 
-/// What to change in how a formation enrols; `None` stays.
+/// Changes to a formation's enrolment settings. A field that is `None` keeps its value.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EnrollmentChanges {
     /// How long a certificate is valid, ms; 0 is for ever.
     pub certificate_validity_ms: Option<u64>,
-    /// Whether who is enrolled gets the formation secret.
+    /// Whether an enrolled device gets the formation secret.
     pub shares_secret: Option<bool>,
     /// Which mesh nodes the gateway takes changes from.
     pub mesh_access: Option<MeshAccess>,
 }
 
 impl EnrollmentChanges {
-    /// The settings of a new formation.
+    /// Applies the changes to the default settings, for a new formation.
     pub fn over_default(self) -> EnrollmentSettings {
         self.over(EnrollmentSettings::default())
     }
@@ -90,14 +89,25 @@ impl EnrollmentChanges {
     }
 }
 
-/// What admits a node to a mesh. Secret: it has no `Debug`.
+/// The credentials with which a node joins a mesh. Secret, so there is no `Debug`.
 pub struct MeshCredentials {
-    /// The mesh.
+    /// The id of the mesh that these credentials admit to.
     pub mesh_id: String,
     /// The gateway's endpoint id in the mesh: devices that enrol there need it. Not secret.
     pub gateway_id: EndpointId,
     /// Mesh credentials as mesh nodes read them, in standard base64.
     pub credentials: Zeroizing<String>,
+}
+
+impl NewFormation {
+    /// Checks the fields, and returns the formation's id.
+    fn check(&self) -> Result<AppId, Error> {
+        let app_id = AppId::parse(&self.app_id)
+            .map_err(|invalid| Error::field("invalid_app_id", "/app_id", invalid.to_string()))?;
+        check_static_peers(&self.static_peers)?;
+        check_enrollment(self.enrollment.as_ref())?;
+        Ok(app_id)
+    }
 }
 
 impl Service {
@@ -112,12 +122,9 @@ impl Service {
         org: &str,
         new: NewFormation,
     ) -> Result<Reply<Formation>, Error> {
-        authorize(call.principal, Operation::CreateFormation)?;
+        authorize(&call.caller, Operation::CreateFormation, Resource::Organization(org))?;
         let org_id = org_id(org)?;
-        let app_id = AppId::parse(&new.app_id)
-            .map_err(|invalid| Error::field("invalid_app_id", "/app_id", invalid.to_string()))?;
-        check_static_peers(&new.static_peers)?;
-        check_enrollment(new.enrollment.as_ref())?;
+        let app_id = new.check()?;
         let mut attempt = 1;
         loop {
             let genesis = fresh_genesis(app_id.as_str(), new.enrollment_policy)?;
@@ -141,8 +148,8 @@ impl Service {
         }
     }
 
-    /// Creates a formation for a mesh that exists: with its genesis, in base64, as it is or as an earlier
-    /// single-node gateway sealed it with a key that this node has.
+    /// Creates a formation for an existing mesh. The genesis is in base64, either plain or sealed
+    /// by an earlier single-node gateway with a key that this node has.
     ///
     /// # Errors
     /// As [`Service::create_formation`]; `invalid_genesis` where it can't be read, or is another mesh's;
@@ -154,12 +161,9 @@ impl Service {
         new: NewFormation,
         genesis: &SecretText,
     ) -> Result<Reply<Formation>, Error> {
-        authorize(call.principal, Operation::CreateFormation)?;
+        authorize(&call.caller, Operation::CreateFormation, Resource::Organization(org))?;
         let org_id = org_id(org)?;
-        let app_id = AppId::parse(&new.app_id)
-            .map_err(|invalid| Error::field("invalid_app_id", "/app_id", invalid.to_string()))?;
-        check_static_peers(&new.static_peers)?;
-        check_enrollment(new.enrollment.as_ref())?;
+        let app_id = new.check()?;
         let genesis = self.given_genesis(&app_id, genesis).await?;
         let seal_domain = seal_domain(&self.read_newest(call.consistency.min_index).await?)?;
         self.create_with(call, (&org_id, &app_id), &new, &genesis, seal_domain).await
@@ -189,7 +193,7 @@ impl Service {
         formation(self.propose(call, command).await?)
     }
 
-    /// Reads a genesis that somebody brought. Errors show nothing of it.
+    /// Reads an imported genesis. Errors never quote the genesis.
     async fn given_genesis(&self, app: &AppId, given: &SecretText) -> Result<Genesis, Error> {
         let invalid = |why: String| Error::field("invalid_genesis", "/genesis", why);
         let decoded = STANDARD
@@ -214,7 +218,7 @@ impl Service {
         Ok(genesis)
     }
 
-    /// Returns an organisation's formations by id, those after `after`.
+    /// Returns an organisation's formations by id, starting behind `after`.
     ///
     /// # Errors
     /// `not_found` where there is no such organisation.
@@ -227,7 +231,17 @@ impl Service {
     ) -> Result<Reply<Page<Formation>>, Error> {
         let asked = (call, Operation::ReadFormation);
         let page = (after.map(AppId::from_trusted), limit);
-        self.page_of_organization(asked, org, page, query::formations).await
+        let own = call.caller.formations(Operation::ReadFormation, org);
+        if own.is_empty() || call.caller.may(Operation::ReadFormation, Resource::Organization(org))
+        {
+            return self.page_of_organization(asked, org, page, query::formations).await;
+        }
+        let (org, snapshot) = (org_id(org)?, self.read(call).await?);
+        let own = own.into_iter().filter(|app| Some(*app) > page.0.as_ref());
+        let found =
+            own.filter_map(|app| query::formation(snapshot.reader(), &org, app).transpose());
+        let found = found.take(limit + 1).collect::<Result<_, _>>()?;
+        Ok(Reply { value: Page::cut(found, limit), index: snapshot.index() })
     }
 
     /// Returns a formation.
@@ -240,7 +254,7 @@ impl Service {
         org: &str,
         app: &str,
     ) -> Result<Reply<Formation>, Error> {
-        authorize(call.principal, Operation::ReadFormation)?;
+        authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         let snapshot = self.read(call).await?;
         let found = query::formation(snapshot.reader(), &org_id(org)?, &app_id(app)?)?;
         let value = found.ok_or_else(|| Error::not_found("formation", app))?;
@@ -259,9 +273,9 @@ impl Service {
         expected_revision: Option<u64>,
         changes: FormationChanges,
     ) -> Result<Reply<Formation>, Error> {
-        authorize(call.principal, Operation::UpdateFormation)?;
+        authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
         if changes.enrollment_policy.is_some() || changes.enrollment.is_some() {
-            authorize(call.principal, Operation::ChangeAdmission)?;
+            authorize(&call.caller, Operation::ChangeAdmission, Resource::Formation(org, app))?;
         }
         check_static_peers(changes.static_peers.as_deref().unwrap_or_default())?;
         let mut command = UpdateFormation {
@@ -278,7 +292,8 @@ impl Service {
         };
         let mut attempt = 1;
         loop {
-            // The command has all settings: what isn't named is taken from the formation as it is.
+            // The command carries all settings, so omitted ones are copied from the current
+            // formation.
             let snapshot = self.read_newest(call.consistency.min_index).await?;
             let found = query::formation(snapshot.reader(), &command.org_id, &command.app_id)?;
             let present = found.ok_or_else(|| Error::not_found("formation", app))?;
@@ -288,7 +303,7 @@ impl Service {
             command.expected_revision = expected_revision.or(Some(present.revision));
             let proposed = Command::UpdateFormation(command.clone());
             match self.propose(call, proposed).await {
-                // Somebody else has changed it meanwhile.
+                // Another request changed the formation since the read.
                 Err(error)
                     if error.code == code::PRECONDITION_FAILED
                         && expected_revision.is_none()
@@ -312,7 +327,7 @@ impl Service {
         app: &str,
         expected_revision: Option<u64>,
     ) -> Result<Reply<()>, Error> {
-        authorize(call.principal, Operation::DeleteFormation)?;
+        authorize(&call.caller, Operation::DeleteFormation, Resource::Formation(org, app))?;
         let command =
             DeleteFormation { org_id: org_id(org)?, app_id: app_id(app)?, expected_revision };
         let reply = self.propose(call, Command::DeleteFormation(command)).await?;
@@ -324,27 +339,8 @@ impl Service {
         &self.settings.mesh
     }
 
-    /// Returns the mesh nodes that the gateway has met in a formation, by id; at most 1024.
-    ///
-    /// # Errors
-    /// `not_found`.
-    pub async fn peers(
-        &self,
-        call: &Call,
-        org: &str,
-        app: &str,
-    ) -> Result<Reply<Vec<Peer>>, Error> {
-        authorize(call.principal, Operation::ReadFormation)?;
-        let (org, app_key) = (org_id(org)?, app_id(app)?);
-        let snapshot = self.read(call).await?;
-        if query::formation(snapshot.reader(), &org, &app_key)?.is_none() {
-            return Err(Error::not_found("formation", app));
-        }
-        let value = query::peers(snapshot.reader(), &org, &app_key)?;
-        Ok(Reply { value, index: snapshot.index() })
-    }
-
-    /// Returns what admits a node to the formation's mesh. Secret: it is shown only once the audit log says to whom.
+    /// Returns the credentials for joining the formation's mesh, once the audit entry that names
+    /// the caller is committed.
     ///
     /// # Errors
     /// `not_found`; `key_provider_unavailable` where the genesis can't be opened now.
@@ -354,7 +350,7 @@ impl Service {
         org: &str,
         app: &str,
     ) -> Result<Reply<MeshCredentials>, Error> {
-        authorize(call.principal, Operation::ExportCredentials)?;
+        authorize(&call.caller, Operation::ExportCredentials, Resource::Formation(org, app))?;
         let (org_key, app_key) = (org_id(org)?, app_id(app)?);
         let (mesh_id, sealed, seal_domain, index) = {
             let snapshot = self.read(call).await?;
@@ -374,13 +370,13 @@ impl Service {
         let genesis = self.keyring.open_genesis(&bound, &sealed.envelope, &mesh_id).await?;
         let command =
             Command::ExportCredentials(ExportCredentials { org_id: org_key, app_id: app_key });
-        // While an upgrade isn't finished there is only the log, as before it.
+        // Until the upgrade is finished, the export is recorded only in the node's log.
         let index = match command.minimum_version() <= self.cluster.cluster_version() {
             true => self.propose(call, command).await?.index,
             false => index,
         };
         tracing::info!(
-            principal = call.principal.name(),
+            principal = call.caller.name(),
             source = call.source,
             request_id = call.request_id,
             organization = org,

@@ -1,15 +1,17 @@
-//! The journal, read and followed.
+//! Use cases that read and follow an organisation's journal.
 
 use peat_gateway_cluster::{Changes, Consistency};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query::{self, JournalledEvent};
-use peat_gateway_state::record::EventKind;
+use peat_gateway_state::record::{AuditAction, EventKind};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::watch;
 
-use super::access::{Operation, authorize};
-use super::{Call, Error, READ_TIMEOUT, Reply, Service, Snapshot, existing_organization, org_id};
+use super::access::{Operation, Resource, authorize};
+use super::{
+    Call, Caller, Error, READ_TIMEOUT, Reply, Service, Snapshot, existing_organization, org_id,
+};
 
 /// Most bytes of changes in one answer; an answer with less than the limit may have more behind it.
 const PAGE_BYTES_MAX: usize = 4 << 20;
@@ -19,15 +21,15 @@ const FOLLOWED_EVENTS_MAX: usize = 100;
 /// An event as people and sinks see it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Event {
-    /// Its identity, hexadecimal: the same in every delivery.
+    /// The event's id, hexadecimal: the same in every delivery.
     pub event_id: String,
     /// Position in the organisation's journal.
     pub sequence: u64,
     /// Position in the document's own order.
     pub document_sequence: u64,
-    /// The organisation.
+    /// The organisation whose journal holds the event.
     pub org_id: String,
-    /// The formation.
+    /// The formation in whose mesh the document lives.
     pub app_id: String,
     /// The document's key.
     pub document_id: String,
@@ -35,18 +37,18 @@ pub struct Event {
     pub kind: EventKind,
     /// The Automerge change hash, hexadecimal.
     pub change_hash: String,
-    /// Who made the change: an Automerge actor in hexadecimal.
+    /// The change's author: an Automerge actor in hexadecimal.
     pub actor_id: String,
-    /// Unix time in ms at which the gateway observed it.
+    /// Unix time in ms at which the gateway observed the event.
     pub timestamp_ms: u64,
-    /// What changed.
+    /// What the event changed in the document, as JSON.
     pub patches: Value,
 }
 
-/// A part of a journal.
+/// A page of events, with the journal's bounds.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Tail {
-    /// In sequence.
+    /// The events in ascending order of sequence.
     pub events: Vec<Event>,
     /// Sequence of the newest event.
     pub head: u64,
@@ -66,10 +68,11 @@ impl Service {
         after: u64,
         limit: usize,
     ) -> Result<Reply<Tail>, Error> {
-        authorize(call.principal, Operation::ReadJournal)?;
+        authorize(&call.caller, Operation::ReadJournal, Resource::Organization(org))?;
         let org = org_id(org)?;
         let snapshot = self.read(call).await?;
         existing_organization(&snapshot, &org)?;
+        self.note_journal_read(call, &snapshot, &org)?;
         let index = snapshot.index();
         Ok(Reply { value: tail(&snapshot, &org, after, limit)?, index })
     }
@@ -84,27 +87,49 @@ impl Service {
         org: &str,
         after: Option<u64>,
     ) -> Result<Reply<Follower>, Error> {
-        authorize(call.principal, Operation::ReadJournal)?;
+        authorize(&call.caller, Operation::ReadJournal, Resource::Organization(org))?;
         let org = org_id(org)?;
         let changes = self.cluster.changes();
         let snapshot = self.read(call).await?;
         existing_organization(&snapshot, &org)?;
+        self.note_journal_read(call, &snapshot, &org)?;
         let head = query::journal_bounds(snapshot.reader(), &org)?.last;
-        let follower =
-            Follower { service: self.clone(), org, changes, after: after.unwrap_or(head) };
+        let follower = Follower {
+            service: self.clone(),
+            caller: call.caller.clone(),
+            org,
+            changes,
+            after: after.unwrap_or(head),
+        };
         Ok(Reply { value: follower, index: snapshot.index() })
+    }
+
+    fn note_journal_read(
+        &self,
+        call: &Call,
+        snapshot: &Snapshot,
+        org: &OrgId,
+    ) -> Result<(), Error> {
+        self.note_access(
+            call,
+            snapshot.reader(),
+            Some(org),
+            AuditAction::ReadJournal,
+            format!("journal/{org}"),
+        )
     }
 }
 
 /// Follows an organisation's journal on this node.
 pub struct Follower {
     service: Service,
+    caller: Caller,
     org: OrgId,
     changes: watch::Receiver<Changes>,
     after: u64,
 }
 
-/// What a follower has next.
+/// The next message for a client that follows a journal.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Followed {
     /// Events up to this sequence were trimmed before they could be followed.
@@ -114,16 +139,19 @@ pub enum Followed {
 }
 
 impl Follower {
-    /// Waits for what comes next; `None` when the organisation or the node has ended.
+    /// Waits for the next events; `None` when the organisation or the node has ended.
     ///
-    /// Cancel-safe: what wasn't returned comes again.
+    /// Cancel-safe: a cancelled call skips no events.
     ///
     /// # Errors
-    /// The state can't be read; the follower is of no more use.
+    /// The state can't be read, or the caller's rights have ended; the follower is of no more use.
     pub async fn next(&mut self) -> Result<Option<Followed>, Error> {
         loop {
-            // Marked before reading: what is journalled meanwhile wakes the next wait.
+            // The counter is taken before the read, so an event journalled meanwhile ends the next
+            // wait.
             let seen = self.changes.borrow_and_update().journal;
+            let caller = self.service.refreshed(&self.caller).await?;
+            authorize(&caller, Operation::ReadJournal, Resource::Organization(self.org.as_str()))?;
             let consistency = Consistency { stale: true, ..Consistency::default() };
             let snapshot = self.service.cluster.read(consistency, READ_TIMEOUT).await?;
             if query::organization(snapshot.reader(), &self.org)?.is_none() {
@@ -153,10 +181,10 @@ fn tail(snapshot: &Snapshot, org: &OrgId, after: u64, limit: usize) -> Result<Ta
     Ok(Tail { events, head: bounds.last, trimmed: bounds.trimmed })
 }
 
-/// Shows an event.
+/// Converts a stored event into the form that clients see.
 ///
 /// # Errors
-/// What is stored of it is damaged.
+/// The stored event is damaged.
 pub(super) fn shown(
     org: &OrgId,
     JournalledEvent { sequence, event }: JournalledEvent,

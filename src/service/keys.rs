@@ -1,4 +1,4 @@
-//! Which keys seal secrets, and moving everything to another one.
+//! Use cases that show the sealing keys and move secrets to another key.
 
 use std::collections::BTreeMap;
 
@@ -8,21 +8,21 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{KeyRewrap, NodeKeys};
 use peat_gateway_state::{Command, Outcome, query};
 
-use super::access::{Operation, authorize};
+use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Kind, Reply, Service, Snapshot, unexpected};
 use crate::keys::KeyError;
 use crate::keys::check::{KEY_CHECK_TEXT, key_check_binding};
 use crate::keys::ring::sealed_with;
 
-/// How long members may take to say that they are there.
+/// How long members may take to report their status.
 const MEMBERS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(1);
-/// Secrets that a re-wrapping looks at in a second where nobody says otherwise.
+/// The default rate of a re-wrap, in secrets per second.
 pub const REWRAP_ROWS_PER_SECOND_DEFAULT: u32 = 100;
 
-/// What is known about the keys of a cluster.
+/// The status of a cluster's sealing keys.
 #[derive(Clone, Debug)]
 pub struct KeysStatus {
-    /// The key that seals.
+    /// The name of the key that seals new secrets.
     pub sealing: String,
     /// The key to which [`Service::rotate_keys`] on this node moves.
     pub configured: String,
@@ -30,12 +30,13 @@ pub struct KeysStatus {
     pub nodes: Vec<(NodeStatus, Vec<String>)>,
     /// The newest re-wrapping.
     pub rewrap: Option<KeyRewrap>,
-    /// What is wrong with this node's key providers.
+    /// The current failures of this node's key providers.
     pub problems: Vec<String>,
 }
 
 impl Service {
-    /// What is wrong with this node's key providers, a sentence each; asks nobody.
+    /// Returns the known problems of this node's key providers, a sentence each. No provider is
+    /// contacted.
     pub fn key_problems(&self) -> Vec<String> {
         self.keyring.problems()
     }
@@ -45,7 +46,7 @@ impl Service {
     /// # Errors
     /// `not_initialized`.
     pub async fn keys(&self, call: &Call) -> Result<Reply<KeysStatus>, Error> {
-        authorize(call.principal, Operation::ReadKeys)?;
+        authorize(&call.caller, Operation::ReadKeys, Resource::Platform)?;
         let members = self.cluster.members(MEMBERS_TIMEOUT).await;
         let snapshot = self.read(call).await?;
         let reported = query::node_keys(snapshot.reader())?;
@@ -59,19 +60,19 @@ impl Service {
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Counts sealed secrets by the key that sealed them. Reads all of them.
+    /// Counts sealed secrets by their sealing key. Reads every sealed secret.
     ///
     /// # Errors
     /// `internal` where the state can't be read.
     pub async fn keys_in_use(&self, call: &Call) -> Result<Reply<BTreeMap<String, u64>>, Error> {
-        authorize(call.principal, Operation::ReadKeys)?;
+        authorize(&call.caller, Operation::ReadKeys, Resource::Platform)?;
         let snapshot = self.read(call).await?;
         count(snapshot).await
     }
 
-    /// Seals with the key that this node's configuration says from now on, and re-wraps everything under it. Where
-    /// that key seals already, its provider makes a new version of it first. While that is under way, it is
-    /// returned as it is.
+    /// Makes this node's configured key the sealing key, and re-wraps every secret. If that key
+    /// already seals, its provider first makes a new version. A rotation that is under way is
+    /// returned unchanged.
     ///
     /// # Errors
     /// `key_missing` where a member can't use that key; `key_has_no_versions` where it seals already and has but one;
@@ -81,7 +82,7 @@ impl Service {
         call: &Call,
         rows_per_second: u32,
     ) -> Result<Reply<KeyRewrap>, Error> {
-        authorize(call.principal, Operation::RotateKeys)?;
+        authorize(&call.caller, Operation::RotateKeys, Resource::Platform)?;
         let key = self.configured();
         let (seals_already, under_way) = {
             let snapshot = self.read_newest(call.consistency.min_index).await?;
@@ -91,7 +92,7 @@ impl Service {
             (sealing(&snapshot)?.0 == key, under_way)
         };
         if seals_already {
-            // Asked again, as after a lost answer: it goes on.
+            // A repeated request, as after a lost answer, gets the running rotation.
             if let Some(under_way) = under_way {
                 return Ok(under_way);
             }
@@ -109,7 +110,7 @@ impl Service {
         call: &Call,
         rows_per_second: u32,
     ) -> Result<Reply<KeyRewrap>, Error> {
-        authorize(call.principal, Operation::RotateKeys)?;
+        authorize(&call.caller, Operation::RotateKeys, Resource::Platform)?;
         let (key, _) = sealing(&self.read_newest(call.consistency.min_index).await?)?;
         self.begin_rewrap(call, key, rows_per_second).await
     }
@@ -138,7 +139,7 @@ impl Service {
         Err(Error::new(Kind::Conflict, "key_has_no_versions", detail))
     }
 
-    /// Refuses while nodes can't even say which keys they have.
+    /// Refuses while the cluster's version is too old for nodes to report their keys.
     fn check_version(&self) -> Result<(), Error> {
         let report = ReportKeys { node: self.cluster.node_id(), keys: Vec::new() };
         let needed = Command::ReportKeys(report).minimum_version();

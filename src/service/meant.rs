@@ -1,4 +1,4 @@
-//! Numbers that nobody can mean, because they are in another unit than their field.
+//! Refuses implausible numbers, which were probably given in the wrong unit.
 
 use std::ops::RangeInclusive;
 
@@ -6,11 +6,12 @@ use peat_gateway_state::command::QuotaChanges;
 use peat_gateway_state::record::EnrollmentSettings;
 
 use super::Error;
-use super::enrollment::now_ms;
+use crate::clock::unix_ms;
 
-/// How long certificates may be valid, ms: from 10 s to a hundred years. Shorter is a number of days or seconds.
-const VALIDITY_MS: RangeInclusive<u64> = 10_000..=100 * 365 * 24 * 3600 * 1000;
-/// Fewest bytes of undelivered journal, but for none: one document can need more. Fewer is a number of MiB.
+/// The allowed validity of certificates, ms: 10 s to a hundred years. A smaller number was probably
+/// meant as days or seconds.
+pub(super) const VALIDITY_MS: RangeInclusive<u64> = 10_000..=100 * 365 * 24 * 3600 * 1000;
+/// The smallest journal quota other than 0, in bytes. A smaller number was probably meant as MiB.
 const JOURNAL_BYTES_MIN: u64 = 64 << 10;
 
 /// Checks for how long certificates are to be valid; 0 is for ever.
@@ -29,7 +30,7 @@ pub(super) fn check_validity(pointer: &str, validity_ms: Option<u64>) -> Result<
     }
 }
 
-/// Checks how a formation is to enrol.
+/// Checks the certificate validity in a formation's enrolment settings.
 ///
 /// # Errors
 /// `implausible_value`, with the field.
@@ -38,13 +39,13 @@ pub(super) fn check_enrollment(settings: Option<&EnrollmentSettings>) -> Result<
     check_validity("/enrollment/certificate_validity_ms", validity_ms)
 }
 
-/// Checks a moment at which something is to end.
+/// Checks that an expiry (Unix ms) lies within the next hundred years.
 ///
 /// # Errors
 /// `implausible_value`, with the field.
-pub(super) fn check_end(pointer: &str, unix_ms: Option<u64>) -> Result<(), Error> {
-    let Some(end) = unix_ms else { return Ok(()) };
-    let now = now_ms();
+pub(super) fn check_end(pointer: &str, end_ms: Option<u64>) -> Result<(), Error> {
+    let Some(end) = end_ms else { return Ok(()) };
+    let now = unix_ms();
     if (now..now + VALIDITY_MS.end()).contains(&end) {
         return Ok(());
     }
@@ -88,7 +89,7 @@ mod tests {
             assert!(refused.detail.contains("milliseconds"), "{}", refused.detail);
             assert_eq!(refused.pointer.as_deref(), Some("/v"));
         }
-        let now = now_ms();
+        let now = unix_ms();
         assert!(check_end("/e", None).is_ok() && check_end("/e", Some(now + 60_000)).is_ok());
         for end in [0, now / 1000 + 3600, now - 1, now * 1000] {
             assert!(check_end("/e", Some(end)).is_err(), "{end}");

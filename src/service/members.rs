@@ -1,11 +1,11 @@
-//! Who belongs to the cluster.
+//! Use cases that change the cluster's members.
 
 use std::time::Duration;
 
 use peat_gateway_cluster::{MembershipChanged, MembershipOrder};
 use peat_gateway_state::ids::NodeId;
 
-use super::access::{Operation, authorize};
+use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Kind, Reply, Service};
 
 /// How long an order may take before its outcome counts as unknown.
@@ -14,7 +14,7 @@ const ORDER_TIMEOUT: Duration = Duration::from_secs(20);
 const JOIN_ADDRESSES_MAX: usize = 16;
 
 impl Service {
-    /// Changes who belongs to the cluster, or hands leadership on. `expected` is the log index of the
+    /// Changes the cluster's members, or hands leadership on. `expected` is the log index of the
     /// membership that the order was decided on.
     ///
     /// # Errors
@@ -25,7 +25,7 @@ impl Service {
         order: MembershipOrder,
         expected: Option<u64>,
     ) -> Result<Reply<MembershipChanged>, Error> {
-        authorize(call.principal, Operation::ChangeMembers)?;
+        authorize(&call.caller, Operation::ChangeMembers, Resource::Platform)?;
         if let MembershipOrder::Add { peer_address, .. } = &order {
             check_address(peer_address, "/peer_address")?;
         }
@@ -34,17 +34,17 @@ impl Service {
         Ok(Reply { value: changed, index: changed.index })
     }
 
-    /// Makes the cluster that this waiting node's configuration describes.
+    /// Founds the cluster that this waiting node's configuration describes.
     ///
     /// # Errors
     /// `already_in_a_cluster`; unavailable where other first members are missing.
     pub async fn found_cluster(&self, call: &Call) -> Result<Reply<()>, Error> {
-        authorize(call.principal, Operation::ChangeMembers)?;
+        authorize(&call.caller, Operation::ChangeMembers, Resource::Platform)?;
         self.cluster.found(ORDER_TIMEOUT).await?;
         Ok(Reply { value: (), index: self.applied_index() })
     }
 
-    /// Has this waiting node ask the members at these addresses to be taken in.
+    /// Asks the members at these addresses to add this waiting node.
     ///
     /// # Errors
     /// `already_in_a_cluster`; unavailable where no member takes it in.
@@ -53,7 +53,7 @@ impl Service {
         call: &Call,
         addresses: &[String],
     ) -> Result<Reply<()>, Error> {
-        authorize(call.principal, Operation::ChangeMembers)?;
+        authorize(&call.caller, Operation::ChangeMembers, Resource::Platform)?;
         if addresses.is_empty() || addresses.len() > JOIN_ADDRESSES_MAX {
             let detail = format!("name 1 to {JOIN_ADDRESSES_MAX} addresses of members");
             return Err(Error::field("invalid_addresses", "/addresses", detail));
@@ -66,7 +66,7 @@ impl Service {
     }
 }
 
-/// Reads a node's id from a path: one that can't exist is not found.
+/// Parses a node's id from a path. A malformed id is reported as not found.
 ///
 /// # Errors
 /// `not_found`.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::FutureExt;
@@ -28,7 +28,7 @@ use super::cluster::{Cluster, Snapshot, SnapshotSource, WriteSnapshot};
 
 const TERM: u64 = 1;
 const NODE: NodeId = NodeId(7);
-/// What stands for a snapshot: only the store writes real ones.
+/// Placeholder bytes for a snapshot, since only the store writes real snapshots.
 pub(crate) static SNAPSHOT_BYTES: [u8; 3_000_000] = [7; 3_000_000];
 
 #[derive(Clone, Default)]
@@ -72,7 +72,7 @@ struct State {
     index: u64,
 }
 
-/// The cluster.
+/// A cluster that applies each proposal at once, and can be told to lose answers.
 pub(crate) struct Memory {
     state: Mutex<State>,
     changes: watch::Sender<Changes>,
@@ -81,9 +81,11 @@ pub(crate) struct Memory {
     pub(crate) loses_answers: AtomicBool,
     /// While set, nothing is proposed or read.
     pub(crate) has_no_leader: AtomicBool,
+    /// The reads so far for which a real node would have asked its leader.
+    pub(crate) linearizable_reads: AtomicU64,
 }
 
-/// As the leader stamps it: certificates are signed by the same clock.
+/// Returns the real time for stamping entries, because certificates are signed by the same clock.
 fn now_ms() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     now.as_millis().try_into().unwrap()
@@ -95,7 +97,7 @@ impl Memory {
         Self::start_with(Vec::new())
     }
 
-    /// Starts one with this key check.
+    /// Starts an initialised cluster with the given key check.
     pub(crate) fn start_with(key_check: Vec<u8>) -> Self {
         let mut memory = Self {
             state: Mutex::new(State {
@@ -107,6 +109,7 @@ impl Memory {
             fence: Fence { term: TERM, epoch: None },
             loses_answers: AtomicBool::new(false),
             has_no_leader: AtomicBool::new(false),
+            linearizable_reads: AtomicU64::new(0),
         };
         let settings = ClusterSettings {
             cluster_id: [1; 16],
@@ -124,7 +127,7 @@ impl Memory {
         memory
     }
 
-    /// What leader work carries.
+    /// Returns the fence that commands of leader work carry.
     pub(crate) fn fence(&self) -> Fence {
         self.fence
     }
@@ -132,11 +135,12 @@ impl Memory {
     /// Applies leader work.
     pub(crate) fn lead(&self, command: Command) -> Outcome {
         let principal = format!("node:{NODE}");
-        let actor = Actor { principal, source: String::new(), request_id: String::new() };
+        let actor =
+            Actor { principal, source: String::new(), request_id: String::new(), method: None };
         self.apply(&Envelope::new(actor, command)).outcome
     }
 
-    /// Writes a row past `apply`, as who has the disk can.
+    /// Writes a row past `apply`, as somebody with access to the disk could.
     pub(crate) fn put_back(&self, space: Space, key: Vec<u8>, value: Vec<u8>) {
         self.state.lock().unwrap().rows.0.insert((space, key), value);
     }
@@ -194,6 +198,7 @@ impl Cluster for Memory {
             if self.has_no_leader.load(Ordering::Relaxed) && !consistency.stale {
                 return Err(ReadIndexError::Unavailable("no leader is known".to_owned()));
             }
+            self.linearizable_reads.fetch_add(u64::from(!consistency.stale), Ordering::Relaxed);
             let state = self.state.lock().unwrap();
             if state.index < consistency.min_index {
                 let (applied, demanded) = (state.index, consistency.min_index);
@@ -289,7 +294,7 @@ impl Cluster for Memory {
         async move { raised }.boxed()
     }
 
-    /// There is nobody to change; the condition is checked as the leader does.
+    /// Checks the precondition as a leader would, and changes no members.
     fn change_members(
         &self,
         order: MembershipOrder,

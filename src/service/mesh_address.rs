@@ -1,17 +1,19 @@
 //! Where devices reach the gateway in each formation's mesh.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
-/// Where this node listens for meshes, and what devices are told instead.
+use crate::config::addresses::split;
+
+/// This node's listening address for meshes, and the addresses advertised to devices.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MeshAddresses {
-    /// `PEAT_MESH_BIND`.
+    /// The address of `PEAT_MESH_BIND`, to whose port a formation's slot is added.
     pub bind: SocketAddr,
-    /// `PEAT_MESH_ADVERTISE`, each checked by [`check`].
+    /// `PEAT_MESH_ADVERTISE`, as checked by the configuration.
     pub advertise: Vec<String>,
 }
 
-/// Any port of any address: nobody is told one.
+/// Listens on any address and port, and advertises nothing.
 impl Default for MeshAddresses {
     fn default() -> Self {
         Self { bind: SocketAddr::from(([0, 0, 0, 0], 0)), advertise: Vec::new() }
@@ -46,44 +48,6 @@ impl MeshAddresses {
     }
 }
 
-/// Says what is wrong with an address that is to be told to devices: `host`, or `host:port` where the first formation
-/// has another port outside than here.
-///
-/// # Errors
-/// What is wrong.
-pub fn check(entry: &str) -> Result<(), String> {
-    match split(entry) {
-        Some(_) => Ok(()),
-        None => Err(format!("{entry:?} is neither a host nor host:port")),
-    }
-}
-
-/// Splits an address into the host, in brackets where it is IPv6, and the port.
-fn split(entry: &str) -> Option<(String, Option<u16>)> {
-    let entry = entry.trim();
-    if let Ok(address) = entry.parse::<SocketAddr>() {
-        let port = Some(address.port()).filter(|port| *port > 0)?;
-        return Some((in_url(address.ip()), Some(port)));
-    }
-    let bare = entry.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(entry);
-    if let Ok(ip) = bare.parse::<IpAddr>() {
-        return Some((in_url(ip), None));
-    }
-    let (host, port) = match entry.split_once(':') {
-        Some((host, port)) => (host, Some(port.parse().ok().filter(|port| *port > 0)?)),
-        None => (entry, None),
-    };
-    let fits = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
-    (!host.is_empty() && host.chars().all(fits)).then(|| (host.to_owned(), port))
-}
-
-fn in_url(ip: IpAddr) -> String {
-    match ip {
-        IpAddr::V4(ip) => ip.to_string(),
-        IpAddr::V6(ip) => format!("[{ip}]"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -114,12 +78,5 @@ mod tests {
             "[2001:db8::2]:11206",
         ];
         assert_eq!(addresses("[::]:11204", &told).of(Some(2)), expected);
-    }
-
-    #[test]
-    fn what_is_no_address_is_refused_with_the_reason() {
-        for wrong in ["", "a b", "host:", "host:0", "host:99999", "http://host", "[::1]:0", "a/b"] {
-            assert!(check(wrong).unwrap_err().contains("host:port"), "{wrong}");
-        }
     }
 }

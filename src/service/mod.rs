@@ -1,18 +1,19 @@
 //! Use cases: authorise, check, propose or read.
 //!
 //! ```text
-//!   api, cli ──► Service ── may this principal? ─► check the input ─► seal what is secret
+//!   api, cli ──► Service ── may this caller? ─── ─► check the input ─► seal what is secret
 //!                   │                                                      │
 //!                   │ read: a view as new as asked                         ▼ write
 //!                   └────────► Cluster (the node's Handle) ◄──── propose a command; `apply` decides
 //! ```
 //!
-//! Only this module proposes clients' commands. What it checks itself is what `apply` can't: who asks,
-//! where a webhook would go, what credentials look like. Uniqueness, quotas and revisions are decided
-//! by `apply` alone, whose refusals come back as [`Error`]s with the same code.
+//! Only this module proposes clients' commands. The service makes the checks that `apply` can't:
+//! the caller's rights, a webhook's address, the form of credentials. Uniqueness, quotas and
+//! revisions are decided by `apply` alone, whose refusals come back as [`Error`]s with the same
+//! code.
 //!
-//! Every use case takes a [`Call`]: who asks, and how new a read must be. Its answer is a [`Reply`]:
-//! the value, and an index that contains it.
+//! Every use case takes a [`Call`]: the caller, and how new a read must be. Its answer is a
+//! [`Reply`]: the value, and an index that contains it.
 
 pub mod access;
 pub mod audit;
@@ -21,9 +22,12 @@ pub mod cluster;
 pub mod documents;
 pub mod enrollment;
 mod error;
+pub mod flow;
 pub mod formations;
+pub(crate) mod jobs;
 pub mod journal;
 pub mod keys;
+pub mod limits;
 mod meant;
 pub mod members;
 #[cfg(test)]
@@ -31,25 +35,35 @@ pub(crate) mod memory;
 pub mod mesh_address;
 pub mod organizations;
 mod place;
+pub mod presence;
+pub mod providers;
+pub mod reach;
 pub mod refusals;
+pub mod removal;
 pub mod restored;
+pub mod rewrap;
+pub mod search;
 pub mod settings;
 pub mod sinks;
 pub mod snapshot;
 pub mod status;
+pub mod stopping;
 #[cfg(test)]
 mod tests;
 pub mod upgrade;
+pub mod usage;
+pub mod vitals;
+pub mod watch;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_cluster::{Consistency, Handle};
-use peat_gateway_state::command::Idempotency;
+use peat_gateway_state::command::{IDENTITY_FROM, Idempotency};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, query};
 
-pub use access::{Operation, Principal};
+pub use access::{Caller, Operation, Resource};
 pub use cluster::{Cluster, Snapshot, SnapshotSource};
 pub use error::{Error, Kind};
 pub use refusals::Refusals;
@@ -62,73 +76,84 @@ use crate::keys::{Binding, Keyring, SecretKind};
 
 /// How long a proposal may take before its outcome counts as unknown.
 pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a read may wait for the index that it needs; then it is refused as unavailable.
+/// How long a read may wait for its index before being refused as unavailable.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What the service is told by the node's configuration.
+/// The part of the node's configuration that the service needs.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
-    /// What sinks are checked and tried out with.
+    /// The settings for checking and testing sinks.
     pub sinks: NodeSettings,
     /// The gateway's node name in every mesh; its endpoint id is derived from it.
     pub mesh_node_name: String,
     /// Where devices reach the gateway in their meshes.
     pub mesh: MeshAddresses,
+    /// How identity providers are reached, and the one from the configuration.
+    pub providers: providers::Settings,
 }
 
-/// All use cases. Cheap to clone.
+/// The entry point to all use cases of a node. Cheap to clone.
 #[derive(Clone)]
 pub struct Service {
     cluster: Arc<dyn Cluster>,
     keyring: Keyring,
     settings: Arc<Settings>,
+    flow: Arc<flow::Recorder>,
+    watchers: Arc<watch::Hub>,
     busy: busy::BusyThreads<enrollment::Opened>,
+    rulebooks: Arc<enrollment::Rulebooks>,
     attempts: Arc<enrollment::Attempts>,
+    providers: Arc<providers::Cache>,
+    capacity: Arc<limits::Capacity>,
     refusals: Arc<Refusals>,
+    accesses: Arc<audit::accesses::Accesses>,
+    usage: Arc<access::Usage>,
 }
 
-/// Who asks for something, and how.
+/// The context of a request: its caller, id, idempotency key and consistency.
 #[derive(Clone, Debug)]
 pub struct Call {
-    /// Who asks.
-    pub principal: Principal,
+    /// The authenticated caller, with its grants.
+    pub caller: Caller,
     /// The client's address without port.
     pub source: String,
     /// The request's id, for logs and the audit log.
     pub request_id: String,
-    /// For writes: what makes a retry the same request.
+    /// For writes: identifies a retry of the same request.
     pub idempotency: Option<Idempotency>,
+    /// For writes: why the caller asks, for the audit log.
+    pub reason: Option<String>,
     /// For reads: how new the answer must be. Writes take only `min_index` from it.
     pub consistency: Consistency,
 }
 
-/// An answer and the log index that it reflects: a later read that demands this index sees it.
+/// An answer with its log index. A later read that demands this index sees the answer's effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply<T> {
-    /// The answer.
+    /// The result of the use case.
     pub value: T,
-    /// The index.
+    /// A log index at which the state contains the value.
     pub index: u64,
 }
 
 impl<T> Reply<T> {
-    /// Turns the value into another.
+    /// Maps the value and keeps the index.
     pub fn map<U>(self, turn: impl FnOnce(T) -> U) -> Reply<U> {
         Reply { value: turn(self.value), index: self.index }
     }
 }
 
-/// A part of a listing.
+/// One page of a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page<T> {
-    /// In the listing's order.
+    /// The page's items, in the listing's order.
     pub items: Vec<T>,
-    /// Whether more follow.
+    /// Whether another page follows.
     pub more: bool,
 }
 
 impl<T> Page<T> {
-    /// Makes a page of what was read with a limit one above the page's.
+    /// Builds a page from up to `limit + 1` items. The extra item shows that another page follows.
     fn cut(mut items: Vec<T>, limit: usize) -> Self {
         let more = items.len() > limit;
         items.truncate(limit);
@@ -137,35 +162,48 @@ impl<T> Page<T> {
 }
 
 impl Call {
-    /// Who asks, as the audit log names them.
+    /// Returns the caller as the audit log names them.
     fn actor(&self) -> Actor {
         Actor {
-            principal: self.principal.name().to_owned(),
+            principal: self.caller.name().to_owned(),
             source: self.source.clone(),
             request_id: self.request_id.clone(),
+            method: self.caller.method().map(str::to_owned),
         }
     }
 }
 
 impl Service {
-    /// Serves a running node.
+    /// Creates the service for a running node.
     pub fn new(handle: Handle, keyring: Keyring, settings: Settings) -> Self {
         Self::over(Arc::new(handle), keyring, settings)
     }
 
-    /// Serves anything that behaves as a node.
+    /// Creates the service over any implementation of the cluster interface.
     pub fn over(cluster: Arc<dyn Cluster>, keyring: Keyring, settings: Settings) -> Self {
         Self {
             cluster,
             keyring,
             settings: Arc::new(settings),
+            flow: Arc::default(),
+            watchers: Arc::default(),
             busy: busy::BusyThreads::default(),
+            rulebooks: Arc::default(),
             attempts: Arc::default(),
+            providers: Arc::default(),
+            capacity: Arc::default(),
             refusals: Arc::default(),
+            accesses: Arc::default(),
+            usage: Arc::default(),
         }
     }
 
-    /// Where requests that nobody else writes into the audit log are counted when they are refused.
+    /// Returns this node's room for requests and streams.
+    pub fn capacity(&self) -> &limits::Capacity {
+        &self.capacity
+    }
+
+    /// Returns the counts of refusals that have no audit entry of their own.
     pub fn refusals(&self) -> &Refusals {
         &self.refusals
     }
@@ -175,19 +213,19 @@ impl Service {
         self.cluster.read(call.consistency, READ_TIMEOUT).await.map_err(Error::from)
     }
 
-    /// Returns a view of what this node has applied, however old that is.
+    /// Returns a view of this node's applied state, however stale.
     async fn read_here(&self) -> Result<Snapshot, Error> {
         let consistency = Consistency { stale: true, ..Consistency::default() };
         self.cluster.read(consistency, READ_TIMEOUT).await.map_err(Error::from)
     }
 
-    /// Returns a view of what this node has applied, with this index at least.
+    /// Returns a view of this node's applied state that includes `min_index`.
     async fn read_since(&self, min_index: u64) -> Result<Snapshot, Error> {
         let consistency = Consistency { stale: true, min_index, ..Consistency::default() };
         self.cluster.read(consistency, READ_TIMEOUT).await.map_err(Error::from)
     }
 
-    /// Returns the newest view: what a write prepares itself on.
+    /// Returns a linearizable view, for preparing a write.
     async fn read_newest(&self, min_index: u64) -> Result<Snapshot, Error> {
         let consistency = Consistency { min_index, ..Consistency::default() };
         self.cluster.read(consistency, READ_TIMEOUT).await.map_err(Error::from)
@@ -197,7 +235,14 @@ impl Service {
     async fn propose(&self, call: &Call, command: Command) -> Result<Reply<Outcome>, Error> {
         let envelope =
             Envelope::new(call.actor(), command).with_idempotency(call.idempotency.clone());
-        self.propose_envelope(&envelope).await
+        if let Some(reason) = &call.reason
+            && self.cluster.cluster_version() < IDENTITY_FROM
+        {
+            // Entries have no place for a reason until the upgrade is finished, and that must not block the write.
+            tracing::info!(request_id = call.request_id, reason, "a write gives a reason");
+            return self.propose_envelope(&envelope).await;
+        }
+        self.propose_envelope(&envelope.with_reason(call.reason.clone())).await
     }
 
     async fn propose_envelope(&self, envelope: &Envelope) -> Result<Reply<Outcome>, Error> {
@@ -221,7 +266,7 @@ fn seal_domain(snapshot: &Snapshot) -> Result<[u8; 16], Error> {
     })
 }
 
-/// What a secret of this record version is bound to.
+/// Returns the binding under which a secret of this record version is sealed.
 fn binding<'a>(
     seal_domain: [u8; 16],
     org: &'a OrgId,
@@ -240,7 +285,7 @@ fn existing_organization(snapshot: &Snapshot, org: &OrgId) -> Result<(), Error> 
     }
 }
 
-/// An outcome of another command than the one proposed: a programmer's error in `apply`.
+/// Builds the internal error for an outcome that doesn't fit the proposed command.
 fn unexpected(outcome: &Outcome) -> Error {
     Error::internal(format!("the state answered another command: {outcome:?}"))
 }

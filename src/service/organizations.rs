@@ -1,4 +1,4 @@
-//! Organisations.
+//! Use cases that create, read, change and delete organisations.
 
 use peat_gateway_state::command::{
     CreateOrganization, DeleteOrganization, QuotaChanges, UpdateOrganization,
@@ -7,7 +7,7 @@ use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{Organization, OrganizationQuotas};
 use peat_gateway_state::{Command, Outcome, query};
 
-use super::access::{Operation, authorize};
+use super::access::{Operation, Resource, authorize};
 use super::meant::check_quotas;
 use super::{Call, Error, Page, Reply, Service, org_id, unexpected};
 
@@ -23,7 +23,7 @@ impl Service {
         display_name: String,
         quotas: QuotaChanges,
     ) -> Result<Reply<Organization>, Error> {
-        authorize(call.principal, Operation::CreateOrganization)?;
+        authorize(&call.caller, Operation::CreateOrganization, Resource::Platform)?;
         let org_id = OrgId::parse(id)
             .map_err(|invalid| Error::field("invalid_org_id", "/org_id", invalid.to_string()))?;
         check_quotas(&quotas)?;
@@ -32,7 +32,7 @@ impl Service {
         organization(self.propose(call, Command::CreateOrganization(command)).await?)
     }
 
-    /// Returns organisations by id, those after `after`.
+    /// Returns the organisations that the caller may see by id, starting behind `after`.
     ///
     /// # Errors
     /// As every read.
@@ -42,10 +42,23 @@ impl Service {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Reply<Page<Organization>>, Error> {
-        authorize(call.principal, Operation::ReadOrganization)?;
+        let sees_all = authorize(&call.caller, Operation::ReadOrganization, Resource::Platform);
         let after = after.map(OrgId::from_trusted);
         let snapshot = self.read(call).await?;
-        let found = query::organizations(snapshot.reader(), after.as_ref(), limit + 1)?;
+        let found = match sees_all {
+            Ok(()) => query::organizations(snapshot.reader(), after.as_ref(), limit + 1)?,
+            Err(_) if call.caller.named().is_some() => {
+                let own = call
+                    .caller
+                    .organizations()
+                    .into_iter()
+                    .filter(|org| Some(*org) > after.as_ref());
+                let found =
+                    own.filter_map(|org| query::organization(snapshot.reader(), org).transpose());
+                found.take(limit + 1).collect::<Result<_, _>>()?
+            }
+            Err(refusal) => return Err(refusal),
+        };
         Ok(Reply { value: Page::cut(found, limit), index: snapshot.index() })
     }
 
@@ -54,7 +67,7 @@ impl Service {
     /// # Errors
     /// `not_found`.
     pub async fn organization(&self, call: &Call, org: &str) -> Result<Reply<Organization>, Error> {
-        authorize(call.principal, Operation::ReadOrganization)?;
+        authorize(&call.caller, Operation::ReadOrganization, Resource::Organization(org))?;
         let id = org_id(org)?;
         let snapshot = self.read(call).await?;
         let found = query::organization(snapshot.reader(), &id)?;
@@ -62,7 +75,7 @@ impl Service {
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Changes an organisation; what is `None` stays.
+    /// Changes an organisation. A field that is `None` keeps its value.
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`, `invalid_display_name`, `implausible_value`.
@@ -74,7 +87,10 @@ impl Service {
         display_name: Option<String>,
         quotas: QuotaChanges,
     ) -> Result<Reply<Organization>, Error> {
-        authorize(call.principal, Operation::UpdateOrganization)?;
+        authorize(&call.caller, Operation::UpdateOrganization, Resource::Organization(org))?;
+        if quotas != QuotaChanges::default() {
+            authorize(&call.caller, Operation::ChangeQuotas, Resource::Organization(org))?;
+        }
         check_quotas(&quotas)?;
         let command =
             UpdateOrganization { org_id: org_id(org)?, expected_revision, display_name, quotas };
@@ -91,7 +107,7 @@ impl Service {
         org: &str,
         expected_revision: Option<u64>,
     ) -> Result<Reply<()>, Error> {
-        authorize(call.principal, Operation::DeleteOrganization)?;
+        authorize(&call.caller, Operation::DeleteOrganization, Resource::Organization(org))?;
         let command = DeleteOrganization { org_id: org_id(org)?, expected_revision };
         let reply = self.propose(call, Command::DeleteOrganization(command)).await?;
         Ok(reply.map(|_| ()))

@@ -1,28 +1,28 @@
-//! Where a request is about: an organisation or a formation, as the path names it, and pages of what is there.
+//! The organisation or formation that a request names, and pages of its records.
 
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::Formation;
 use peat_gateway_state::{ReadError, Reader, query};
 
-use super::access::{Operation, authorize};
+use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Page, Reply, Service, Snapshot, existing_organization};
 
-/// A formation.
+/// The checked ids of an organisation and one of its formations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Place {
     pub(super) org: OrgId,
     pub(super) app: AppId,
 }
 
-/// Reads an organisation's rows behind a key, at most so many.
+/// A query for a limited number of an organisation's rows after a key.
 type InOrganization<K, T> = fn(&dyn Reader, &OrgId, Option<&K>, usize) -> Result<Vec<T>, ReadError>;
 
-/// Reads a formation's rows behind a key, at most so many.
+/// A query for a limited number of a formation's rows after a key.
 type InFormation<K, T> =
     fn(&dyn Reader, &OrgId, &AppId, Option<&K>, usize) -> Result<Vec<T>, ReadError>;
 
 impl Place {
-    /// Reads ids from a path: a formation that can't exist is not found.
+    /// Parses both ids from a path. A malformed id is reported as not found.
     pub(super) fn parse(org: &str, app: &str) -> Result<Self, Error> {
         Ok(Self { org: org_id(org)?, app: app_id(app)? })
     }
@@ -33,18 +33,18 @@ impl Place {
     }
 }
 
-/// Reads an organisation's id from a path: one that can't exist is not found.
+/// Parses an organisation's id from a path. A malformed id is reported as not found.
 pub(super) fn org_id(text: &str) -> Result<OrgId, Error> {
     OrgId::parse(text).map_err(|_| Error::not_found("organization", text))
 }
 
-/// Reads a formation's id from a path: one that can't exist is not found.
+/// Parses a formation's id from a path. A malformed id is reported as not found.
 pub(super) fn app_id(text: &str) -> Result<AppId, Error> {
     AppId::parse(text).map_err(|_| Error::not_found("formation", text))
 }
 
 impl Service {
-    /// Returns a page of what an organisation has.
+    /// Returns a page of an organisation's records.
     pub(super) async fn page_of_organization<K, T>(
         &self,
         (call, operation): (&Call, Operation),
@@ -52,7 +52,7 @@ impl Service {
         (after, limit): (Option<K>, usize),
         read: InOrganization<K, T>,
     ) -> Result<Reply<Page<T>>, Error> {
-        authorize(call.principal, operation)?;
+        authorize(&call.caller, operation, Resource::Organization(org))?;
         let org = org_id(org)?;
         let snapshot = self.read(call).await?;
         existing_organization(&snapshot, &org)?;
@@ -60,7 +60,7 @@ impl Service {
         Ok(Reply { value: Page::cut(found, limit), index: snapshot.index() })
     }
 
-    /// Returns a page of what a formation has.
+    /// Returns a page of a formation's records.
     pub(super) async fn page_of_formation<K, T>(
         &self,
         (call, operation): (&Call, Operation),
@@ -68,7 +68,7 @@ impl Service {
         (after, limit): (Option<K>, usize),
         read: InFormation<K, T>,
     ) -> Result<Reply<Page<T>>, Error> {
-        authorize(call.principal, operation)?;
+        authorize(&call.caller, operation, Resource::Formation(org, app))?;
         let place = Place::parse(org, app)?;
         let snapshot = self.read(call).await?;
         place.formation(&snapshot)?;

@@ -9,16 +9,16 @@ use peat_gateway_state::command::{REFUSALS_PER_COMMAND_MAX, RefusalRecord};
 use tokio_util::sync::CancellationToken;
 
 use super::place::Place;
-use super::{Kind, Principal, Service};
+use super::{Caller, Error, Kind, Service};
 
 /// How long refusals are collected before they are written.
-const WINDOW: Duration = Duration::from_secs(60);
+pub(super) const WINDOW: Duration = Duration::from_secs(60);
 /// How long the last refusals may take to be written when the node drains.
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Different refusals of one source that are counted apart. Further ones are counted together, so that it leaves others
-/// their places.
+/// Most distinct refusals of one source that are counted apart. Further refusals share one count,
+/// so that a single source can't fill the table.
 const PLACES_PER_SOURCE_MAX: usize = 16;
-/// What is said of what found no place of its own.
+/// The source, target or code under which refusals beyond the bounds are counted together.
 const OTHER: &str = "other";
 
 /// Counts that wait to be written. Holds at most [`REFUSALS_PER_COMMAND_MAX`]; what comes from
@@ -29,17 +29,21 @@ pub struct Refusals(Mutex<BTreeMap<Refused, u32>>);
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Refused {
     source: String,
-    principal: &'static str,
+    principal: String,
     target: String,
     code: String,
 }
 
 impl Refusals {
     /// Counts one refusal. `target` and `code` are from small fixed sets; a target may name a formation that exists.
-    pub fn count(&self, source: &str, principal: Principal, target: String, code: String) {
+    pub fn count(&self, source: &str, caller: &Caller, target: String, code: String) {
         let mut counts = self.0.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
-        let mut refused =
-            Refused { source: source.to_owned(), principal: principal.name(), target, code };
+        let mut refused = Refused {
+            source: source.to_owned(),
+            principal: caller.name().to_owned(),
+            target,
+            code,
+        };
         let of_source = |kept: &Refused| kept.source == refused.source;
         if !counts.contains_key(&refused)
             && counts.keys().filter(|kept| of_source(kept)).count() >= PLACES_PER_SOURCE_MAX - 1
@@ -49,7 +53,7 @@ impl Refusals {
         if !counts.contains_key(&refused) && counts.len() >= REFUSALS_PER_COMMAND_MAX - 1 {
             refused = Refused {
                 source: OTHER.to_owned(),
-                principal: Principal::Anonymous.name(),
+                principal: Caller::Anonymous.name().to_owned(),
                 target: OTHER.to_owned(),
                 code: OTHER.to_owned(),
             };
@@ -58,18 +62,20 @@ impl Refusals {
         *count = count.saturating_add(1);
     }
 
-    /// Takes all that was counted.
+    /// Returns and resets all counts.
     fn take(&self) -> Vec<RefusalRecord> {
         let mut counts = self.0.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
         std::mem::take(&mut *counts)
             .into_iter()
             .map(|(refused, count)| RefusalRecord {
-                // The cluster's chain: who was refused must not be able to fill an organisation's.
+                // Refusals go to the cluster's chain, so that a refused caller can't fill an
+                // organisation's chain.
                 org_id: None,
                 actor: Actor {
-                    principal: refused.principal.to_owned(),
+                    principal: refused.principal,
                     source: refused.source,
                     request_id: String::new(),
+                    method: None,
                 },
                 target: refused.target,
                 code: refused.code,
@@ -79,10 +85,44 @@ impl Refusals {
     }
 }
 
+/// The facts about a failed request that the audit log needs.
+pub struct FailedRequest<'a> {
+    /// The client's address without port.
+    pub source: &'a str,
+    /// The caller; anonymous where authentication failed.
+    pub caller: &'a Caller,
+    /// The operation, from a small fixed set; never the client's own words.
+    pub asked: String,
+    /// Whether the operation is for devices, which have no account.
+    pub is_device: bool,
+    /// The organisation and formation that a device named.
+    pub formation: Option<(&'a str, &'a str)>,
+}
+
 impl Service {
-    /// Names a refused request of a device: what it asked for, from a small fixed set, and in which formation. A name
-    /// for which there is no formation is left out: it would be the device's own words in the audit log.
-    pub async fn refusal_target(&self, asked: String, org: &str, app: &str) -> String {
+    /// Counts a failure for the audit log if access was denied or a device was refused. The API
+    /// reports every failed request here.
+    pub async fn note_failure(&self, request: FailedRequest<'_>, error: &Error) {
+        let FailedRequest { source, caller, asked, is_device, formation } = request;
+        let is_refusal = match error.kind {
+            Kind::Internal | Kind::Unavailable | Kind::NoSpace | Kind::UnknownOutcome => false,
+            // A refusal by `apply` has an audit entry of its own.
+            _ if is_device => !error.audited,
+            kind => matches!(kind, Kind::Unauthenticated | Kind::Forbidden),
+        };
+        if !is_refusal {
+            return;
+        }
+        let target = match formation {
+            Some((org, app)) => self.refusal_target(asked, org, app).await,
+            None => asked,
+        };
+        self.refusals.count(source, caller, target, error.code.to_string());
+    }
+
+    /// Returns the audit target of a device's refused request: the operation and the formation. An
+    /// unknown formation is left out, so that a device can't put its own text into the audit log.
+    async fn refusal_target(&self, asked: String, org: &str, app: &str) -> String {
         let Ok(place) = Place::parse(org, app) else { return asked };
         match self.read_here().await {
             Ok(snapshot) if place.formation(&snapshot).is_ok() => format!("{asked} {org}/{app}"),
@@ -91,7 +131,7 @@ impl Service {
     }
 }
 
-/// A batch that is to be written. Its name makes a repeated write the same write.
+/// Refusals that wait to be written, under a name that makes the write idempotent.
 struct Batch {
     name: String,
     refusals: Vec<RefusalRecord>,
@@ -111,8 +151,8 @@ pub async fn record(service: Service, shutdown: CancellationToken) {
     }
 }
 
-/// Writes the batch that is left, else what was counted since. Where it can't be written now the
-/// batch is left for the next time, while the counts go on.
+/// Writes the pending batch, or else a new batch of the current counts. A batch that can't be
+/// written now is kept for the next call.
 async fn write(service: &Service, batch: &mut Option<Batch>) {
     if batch.is_none() {
         let refusals = service.refusals.take();
@@ -142,7 +182,7 @@ mod tests {
 
     fn count(refusals: &Refusals, source: &str) {
         let target = "GET /orgs".to_owned();
-        refusals.count(source, Principal::Anonymous, target, "unauthenticated".to_owned());
+        refusals.count(source, &Caller::Anonymous, target, "unauthenticated".to_owned());
     }
 
     #[test]
@@ -163,7 +203,7 @@ mod tests {
         let refusals = Refusals::default();
         for number in 0..1000 {
             let target = format!("GET /{number}");
-            refusals.count("10.0.0.1", Principal::Anonymous, target, "forbidden".to_owned());
+            refusals.count("10.0.0.1", &Caller::Anonymous, target, "forbidden".to_owned());
         }
         count(&refusals, "10.0.0.2");
         let taken = refusals.take();

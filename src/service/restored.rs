@@ -1,35 +1,37 @@
 //! A restored cluster: what its backup can't know, and its release.
 //!
-//! A backup is as old as it is. What was revoked, used up, closed or deleted since is as it was before, and sinks have got
-//! later events. So a restored cluster neither delivers nor observes meshes before an operator has looked at it.
+//! A backup doesn't know what was revoked, used up, closed or deleted after it was made, and sinks
+//! have had later events. So a restored cluster neither delivers nor observes meshes until an
+//! operator releases it.
 
 use peat_gateway_state::command::{RELEASE_FROM, UpdateSettings};
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::{ClusterOrigin, EnrollmentPolicy};
 use peat_gateway_state::{Command, query};
 
-use super::access::{Operation, authorize};
+use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Reply, Service, Snapshot};
 
 /// Most formations that are named one by one.
 const NAMED_MAX: usize = 10;
 
-/// What a restored cluster comes from.
+/// The origin of a restored cluster, with warnings for the operator.
 #[derive(Clone, Debug)]
 pub struct Restored {
-    /// As it stands in the state.
+    /// The record that the restore wrote into the state.
     pub origin: ClusterOrigin,
-    /// What the backup doesn't know, a sentence each; empty once the cluster is released.
+    /// Warnings about possible changes since the backup, a sentence each; empty once the cluster is
+    /// released.
     pub unknown: Vec<String>,
 }
 
 impl Service {
-    /// Returns what this cluster was restored from; `None` where it wasn't.
+    /// Returns the origin of a restored cluster; `None` for any other cluster.
     ///
     /// # Errors
     /// The state can't be read.
     pub async fn restored(&self, call: &Call) -> Result<Option<Restored>, Error> {
-        authorize(call.principal, Operation::ReadCluster)?;
+        authorize(&call.caller, Operation::ReadCluster, Resource::Platform)?;
         let snapshot = self.read_here().await?;
         let Some(origin) = query::origin(snapshot.reader())? else { return Ok(None) };
         let unknown = match origin.is_held {
@@ -39,12 +41,12 @@ impl Service {
         Ok(Some(Restored { origin, unknown }))
     }
 
-    /// Has a restored cluster deliver and observe meshes. Done again it changes nothing.
+    /// Lets a restored cluster deliver and observe meshes. Idempotent.
     ///
     /// # Errors
     /// `upgrade_held_back` where a member's build is too old for it.
     pub async fn release_restored(&self, call: &Call) -> Result<Reply<()>, Error> {
-        authorize(call.principal, Operation::ReleaseCluster)?;
+        authorize(&call.caller, Operation::ReleaseCluster, Resource::Platform)?;
         if self.cluster_version() < RELEASE_FROM {
             // The backup may be of an older cluster, whose nodes are not part of this one.
             self.finish_upgrade(call, Vec::new()).await?;
@@ -55,7 +57,7 @@ impl Service {
     }
 }
 
-/// Says what may have changed after the backup was made, as far as it matters who is let in and what leaves.
+/// Lists the settings of admission and delivery that may have changed after the backup was made.
 fn unknown(snapshot: &Snapshot) -> Result<Vec<String>, Error> {
     let reader = snapshot.reader();
     let sinks = query::all_sinks(reader)?.iter().filter(|sink| sink.enabled).count();

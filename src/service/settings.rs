@@ -1,10 +1,10 @@
-//! The cluster's settings.
+//! Use cases that read and change the cluster's settings.
 
 use peat_gateway_state::command::UpdateSettings;
 use peat_gateway_state::record::ClusterSettings;
 use peat_gateway_state::{Command, query};
 
-use super::access::{Operation, authorize};
+use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Kind, Reply, Service, Snapshot};
 
 impl Service {
@@ -13,11 +13,11 @@ impl Service {
     /// # Errors
     /// `not_initialized` until the first leader wrote them.
     pub async fn settings(&self, call: &Call) -> Result<Reply<ClusterSettings>, Error> {
-        authorize(call.principal, Operation::ReadSettings)?;
+        authorize(&call.caller, Operation::ReadSettings, Resource::Platform)?;
         stored(&self.read(call).await?)
     }
 
-    /// Changes settings; what is `None` stays. Returns them as they are then.
+    /// Changes the settings that are given, and returns all settings.
     ///
     /// # Errors
     /// `invalid_settings`.
@@ -26,7 +26,7 @@ impl Service {
         call: &Call,
         changes: UpdateSettings,
     ) -> Result<Reply<ClusterSettings>, Error> {
-        authorize(call.principal, Operation::UpdateSettings)?;
+        authorize(&call.caller, Operation::UpdateSettings, Resource::Platform)?;
         let done = self.propose(call, Command::UpdateSettings(changes)).await?;
         stored(&self.read_newest(done.index).await?)
     }

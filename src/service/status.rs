@@ -1,17 +1,17 @@
-//! The cluster as it is now.
+//! The current status of the cluster and of this node.
 
 use std::time::Duration;
 
 use peat_gateway_cluster::{MembershipView, NodeHealth, NodeStatus, Upgrade};
 use peat_gateway_state::ids::NodeId;
 
-use super::access::{Operation, authorize};
+use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Reply, Service};
 
 /// How long members may take to answer; one that doesn't is shown as down.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The nodes and who leads.
+/// The cluster's nodes and leader.
 #[derive(Clone, Debug)]
 pub struct ClusterStatus {
     /// The cluster's id; `None` until this node belongs to one.
@@ -22,9 +22,9 @@ pub struct ClusterStatus {
     pub version: u16,
     /// The upgrade that isn't finished; `None` where no member's build is newer than the cluster.
     pub upgrade: Option<Upgrade>,
-    /// All members.
+    /// Every member, including learners and nodes that don't answer.
     pub nodes: Vec<NodeStatus>,
-    /// The membership that an order may name, and who was removed.
+    /// The membership that an order may name, and the removed nodes.
     pub membership: MembershipView,
 }
 
@@ -32,9 +32,9 @@ impl Service {
     /// Asks all members for their status.
     ///
     /// # Errors
-    /// Only who may not ask.
+    /// The caller may not read the cluster's status.
     pub async fn cluster_status(&self, call: &Call) -> Result<Reply<ClusterStatus>, Error> {
-        authorize(call.principal, Operation::ReadCluster)?;
+        authorize(&call.caller, Operation::ReadCluster, Resource::Platform)?;
         let nodes = self.cluster.members(MEMBERS_TIMEOUT).await;
         let value = ClusterStatus {
             cluster_id: self.cluster.cluster_id(),
@@ -47,17 +47,17 @@ impl Service {
         Ok(Reply { value, index: self.applied_index() })
     }
 
-    /// This node's own status, for its metrics; asks nobody.
+    /// Returns this node's own status without contacting other nodes.
     pub fn local_status(&self) -> NodeStatus {
         self.cluster.local_status()
     }
 
-    /// The cluster's version, as applied on this node; asks nobody.
+    /// Returns the cluster's version as applied on this node.
     pub fn cluster_version(&self) -> u16 {
         self.cluster.cluster_version()
     }
 
-    /// What this node has applied.
+    /// Returns the last log index that this node has applied.
     pub fn applied_index(&self) -> u64 {
         self.cluster.changes().borrow().applied
     }
@@ -70,7 +70,7 @@ impl Service {
         self.cluster.alive()
     }
 
-    /// What watching this node's disk and data has found.
+    /// Returns the results of this node's checks of its disk and data.
     pub fn node_health(&self) -> NodeHealth {
         self.cluster.health()
     }
@@ -78,7 +78,7 @@ impl Service {
     /// Whether this node is ready to serve.
     ///
     /// # Errors
-    /// What it waits for.
+    /// A sentence that says what the node still waits for.
     pub fn ready(&self) -> Result<(), String> {
         self.cluster.ready()
     }

@@ -5,15 +5,15 @@ use std::time::Duration;
 use peat_gateway_cluster::{RaiseError, Raised};
 use peat_gateway_state::ids::NodeId;
 
-use super::access::{Operation, authorize};
+use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Kind, Reply, Service};
 
 /// How long raising the version may take: members are asked, and a command is proposed.
 const RAISE_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Service {
-    /// Raises the cluster's version to the newest that every member supports, but for those of
-    /// `without` that are down.
+    /// Raises the cluster's version to the newest that every member supports. Members in `without`
+    /// are ignored while they are down.
     ///
     /// # Errors
     /// `upgrade_held_back` names the members that don't support it, or don't answer.
@@ -22,7 +22,7 @@ impl Service {
         call: &Call,
         without: Vec<NodeId>,
     ) -> Result<Reply<Raised>, Error> {
-        authorize(call.principal, Operation::FinishUpgrade)?;
+        authorize(&call.caller, Operation::FinishUpgrade, Resource::Platform)?;
         let raised = self.cluster.raise_version(call.actor(), without, RAISE_TIMEOUT).await;
         let value = raised.map_err(|error| {
             let (kind, code) = match &error {

@@ -15,10 +15,10 @@ use crate::support::{self, wait_for};
 const WRITES: usize = 300;
 /// Clients that write at the same time.
 const CLIENTS: usize = 6;
-/// One node's syncs begin this much later, as on a slow disk: what that node, or the others, do without
-/// waiting for them is seen long before they end.
+/// Delays one node's syncs, as on a slow disk. An acknowledgement that doesn't wait for a sync then
+/// shows long before the sync ends.
 const SLOW: [&str; 2] = ["-e", "inject=fdatasync:delay_enter=15000"];
-/// Syncs that do nothing and say that they have done it.
+/// Makes syncs report success without syncing.
 const LIE: [&str; 2] = ["-e", "inject=fdatasync:retval=0"];
 
 #[test]
@@ -64,7 +64,7 @@ struct Traced {
 }
 
 impl Traced {
-    /// Prepares the nodes, with what each one's tracer is to do besides; `None`, and says so, where processes
+    /// Prepares the nodes, with `more` options for each node's tracer. Reports NOT RUN and returns `None` if processes
     /// can't be traced.
     fn prepare(more: impl Fn(usize) -> &'static [&'static str]) -> Option<Self> {
         let directory = tempfile::tempdir().expect("a temporary directory");
@@ -110,7 +110,8 @@ impl Traced {
                 let mut acknowledged = 0;
                 for number in (first..first + WRITES).filter(|number| number % CLIENTS == client) {
                     let api = &apis[random.between(0, apis.len() as u64) as usize];
-                    // Twice, as whoever reads the trace looks for the whole of it.
+                    // The marker stands twice, because the reader of the trace must find it in one
+                    // piece.
                     let text = format!("{0} and again {0}", marker(number));
                     let body = json!({ "display_name": text });
                     let done = api.patch_once("/orgs/traced", &body).await == Written::Done;

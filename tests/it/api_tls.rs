@@ -133,7 +133,7 @@ fn operators_and_devices_are_served_over_tls_while_its_certificate_is_replaced()
         let enrolled = site.run(&format!("{asks} {}", text(&device))).json();
         assert!(enrolled["formation_secret"].is_string(), "{enrolled}");
 
-        // Nobody is served who speaks plain HTTP to that port, or doesn't know the authority.
+        // A client that speaks plain HTTP to that port, or lacks the authority, isn't served.
         site.run_at(&site.url().replace("https", "http"), "org list").failed(6);
         certificates::write(&site.files, CA, &new.pem);
         site.run("org list").failed(6);
@@ -150,7 +150,7 @@ fn operators_and_devices_are_served_over_tls_while_its_certificate_is_replaced()
             http2::handshake(TokioExecutor::new(), stream).await.expect("HTTP/2");
         let connection = tokio::spawn(connection);
 
-        // What can't be used is said so, and the old certificate goes on.
+        // An unusable certificate is reported, and the old certificate stays in use.
         certificates::write(&site.files, CERT, "garbage");
         wait_shown(&client, "/health", "no certificate in PEM form").await;
         site.connect(b"h2").await.expect("the old certificate");

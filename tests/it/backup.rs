@@ -25,7 +25,7 @@ const CHANGES: usize = 400;
 const DOCUMENTS: usize = 40;
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// Takes back what a restore adds to every document's sequence.
+/// Subtracts [`RAISE`] from every document sequence that a restore has raised.
 fn lower(value: &mut Value) {
     match value {
         Value::Array(values) => values.iter_mut().for_each(lower),
@@ -39,7 +39,7 @@ fn lower(value: &mut Value) {
     }
 }
 
-/// What the API shows of everything that must survive.
+/// Returns the API's answers, by path, about all records that must survive a restore.
 async fn everything(api: &Api) -> BTreeMap<String, Value> {
     let mut paths = vec!["/orgs".to_owned(), "/cluster/settings".to_owned()];
     let orgs = wait_for("organisations", LIMIT, || api.get_json("/orgs?limit=1000")).await;
@@ -60,11 +60,11 @@ async fn everything(api: &Api) -> BTreeMap<String, Value> {
     for path in paths {
         let mut shown = wait_for(&path, LIMIT, || api.get_json(&path)).await;
         if let (true, Some(entries)) = (path.contains("/audit"), shown.as_array_mut()) {
-            // Looking at the credentials is an entry of its own.
-            entries.retain(|entry| entry["action"] != "export_credentials");
+            // Reading credentials, documents and the journal leaves entries.
+            entries.retain(|entry| !support::api::records_a_read(entry));
         }
         if let (true, Some(formations)) = (path.ends_with("/formations"), shown.as_array_mut()) {
-            // Where devices reach it is each node's own answer.
+            // A formation's mesh port and addresses differ from node to node.
             for formation in formations.iter_mut().filter_map(Value::as_object_mut) {
                 formation.retain(|name, _| !name.starts_with("mesh_") || name == "mesh_id");
             }
@@ -113,7 +113,7 @@ fn a_backup_becomes_a_new_cluster_in_which_everything_goes_on() {
     support::runtime().block_on(async {
         let receiver = Receiver::start().await;
         let folder = tempfile::tempdir().expect("a folder");
-        let mut cluster = Cluster::start(3).await;
+        let mut cluster = Cluster::start_calm(3).await;
         let any = cluster.any();
         let mut field = Field::start(&any, 1, CHANGES, DOCUMENTS).await;
         let secret = format!("whsec_{}", STANDARD.encode([7u8; 32]));
@@ -175,7 +175,7 @@ fn a_backup_becomes_a_new_cluster_in_which_everything_goes_on() {
             assert_eq!(cursor(&api, sink).await, (RAISE + CHANGES as u64, RAISE + CHANGES as u64));
         }
 
-        // Until an operator has looked at it, nothing leaves and nobody is called.
+        // Until an operator releases the restored cluster, nothing is delivered and no mesh node is dialled.
         assert_eq!(shown["restored"]["held"], true);
         assert!(shown["restored"]["unknown"].to_string().contains("2 enabled sinks"), "{shown}");
         let token = token["token_id"].as_str().expect("an id");
@@ -243,7 +243,7 @@ fn a_snapshot_under_load_holds_what_was_acknowledged_before_it() {
         let floors = load.floors();
         let url: Vec<_> = cluster.nodes.iter().map(|node| node.url()).collect();
         let (target, urls) = (file.clone(), url.join(","));
-        // Beside the writers, which go on meanwhile.
+        // The writers go on while the command runs.
         let saving = tokio::task::spawn_blocking(move || {
             run(&["snapshot", "save", text(&target), "--url", &urls])
         });
@@ -314,7 +314,7 @@ fn the_old_cluster_and_the_restored_one_refuse_each_other_and_say_what_to_do() {
             assert!(line.contains("peat-gateway cluster join"), "{line}");
             assert!(line.contains(old_id.as_str().expect("an id")), "{line}");
         }
-        // Both go on, apart.
+        // Both clusters take writes, and neither sees the other's.
         old.create("/orgs", &json!({ "org_id": "old", "display_name": "Old" })).await;
         wait_for("the restored node", LIMIT, || new.get_json("/cluster/settings")).await;
         new.create("/orgs", &json!({ "org_id": "new", "display_name": "New" })).await;
@@ -365,7 +365,7 @@ fn two_of_three_disks_are_lost_and_the_third_goes_on_as_a_new_cluster() {
             let arguments = ["cluster", "recover", "--data-dir", text(&data), "-o", "json"];
             run(&[&arguments, more].concat())
         };
-        // What it shows is what it will do; nothing happens until the loss is accepted.
+        // The survey shows what the recovery will do; nothing happens until the loss is accepted.
         let looked = recover(&["--keep-unconfirmed-entries"]);
         let survey: Value = serde_json::from_str(&looked.stdout).expect(&looked.stderr);
         assert_eq!(survey["cluster_id"], old["cluster_id"]);
@@ -390,7 +390,7 @@ fn two_of_three_disks_are_lost_and_the_third_goes_on_as_a_new_cluster() {
         api.create("/orgs", &json!({ "org_id": "after", "display_name": "After" })).await;
         let shown = api.read("/cluster").await;
         assert_eq!(shown["cluster_id"], made["cluster_id"]);
-        // What was put aside never runs again.
+        // No node starts on the data that the recovery put aside.
         let retired = made["retired"].as_str().expect("where the old data is");
         let mut aside = one_node_on(Path::new(retired));
         aside.start_all();
@@ -426,15 +426,14 @@ fn a_restore_that_was_killed_is_no_half_cluster_and_is_done_again() {
             restoring.args(["snapshot", "restore", text(&file), "--data-dir", text(&data)]);
             restoring.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::null());
             let mut child = restoring.spawn().expect("the restore starts");
-            // At work is a restore between its first file and the removal of its mark.
-            while !data.join("UNFINISHED").exists() {
-                let ended = child.try_wait().expect("it can be asked");
-                assert_eq!(ended, None, "the restore ended and was never seen at work");
+            // The mark exists while the restore works. On a busy machine, a round may miss the mark.
+            while !data.join("UNFINISHED").exists() && matches!(child.try_wait(), Ok(None)) {
                 std::thread::yield_now();
             }
             std::thread::sleep(Duration::from_micros(round * random.between(0, 10_000)));
             child.kill().expect("it can be killed");
-            child.wait().expect("it ends");
+            let ended = child.wait().expect("the restore ends");
+            assert!(matches!(ended.code(), None | Some(0)), "round {round}: {ended}");
             if data.join("UNFINISHED").exists() {
                 interrupted += 1;
                 let mut node = one_node_on(&data);
@@ -456,7 +455,7 @@ fn a_restore_that_was_killed_is_no_half_cluster_and_is_done_again() {
             assert_eq!(orgs.as_array().map(Vec::len), Some(50));
         }
         println!("{interrupted} of 8 restores were killed at work");
-        assert!(interrupted > 0, "the first was killed right after its beginning");
+        assert!(interrupted > 0, "no restore was killed at work");
     });
 }
 

@@ -69,7 +69,8 @@ impl Desk {
         ended
     }
 
-    /// Runs all blocks of a page; one that starts a node goes on beside the next ones.
+    /// Runs all code blocks of a page. A block that starts a node keeps running beside the later
+    /// blocks.
     async fn run_page(&self, page: &str) -> Vec<Running> {
         let mut running = Vec::new();
         for block in blocks(page) {
@@ -79,7 +80,7 @@ impl Desk {
             }
             // `exec`: the process that is ended later is the node, not the shell around it.
             let mut node = self.shell(&format!("exec {block}"));
-            node.stdout(Stdio::null()).stderr(Stdio::null());
+            node.stdout(Stdio::null());
             running.push(Running(node.spawn().expect("the node starts")));
             let api = Api::new(vec![self.url.clone()]);
             wait_for("the node of the page", LIMIT, || async {
@@ -116,7 +117,7 @@ fn the_pages_on_backing_up_restoring_and_recovering_run_as_written() {
         let shown = at(cluster.nodes[1].url()).run(&blocks("back-up.md").concat());
         assert!(shown.stdout.contains("organization "), "{shown:?}");
 
-        // The old cluster is gone; the pages begin with what is left of it.
+        // The old cluster is gone; the pages begin with its remains.
         cluster.nodes.iter_mut().for_each(|node| {
             node.stop();
         });

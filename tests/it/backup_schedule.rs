@@ -52,6 +52,7 @@ fn every_node_with_the_directory_set_saves_its_own_and_keeps_the_newest() {
     support::runtime().block_on(async {
         let shared = tempfile::tempdir().expect("a folder");
         let mut cluster = Cluster::prepare(3);
+        cluster.calm();
         // One of the three nodes saves nothing.
         for node in &mut cluster.nodes[..2] {
             node.set("PEAT_BACKUP_DIR", text(shared.path()));
@@ -132,8 +133,8 @@ fn a_full_backup_disk_is_said_and_counted_and_the_node_goes_on() {
         fill(&filler);
         rename(&api, "while it is full").await;
         let failures = wait_metric(&api, "peat_snapshot_failures_total", 0.0).await;
-        let log = std::fs::read_to_string(&cluster.nodes[0].log).expect("the log");
-        assert!(log.contains("is full") && log.contains("PEAT_BACKUP_KEEP"), "{log}");
+        cluster.nodes[0].wait_logged("is full").await;
+        cluster.nodes[0].wait_logged("PEAT_BACKUP_KEEP").await;
         // The node works, the old snapshots are there, and nothing half-done is beside them.
         rename(&api, "still while it is full").await;
         assert_eq!(api.get("/readyz").await.expect("an answer").status, 200);

@@ -100,7 +100,7 @@ fn rows_of(mut gateway: std::process::Command, suite: &str) -> Vec<Value> {
 fn a_quick_benchmark_of_enrolments_enrols_at_every_size() {
     let _alone = alone();
     let rows = quick_rows("enrollment");
-    assert_eq!(rows.len(), 2);
+    assert_eq!(rows.len(), 2 + usize::from(cfg!(feature = "oidc")));
     for row in rows {
         assert!(row["ours"].as_f64().is_some_and(|ours| ours > 0.0), "{row}");
         assert_eq!(row["failed"], 0, "{row}");

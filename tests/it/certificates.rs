@@ -1,5 +1,5 @@
-//! Certificates over their life: formations say how long they are valid, devices renew them, and the metrics say which
-//! end soon.
+//! The life of certificates: validity by formation, renewal by devices, and metrics of coming
+//! expiries.
 
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::support::device::Device;
 use crate::support::{self, cli, wait_for};
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
-/// Nodes count once a minute.
+/// How long the metric may take: nodes count expiring certificates once a minute.
 const COUNT_LIMIT: Duration = Duration::from_secs(90);
 
 #[test]
@@ -39,7 +39,8 @@ fn a_device_renews_its_certificate_and_keeps_the_rest_of_its_answer() {
         };
         assert_eq!(made["enrollment"], settings(3));
 
-        // So short that it is due at once: a certificate is valid from a minute before it is issued.
+        // So short that renewal is due at once, because a certificate's validity is backdated by a
+        // minute.
         let short = json!({"certificate_validity_ms": 25_000, "shares_secret": false});
         let patch = json!({ "enrollment": short });
         let api = cluster.any();
@@ -51,7 +52,7 @@ fn a_device_renews_its_certificate_and_keeps_the_rest_of_its_answer() {
         let before = answer.json();
         assert_eq!(before["formation_secret"], Value::Null);
 
-        // What isn't named stays.
+        // An update keeps the settings that it doesn't name.
         let updated = run("formation update field --org acme --valid-for 30").json();
         assert_eq!(updated["enrollment"], settings(30));
 
@@ -108,7 +109,7 @@ fn certificates_that_expire_soon_are_counted() {
             });
             api.create("/orgs/acme/formations/field/certificates", &certificate).await;
         }
-        // It also counts when it starts.
+        // A node also counts when it starts.
         cluster.nodes[0].stop();
         cluster.nodes[0].start();
         cluster.wait_ready().await;

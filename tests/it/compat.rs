@@ -19,8 +19,8 @@ const JOIN_LIMIT: Duration = Duration::from_secs(90);
 /// The directories' cluster token.
 const TOKEN: &str = "token-of-the-compat-fixture";
 
-/// Answers that are others by the time new nodes have joined: what this test has changed, and what is forgotten after
-/// some days.
+/// Paths whose answers differ once new nodes have joined, because this test changed the records or
+/// the records expired.
 const CHANGED: [&str; 4] = ["/orgs", "/cluster/settings", "/certificates", "/enrollments"];
 
 /// Folders of `tests/fixtures/compat`, one per build whose formats have changed since.
@@ -56,7 +56,7 @@ fn has_all_of(path: &str, expected: &Value, found: &Value) {
     }
 }
 
-/// The environment of a process for which it is a minute after the newest event of these answers.
+/// Returns variables that set a process's clock to a minute after the newest event of these answers.
 fn clock_of(answers: &Map<String, Value>) -> [(&'static str, String); 3] {
     let events = answers["/orgs/acme/journal?limit=1000"].as_array().expect("events");
     let newest = events.iter().filter_map(|event| event["timestamp_ms"].as_u64()).max();
@@ -66,7 +66,7 @@ fn clock_of(answers: &Map<String, Value>) -> [(&'static str, String); 3] {
     [
         ("LD_PRELOAD", "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1".to_owned()),
         ("FAKETIME", format!("-{}", ago.as_secs().saturating_sub(60))),
-        // What measures time must not jump.
+        // Timeouts use the monotonic clock, which must not jump.
         ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
     ]
 }
@@ -100,7 +100,7 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             let answers = fs::read_to_string(fixture.join("answers.json")).expect("the answers");
             let answers: Value = serde_json::from_str(&answers).expect("JSON");
             let answers = answers.as_object().expect("answers by path");
-            // Events are kept for an hour: the node reads its clock as it was when they were observed.
+            // Events are kept for an hour, so the node's clock is set back to their time.
             for (name, value) in clock_of(answers) {
                 cluster.nodes[0].set(name, &value);
             }
@@ -109,18 +109,24 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             ready(&api).await;
 
             assert!(answers.len() > 20, "only {} answers", answers.len());
-            // Whoever reads credentials stands in the audit log: they are read once, at the end.
+            // Reading credentials writes an audit entry, so they are read once, at the end.
             let is_silent = |path: &str| !path.ends_with("/credentials");
             for (path, expected) in answers.iter().filter(|(path, _)| is_silent(path)) {
                 let found = api.read(path).await;
                 has_all_of(path, expected, &found);
             }
 
+            let admission =
+                api.read("/orgs/acme/formations/field/certificates/drone-2/admission").await;
+            assert_eq!(admission["grounds"], "token");
+            assert!(admission["admitted_by"].is_string(), "{admission}");
+
             // From here on clocks are right again, and events stay all the same.
             let ten_years = json!({ "journal_retention_ms": 315_360_000_000_u64 });
             api.patch("/cluster/settings", &ten_years).await;
 
-            // It has its old version until somebody finishes the upgrade, and is used as before.
+            // The cluster has its old version until an operator finishes the upgrade, and is used
+            // as before.
             let version = version_of(&fixture);
             let shown = api.read("/cluster").await;
             let upgrade = (&shown["version"], &shown["upgrade"]["to"]);
@@ -151,7 +157,7 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             assert_eq!((&shown["version"], &shown["upgrade"]), (&json!(VERSION), &Value::Null));
             assert_eq!(api.read("/orgs/new").await["display_name"], "New");
 
-            // New nodes join it and have everything too.
+            // New nodes join the upgraded cluster and get all its records.
             for node in &mut cluster.nodes[1..] {
                 node.unset("PEAT_INITIAL_PEERS");
                 node.set("PEAT_JOIN", &member);
@@ -170,7 +176,17 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             cluster.wait_equal().await;
             let joined = cluster.api(2);
             for (path, expected) in answers {
-                if !CHANGED.iter().any(|changed| path.ends_with(changed)) {
+                if path.ends_with("/audit?limit=1000") {
+                    // Reads and checkpoints have added entries since the upgrade.
+                    let before = expected[0]["number"].as_u64().expect("an entry") + 1;
+                    has_all_of(
+                        path,
+                        expected,
+                        &joined.read(&format!("{path}&before={before}")).await,
+                    );
+                } else if path.ends_with("/audit/verify") {
+                    assert_eq!(joined.read(path).await["intact"], true);
+                } else if !CHANGED.iter().any(|changed| path.ends_with(changed)) {
                     let found = joined.read(path).await;
                     has_all_of(path, expected, &found);
                 }

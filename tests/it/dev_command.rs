@@ -2,16 +2,17 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal};
 
+use crate::support;
 use crate::support::cluster::command;
+use crate::support::port_range::PortRange;
 use crate::support::sink_servers::{Kind, Server};
-use crate::support::{self, ports};
 
 /// `dev --plain` with its lines.
 struct Dev {
@@ -19,6 +20,7 @@ struct Dev {
     stdin: ChildStdin,
     lines: Receiver<String>,
     seen: Vec<String>,
+    data: PathBuf,
 }
 
 impl Dev {
@@ -40,7 +42,7 @@ impl Dev {
                 }
             }
         });
-        Self { child, stdin, lines, seen: Vec::new() }
+        Self { child, stdin, lines, seen: Vec::new(), data: data.to_owned() }
     }
 
     /// Reads lines until one satisfies `wanted`.
@@ -62,6 +64,22 @@ impl Dev {
         writeln!(self.stdin, "{key}").expect("dev reads its stdin");
     }
 
+    /// Presses `k`, and again while `dev` answers that it knows no leader.
+    fn kill_leader(&mut self) {
+        let limit = Instant::now() + Duration::from_secs(60);
+        loop {
+            self.say("k");
+            let answer = self.wait_line("the answer to k", |line| {
+                line.starts_with("killed ") || line.starts_with("nobody leads")
+            });
+            if answer.starts_with("killed ") {
+                return;
+            }
+            assert!(Instant::now() < limit, "dev finds no leader:\n{}", self.seen.join("\n"));
+            std::thread::sleep(support::POLL_INTERVAL);
+        }
+    }
+
     fn signal(&self, signal: Signal) {
         let pid = Pid::from_raw(self.child.id() as i32).expect("a process id");
         rustix::process::kill_process(pid, signal).expect("dev can be signalled");
@@ -81,6 +99,12 @@ impl Dev {
 
 impl Drop for Dev {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            for node in 1..=3 {
+                let log = self.data.join(format!("node-{node}/log"));
+                eprintln!("--- {} ---\n{}", log.display(), support::log_tail(&log));
+            }
+        }
         self.child.kill().ok();
         self.child.wait().ok();
     }
@@ -91,17 +115,6 @@ fn dev_command(data: &Path, port: u16) -> Command {
     command.args(["dev", "--plain", "--rate", "50", "--port"]).arg(port.to_string());
     command.arg("--data").arg(data);
     command
-}
-
-/// Three free ports in a row.
-fn three_ports() -> u16 {
-    loop {
-        let first = ports::free();
-        let free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-        if free(first + 1) && free(first + 2) {
-            return first;
-        }
-    }
 }
 
 /// Lines in the sink's files.
@@ -151,8 +164,10 @@ fn dev_runs_three_processes_survives_the_leader_and_continues_on_the_same_direct
     let _alone = support::alone();
     let root = tempfile::tempdir().expect("a temporary directory");
     let data = root.path().join("dev");
-    let port = three_ports();
+    let ports = PortRange::claim();
+    let port = ports.first;
     let mut dev = Dev::start(&data, port, &[]);
+    dev.wait_line("the link", |line| line.contains(&format!("open http://127.0.0.1:{port}/_/")));
     let ready = dev.wait_line("readiness", |line| line.starts_with("ready "));
     assert!(ready.starts_with(&format!("ready http://127.0.0.1:{port}")), "{ready}");
     let pids: Vec<_> = (1..=3).filter_map(|node| pid_of(&data, node)).collect();
@@ -161,7 +176,7 @@ fn dev_runs_three_processes_survives_the_leader_and_continues_on_the_same_direct
     let sink = data.join("sink");
     let before = wait_delivered(&sink, 50);
 
-    dev.say("k");
+    dev.kill_leader();
     let limit = Instant::now() + Duration::from_secs(20);
     while pids.iter().all(|pid| alive(*pid)) {
         assert!(Instant::now() < limit, "k killed no node");
@@ -182,7 +197,7 @@ fn dev_runs_three_processes_survives_the_leader_and_continues_on_the_same_direct
     let mut again = Dev::start(&data, port, &[]);
     again.wait_line("readiness", |line| line.starts_with("ready "));
     wait_delivered(&sink, after + 50);
-    let second = dev_command(&data, three_ports()).output().expect("a second dev runs");
+    let second = dev_command(&data, port + 3).output().expect("a second dev runs");
     assert!(!second.status.success());
     let text = String::from_utf8_lossy(&second.stderr);
     assert!(text.contains("in use"), "{text}");
@@ -193,10 +208,9 @@ fn dev_runs_three_processes_survives_the_leader_and_continues_on_the_same_direct
 #[test]
 fn dev_says_plainly_that_a_port_is_taken() {
     let root = tempfile::tempdir().expect("a temporary directory");
-    // Never let go in between: a process that another test starts at that moment would hold it for a while.
-    let (port, _taken) = std::iter::repeat_with(ports::free)
-        .find_map(|port| Some((port, TcpListener::bind(("127.0.0.1", port + 1)).ok()?)))
-        .expect("a free port after a free port");
+    let ports = PortRange::claim();
+    let port = ports.first;
+    let _taken = TcpListener::bind(("127.0.0.1", port + 1)).expect("a claimed port is free");
     let output = dev_command(&root.path().join("dev"), port).output().expect("dev runs");
     assert!(!output.status.success());
     let text = String::from_utf8_lossy(&output.stderr);
@@ -210,12 +224,20 @@ fn dev_delivers_to_a_server_that_it_is_given_and_shows_how_far_it_is() {
         return;
     };
     let data = tempfile::tempdir().expect("a directory");
-    let mut dev =
-        Dev::start(data.path(), three_ports(), &["--redis", &Kind::Redis.address(redis.port)]);
+    let ports = PortRange::claim();
+    let port = ports.first;
+    let mut dev = Dev::start(data.path(), port, &["--redis", &Kind::Redis.address(redis.port)]);
     dev.wait_line("the Redis sink", |line| {
         line.starts_with("Redis    running") && !line.contains("acknowledged=0 ")
     });
     assert_ne!(redis.ask(&["XLEN", "peat_dev"]).trim(), "0");
+    let url = format!("http://127.0.0.1:{port}");
+    let mut list = command();
+    list.args(["sink", "list", "--org", "demo", "-o", "json", "--url", &url]);
+    let sinks = support::cli::finish(list).json();
+    let names: Vec<_> =
+        sinks.as_array().expect("a list").iter().map(|sink| &sink["name"]).collect();
+    assert_eq!(names, ["Files", "Redis"]);
     dev.say("q");
     assert!(dev.wait_exit().success());
 }

@@ -136,7 +136,7 @@ fn a_write_with_a_key_is_answered_once_though_the_leader_that_it_was_sent_to_fal
         let cluster = Cluster::start(3).await;
         let leader = cluster.leader().await;
         let follower = cluster.api((leader + 1) % 3);
-        // The stream to the leader is open, so that what comes next is sent and not refused.
+        // This write opens the stream to the leader, so that the next writes are sent and not refused.
         follower.create("/orgs", &json!({ "org_id": "first", "display_name": "First" })).await;
         cluster.nodes[leader].freeze();
         let requests = (0..10).map(|number| {
@@ -152,7 +152,7 @@ fn a_write_with_a_key_is_answered_once_though_the_leader_that_it_was_sent_to_fal
             let answer = request.await.expect("no panic").expect("an answer");
             assert_eq!(answer.status, 201, "{}", answer.body);
         }
-        // What the old leader had taken it gives up.
+        // The old leader must discard the writes that reached it while it was frozen.
         cluster.nodes[leader].thaw();
         cluster.wait_equal().await;
         let organizations = cluster.any().read("/orgs").await;

@@ -122,7 +122,7 @@ fn an_operator_enrols_devices_from_the_command_line() {
         );
         let enrolled = json(&request);
         assert_eq!(enrolled["decision"]["Approved"]["permissions"], 1, "{enrolled}");
-        // With the same key it gets the same again.
+        // A repeated request with the same key gets the same certificate.
         assert_eq!(json(&request)["certificate"], enrolled["certificate"]);
 
         json("formation update field --org acme --policy strict");

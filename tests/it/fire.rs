@@ -20,11 +20,11 @@ use crate::support::{self, ports, wait_for};
 
 /// Changes that all mesh nodes write together.
 const CHANGES: usize = 100_000;
-/// Documents that they write into.
+/// The number of documents that the mesh nodes write into.
 const DOCUMENTS: usize = 2_000;
 /// Times that the leader is killed.
 const KILLS: usize = 12;
-/// Mesh nodes.
+/// The number of mesh nodes that write at once.
 const MESH_NODES: usize = 4;
 /// How long the stream may take to drain once the nodes have stopped writing.
 const DRAIN_LIMIT: Duration = Duration::from_secs(300);

@@ -1,6 +1,6 @@
 //! The house rules that a tool can check: dependency edges, file sizes, documents that cite tests.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -10,6 +10,9 @@ use crate::support::root;
 
 /// Longest source file, lines. Generated code doesn't count.
 const FILE_LINES_MAX: usize = 500;
+/// The folders that hold Rust code.
+const SOURCE_FOLDERS: [&str; 8] =
+    ["src", "cluster", "identity", "jepsen", "mesh", "proto", "tests", "tools"];
 
 /// Every file under `directory` with this extension, generated code left out.
 fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
@@ -60,6 +63,7 @@ fn dependencies_point_one_way() {
     assert_eq!(ours("peat-gateway-state"), BTreeSet::new());
     assert_eq!(ours("peat-gateway-proto"), BTreeSet::new());
     assert_eq!(ours("peat-gateway-mesh"), BTreeSet::new());
+    assert_eq!(ours("peat-gateway-identity"), BTreeSet::new());
     // The chaos suite judges the product from outside, by a model of its own.
     assert_eq!(ours("peat-gateway-jepsen"), BTreeSet::new());
     let below: BTreeSet<String> = set(&["peat-gateway-proto", "peat-gateway-state"]);
@@ -69,14 +73,96 @@ fn dependencies_point_one_way() {
             assert!(!normal(package).contains(only_cluster), "{package} names {only_cluster}");
         }
     }
+    assert_eq!(ours("peat-gateway-dev"), set(&["peat-gateway"]));
+    assert_eq!(ours("peat-gateway-bench"), set(&["peat-gateway", "peat-gateway-mesh"]));
+    for only_tools in ["anyhow", "ratatui"] {
+        assert!(!normal("peat-gateway").contains(only_tools), "the gateway names {only_tools}");
+    }
     for impure in ["tokio", "rand", "getrandom", "tonic", "prost"] {
         assert!(!normal("peat-gateway-state").contains(impure), "the state machine sees {impure}");
     }
 }
 
+/// Returns the source files of a folder that have one of these texts outside comments.
+fn naming(folder: &str, texts: &[&str]) -> Vec<PathBuf> {
+    let mut found = files(&root().join(folder), "rs");
+    assert!(!found.is_empty(), "{folder} has no sources");
+    found.retain(|path| {
+        let source = std::fs::read_to_string(path).expect("readable");
+        let mut code = source.lines().filter(|line| !line.trim_start().starts_with("//"));
+        code.any(|line| texts.iter().any(|text| line.contains(text)))
+    });
+    found
+}
+
+#[test]
+fn shapes_limits_and_the_counting_of_refusals_need_no_http() {
+    let http = ["axum", "hyper::", "hyper_util", "tower::", "crate::api"];
+    let rules: [(&str, &[&str], &str); 6] = [
+        ("src/shapes", &http, "HTTP belongs in src/api"),
+        ("src/service", &http, "HTTP belongs in src/api"),
+        ("src/service", &["crate::shapes"], "shapes depend on the service, not the reverse"),
+        ("src/api", &["ToSchema"], "JSON shapes belong in src/shapes"),
+        ("src/api", &["\"overloaded\""], "limits belong in src/service/limits.rs"),
+        ("src/api", &[".refusals()"], "report failures to `Service::note_failure`"),
+    ];
+    for (folder, texts, rule) in rules {
+        let mut found = naming(folder, texts);
+        found.retain(|path| !path.starts_with(root().join(folder).join("tests")));
+        assert!(found.is_empty(), "{rule}: {found:#?}");
+    }
+}
+
+/// Returns, for each module of `src/`, the other modules that its code names. Tests don't count.
+fn imports_of_modules() -> BTreeMap<String, BTreeSet<String>> {
+    let source = root().join("src");
+    let mut imports = BTreeMap::<_, BTreeSet<_>>::new();
+    for path in files(&source, "rs") {
+        let name = path.strip_prefix(&source).expect("below src").with_extension("");
+        if name.iter().any(|part| part == "tests") {
+            continue;
+        }
+        let module = name.iter().next().expect("a name").to_string_lossy().into_owned();
+        let text = std::fs::read_to_string(&path).expect("readable");
+        let code: String = text
+            .lines()
+            .take_while(|line| *line != "mod tests {")
+            .filter(|line| !line.trim_start().starts_with("//"))
+            .collect();
+        let named = code.split("crate::").skip(1).flat_map(first_segments);
+        let others = named.filter(|other| *other != module).map(str::to_owned);
+        imports.entry(module.clone()).or_default().extend(others);
+    }
+    imports
+}
+
+/// Returns `a` for a text that begins with `a::b`, and `a` and `b` for `{a, b}`.
+fn first_segments(text: &str) -> Vec<&str> {
+    let paths = match text.strip_prefix('{').and_then(|rest| rest.split_once('}')) {
+        Some((group, _)) => group.split(',').collect(),
+        None => vec![text],
+    };
+    let ends_name = |c: char| !c.is_alphanumeric() && c != '_';
+    paths.into_iter().filter_map(|path| path.trim_start().split(ends_name).next()).collect()
+}
+
+#[test]
+fn modules_of_the_gateway_import_each_other_in_no_circle() {
+    let mut left = imports_of_modules();
+    assert!(left["api"].contains("service"), "imports aren't recognised");
+    while !left.is_empty() {
+        let before: BTreeSet<String> = left.keys().cloned().collect();
+        left.retain(|_, imports| {
+            imports.retain(|other| before.contains(other));
+            !imports.is_empty()
+        });
+        assert!(left.len() < before.len(), "move the shared item into the lower module: {left:?}");
+    }
+}
+
 #[test]
 fn no_source_file_is_longer_than_five_hundred_lines() {
-    let long: Vec<_> = ["src", "cluster", "jepsen", "mesh", "proto", "tests"]
+    let long: Vec<_> = SOURCE_FOLDERS
         .iter()
         .flat_map(|directory| files(&root().join(directory), "rs"))
         .filter_map(|path| {
@@ -90,7 +176,7 @@ fn no_source_file_is_longer_than_five_hundred_lines() {
 #[test]
 fn no_test_reads_files_of_the_clone_that_compiled_it() {
     let compiled_in = concat!("env!(\"CARGO_MANIFEST", "_DIR\")");
-    let found: Vec<_> = ["src", "cluster", "mesh", "proto", "tests"]
+    let found: Vec<_> = ["src", "cluster", "identity", "mesh", "proto", "tests", "tools"]
         .iter()
         .flat_map(|directory| files(&root().join(directory), "rs"))
         .filter(|path| std::fs::read_to_string(path).expect("readable").contains(compiled_in))
@@ -101,7 +187,7 @@ fn no_test_reads_files_of_the_clone_that_compiled_it() {
 #[test]
 fn every_test_that_the_guarantees_cite_exists() {
     let text = std::fs::read_to_string(root().join("docs/guarantees.md")).expect("the document");
-    let sources: String = ["src", "cluster", "jepsen", "mesh", "proto", "tests"]
+    let sources: String = SOURCE_FOLDERS
         .iter()
         .flat_map(|directory| files(&root().join(directory), "rs"))
         .map(|path| std::fs::read_to_string(path).expect("readable"))
@@ -116,4 +202,47 @@ fn every_test_that_the_guarantees_cite_exists() {
     for name in cited {
         assert!(sources.contains(&format!("fn {name}(")), "there is no test `{name}`");
     }
+}
+
+/// Returns the error codes that a source file passes as literals to constructors of errors.
+fn error_codes_in(path: &Path) -> Vec<String> {
+    let text = std::fs::read_to_string(path).expect("readable");
+    let lines = text.lines().take_while(|line| *line != "mod tests {");
+    let source: String = lines.flat_map(str::split_whitespace).collect();
+    let mut openings = vec!["(Kind::", "Error::field(", "map_err(invalid("];
+    if path.ends_with("service/error.rs") {
+        openings.push("=>");
+    } else if path.ends_with("src/membership.rs") {
+        openings.push(":&str=");
+    } else if path.ends_with("token_exchange.rs") {
+        openings.push("invalid(");
+    }
+    openings
+        .into_iter()
+        .flat_map(|opening| source.split(opening).skip(1))
+        .filter_map(|rest| {
+            let after_kind = rest.trim_start_matches(char::is_alphabetic).trim_start_matches(',');
+            after_kind.strip_prefix('"')?.split('"').next()
+        })
+        .filter(|code| code.chars().all(|c| c.is_ascii_lowercase() || c == '_'))
+        .map(str::to_owned)
+        .collect()
+}
+
+#[test]
+fn every_error_code_has_a_row_in_the_reference() {
+    let mut codes: BTreeSet<String> = ["src/api", "src/service", "src/shapes"]
+        .iter()
+        .flat_map(|folder| files(&root().join(folder), "rs"))
+        .chain([root().join("cluster/src/membership.rs")])
+        .flat_map(|path| error_codes_in(&path))
+        .collect();
+    for known in ["unknown_path", "invalid_job", "invalid_target", "too_stale", "last_voter"] {
+        assert!(codes.contains(known), "codes written like `{known}` aren't recognised");
+    }
+    codes.extend(peat_gateway_state::outcome::code::ALL.iter().map(|code| (*code).to_owned()));
+    let page = std::fs::read_to_string(root().join("docs/reference/errors.md")).expect("the page");
+    let first_column: String = page.lines().filter_map(|row| row.split('|').nth(1)).collect();
+    codes.retain(|code| !first_column.contains(&format!("`{code}`")));
+    assert!(codes.is_empty(), "add these to docs/reference/errors.md: {codes:?}");
 }

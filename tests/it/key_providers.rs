@@ -1,5 +1,5 @@
-//! Key providers, against the real ones: what they sealed opens in its place and nowhere else (INV-7), and an outage
-//! stops only what needs a new key.
+//! Real key providers: a sealed secret opens only in its own record (INV-7), and an outage stops
+//! only work that needs a new data key.
 
 use std::time::{Duration, Instant};
 
@@ -50,7 +50,7 @@ fn vault_ring(vault: &key_servers::Vault, key: &str) -> Keyring {
     Keyring::new(vec![KeySource::Vault(TransitKey::new(vault, "transit", key))])
 }
 
-/// What every provider promises. `ring` makes one with nothing at hand, `wrong` has another key.
+/// Checks the promises of every provider. `ring` makes a keyring with no cached data key; `wrong` has another key.
 async fn keeps_its_promises(ring: &dyn Fn() -> Keyring, wrong: &Keyring) {
     let here = binding();
     let sealed = ring().seal(&here, SECRET).await.expect("it is sealed");
@@ -58,7 +58,7 @@ async fn keeps_its_promises(ring: &dyn Fn() -> Keyring, wrong: &Keyring) {
     assert_eq!(ring().open(&here, &sealed).await.expect("it opens").as_slice(), SECRET);
     let refused = |what: String, opened: Result<Zeroizing<Vec<u8>>, KeyError>| match opened {
         Err(KeyError::Refused { .. } | KeyError::WrongKey { .. }) => {}
-        // What the emulator says where AWS says `IncorrectKeyException`.
+        // The emulator says `AccessDenied` where AWS says `IncorrectKeyException`.
         Err(KeyError::Unavailable(reason)) if reason.starts_with("AccessDenied") => {}
         Err(error) => panic!("{what}: {error}"),
         Ok(_) => panic!("{what} was opened"),
@@ -73,7 +73,7 @@ async fn keeps_its_promises(ring: &dyn Fn() -> Keyring, wrong: &Keyring) {
     ];
     for (what, place) in elsewhere {
         refused(what.to_owned(), ring().open(&place, &sealed).await);
-        // Also where its own data key is at hand already.
+        // A keyring that has cached the secret's data key must refuse too.
         let warm = ring();
         warm.open(&here, &sealed).await.expect("it opens");
         refused(format!("{what}, data key at hand"), warm.open(&place, &sealed).await);
@@ -123,7 +123,7 @@ fn vault_transit_keeps_the_promises_of_key_providers() {
         let opened = vault_ring(&vault, "one").open(&binding(), &sealed).await;
         assert!(matches!(opened, Err(KeyError::Refused { .. })), "{opened:?}");
 
-        // A key that was deleted is no outage, in which what was opened before would go on for a day.
+        // A deleted key must not count as an outage, during which cached data keys stay in use for a day.
         let ring = vault_ring(&vault, "two");
         let sealed = ring.seal(&binding(), SECRET).await.expect("sealed");
         let allowed = json!({ "deletion_allowed": true });
@@ -159,7 +159,7 @@ fn aws_kms_keeps_the_promises_of_key_providers() {
         let what = "the key provider aws-kms, against an emulator that encrypts";
         let Some(kms) = key_servers::Kms::start(what).await else { return };
         let keys = format!("{},{}", kms.make_key().await, kms.make_key().await);
-        // AWS' library reads the variables of the process, which all tests share: it runs in one of its own.
+        // AWS' library reads the variables of the process, which tests may share, so this test runs in a child.
         let name = "key_providers::aws_kms_keeps_the_promises_of_key_providers";
         let mut test = std::process::Command::new(std::env::current_exe().expect("this test"));
         test.args(["--exact", name, "--nocapture"]).env(KMS_KEYS, keys).envs(kms.variables());
@@ -171,7 +171,7 @@ fn aws_kms_keeps_the_promises_of_key_providers() {
 /// The data key under which the earlier gateway sealed the genesis of [`imported`].
 const OLD_DATA_KEY: [u8; 32] = [6; 32];
 
-/// Seals a genesis as the earlier single-node gateway did, whose provider made this of the data key, and imports it
+/// Seals a genesis as the earlier single-node gateway did, with `wrapped_key` as its wrapped data key, and imports it
 /// into a node with these variables.
 async fn imported(wrapped_key: &[u8], variables: Vec<(&str, String)>) {
     let genesis = Genesis::create("field", Policy::Controlled, 5, Zeroizing::new([7; 32]));
@@ -196,7 +196,7 @@ async fn imported(wrapped_key: &[u8], variables: Vec<(&str, String)>) {
     let create = ["formation", "create", "field", "--org", "acme", "--genesis-file", file];
     let made = support::cli::run(&[&create[..], &["--url", &url, "-o", "json"]].concat()).json();
     assert_eq!(made["mesh_id"], genesis.mesh_id());
-    // It is under the cluster's own key now, and opens.
+    // The genesis is under the cluster's own key now, and opens.
     api.read("/orgs/acme/formations/field/credentials").await;
 }
 
@@ -206,7 +206,7 @@ fn a_genesis_that_the_earlier_gateway_sealed_with_vault_is_taken_over() {
     support::runtime().block_on(async {
         let what = "taking over a genesis that Vault's Transit engine sealed";
         let Some(vault) = key_servers::Vault::start(what).await else { return };
-        // The earlier gateway's key isn't a derived one, so it can open but not seal here.
+        // The earlier gateway's key isn't derived, so the key can open but not seal here.
         vault.call(Method::POST, "transit/keys/peat-gateway", json!({})).await;
         vault.make_key("peat-gateway-2").await;
         let plaintext = json!({ "plaintext": STANDARD.encode(OLD_DATA_KEY) });
@@ -311,7 +311,7 @@ fn an_outage_of_vault_stops_only_what_needs_a_new_key_and_no_failover() {
         let down = "peat_key_provider_available{key=\"vault:transit/peat-gateway\"} 0";
         assert!(metrics.contains(down), "{metrics}");
 
-        // The next leader has what it needs: it observes and delivers.
+        // The next leader has cached the data keys, and so observes and delivers.
         let leader = cluster.leader().await;
         cluster.nodes[leader].kill();
         let next = cluster.leader().await;

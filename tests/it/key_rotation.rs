@@ -48,7 +48,7 @@ struct Readers {
 }
 
 impl Readers {
-    /// One at each node. A node may be down or without a leader; a secret that doesn't open is a failure.
+    /// Starts a reader at each node. A node may be down or without a leader; a secret that doesn't open is a failure.
     fn start(cluster: &Cluster) -> Self {
         let (stop, opened) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
         let tasks = (0..cluster.nodes.len()).map(|position| {
@@ -112,7 +112,7 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
         // Nobody has another key yet.
         assert!(run(&urls, &["keys", "rotate"]).failed(4).contains("PEAT_KEK_PREVIOUS"));
 
-        // One node alone has the new key: it can't be used yet, and the node goes on with the old one.
+        // Only one node has the new key, so sealing goes on with the old key.
         let both = |node: &mut support::cluster::NodeProcess| {
             node.set("PEAT_KEK", NEW_KEK);
             node.set("PEAT_KEK_PREVIOUS", KEK);
@@ -167,7 +167,7 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
         .await;
         assert_eq!(after["began_at"], begun["began_at"], "it went on, it didn't begin again");
         cluster.nodes[leader].start();
-        // What is created now is sealed with the new key.
+        // A formation that is created now is sealed with the new key.
         any.create("/orgs", &json!({ "org_id": "late", "display_name": "Late" })).await;
         any.create("/orgs/late/formations", &json!({ "app_id": "late" })).await;
         let finished = wait_for("its end", LIMIT, || async {
@@ -182,7 +182,7 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
         assert_ne!(sealing, before["sealing"]);
         assert_eq!(in_use, json!({ sealing.as_str().expect("a name"): FORMATIONS + 1 }));
 
-        // Nothing needs the old key any more, and a node that has only that one ends its start.
+        // Nothing needs the old key any more, and a node with only the old key refuses to start.
         roll(&mut cluster, |node| node.unset("PEAT_KEK_PREVIOUS")).await;
         all_open(&cluster.any()).await;
         cluster.wait_equal().await;

@@ -1,13 +1,18 @@
 //! Whole-gateway tests: real processes, a real broker, real mesh nodes over real QUIC, on loopback.
 //!
-//! A file per behaviour. Heavy scenarios take [`support::alone`] so that two clusters never compete
-//! for the processor. `docs/testing.md` says what is real and what is not.
+//! A file per behaviour. `cargo-nextest` runs several tests at once, each in its own process, so a test must claim every
+//! port that its servers bind. Under `cargo test`, heavy scenarios take turns by [`support::alone`].
+//! `docs/testing.md` says which servers are real.
 
 #![expect(unreachable_pub, reason = "one crate: `pub` says what scenarios use of the support")]
 #![expect(clippy::print_stdout, reason = "seeds and progress belong into the output of a test run")]
 
+mod access;
 mod acknowledgement;
+#[cfg(feature = "oidc")]
+mod admission;
 mod api_tls;
+mod audit;
 mod backup;
 mod backup_pages;
 mod backup_schedule;
@@ -28,13 +33,18 @@ mod membership;
 mod mesh_enrollment;
 mod netns;
 mod overload;
+mod overview;
 mod published_nodes;
 mod rotation;
 mod secrets;
+#[cfg(feature = "oidc")]
+mod sign_in;
+mod stateful_set;
 mod stop;
 mod storage_faults;
 mod support;
 mod surroundings;
+mod tools;
 mod upgrade;
 #[cfg(feature = "vault")]
 mod vault_login;

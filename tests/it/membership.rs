@@ -63,16 +63,7 @@ fn three_grow_to_five_and_shrink_again_under_load_and_nothing_acknowledged_is_lo
         let five = wait_voters(&stays, 5).await;
         for (left, place) in [(4, 1), (3, 2)] {
             let node = id_of(&five, &cluster.nodes[place].url());
-            let path = format!("/cluster/members/{node}");
-            wait_for("a removal", CHANGE_LIMIT, || async {
-                let answer = stays.send(Method::DELETE, &path, None, &[]).await?;
-                // An answer that was lost is followed by one that says that it was removed.
-                match answer.status {
-                    200 | 409 => Ok(()),
-                    status => Err(format!("{status} {}", answer.body)),
-                }
-            })
-            .await;
+            stays.remove_member(&node).await;
             let status = cluster.nodes[place].wait_exit(CHANGE_LIMIT).await;
             assert_eq!(status.code(), Some(0), "{}", cluster.nodes[place].log_tail());
             wait_voters(&stays, left).await;
@@ -130,7 +121,7 @@ fn restored_cluster_of_one_grows_by_joins_and_every_new_node_has_everything() {
             wait_voters(&restored, place + 1).await;
         }
         cluster.wait_equal().await;
-        // They are a quorum without the node that was restored.
+        // The new nodes are a quorum without the node that was restored.
         cluster.nodes[0].kill();
         let joined = support::api::Api::new(vec![cluster.nodes[1].url(), cluster.nodes[2].url()]);
         assert_eq!(joined.read("/orgs").await, before);
@@ -142,7 +133,7 @@ fn restored_cluster_of_one_grows_by_joins_and_every_new_node_has_everything() {
 fn order_with_an_old_tag_gets_412_and_changes_nothing() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let cluster = Cluster::start(3).await;
+        let cluster = Cluster::start_calm(3).await;
         let any = cluster.api(0);
         let before = wait_voters(&any, 3).await;
         let tag = any.get("/cluster").await.expect("an answer").header("etag").map(str::to_owned);
@@ -185,7 +176,8 @@ fn run_page(page: &str) {
     run_page_in(page, directory.path(), &[("PEAT_PROMOTE_AFTER_MS", "1000")]);
 }
 
-/// The same in a directory that holds what the page takes for granted, with these variables.
+/// Runs a page's commands in a directory that holds what the page takes for granted, with these
+/// variables.
 pub fn run_page_in(page: &str, directory: &Path, environment: &[(&str, &str)]) {
     let _alone = support::alone();
     let path = support::root().join("docs/operations").join(page);
@@ -253,7 +245,7 @@ fn commands_of(page: &str) -> String {
 fn command_verbs_name_nodes_and_end_with_codes_that_say_what_happened() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let cluster = Cluster::start(3).await;
+        let cluster = Cluster::start_calm(3).await;
         wait_voters(&cluster.any(), 3).await;
         let url = cluster.nodes[0].url();
         let run = |arguments: &[&str]| {

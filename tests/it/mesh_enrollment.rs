@@ -19,12 +19,12 @@ use crate::support::cli::{self, text};
 use crate::support::cluster::{Cluster, command};
 use crate::support::{self, now_ms, ports, wait_for};
 
-/// What was under way when a device was cut off may still be written down, ms.
+/// For this many ms after a revocation, changes that were under way may still be stored.
 const CUT_OFF_WITHIN_MS: u64 = 1_000;
 /// How long a device may take to be in the mesh, a change of leader included.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A `mesh-node` process; ended with it.
+/// A `mesh-node` process, which is killed when this value is dropped.
 struct Device {
     process: Child,
 }
@@ -50,7 +50,7 @@ impl Device {
         Self { process: spawn(command) }
     }
 
-    /// Ends it as an operator does, and returns whether it ended well.
+    /// Ends the device as an operator does, and returns whether it ended well.
     fn stop(mut self) -> bool {
         let process = Pid::from_child(&self.process);
         kill_process(process, Signal::TERM).expect("the device is told to end");
@@ -60,7 +60,7 @@ impl Device {
 
 impl Drop for Device {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have ended by itself.
         drop(self.process.kill());
         drop(self.process.wait());
     }
@@ -70,8 +70,7 @@ fn spawn(mut command: Command) -> Child {
     command.stdout(Stdio::null()).stdin(Stdio::null()).spawn().expect("the device starts")
 }
 
-/// Waits until a mesh node that lets nobody in without one of these certificates has something that the
-/// device wrote.
+/// Waits until a write of the device reaches a mesh node that demands one of these certificates.
 async fn is_let_in(
     device: &str,
     certified: CertificateBundle,
@@ -119,7 +118,7 @@ fn a_device_enrols_over_the_mesh_with_a_token_and_syncs_whoever_leads() {
         let directory = tempfile::tempdir().expect("a directory");
         let token_file = directory.path().join("token");
         std::fs::write(&token_file, token["token"].as_str().expect("a token")).expect("written");
-        // All nodes have one endpoint id in the mesh; the one that leads answers.
+        // All nodes have one endpoint id in the mesh; the leader answers.
         let url = cluster.nodes[0].url();
         let id = cli::run(&["formation", "gateway", "field", "--org", "acme", "--url", &url]);
         let addresses: Vec<String> = cluster
@@ -163,7 +162,7 @@ fn a_device_enrols_over_the_mesh_with_a_token_and_syncs_whoever_leads() {
         });
         assert_eq!(ended.await.code(), Some(5));
 
-        // A device that starts again needs no gateway to know what it is.
+        // A restarted device keeps its enrolment without asking a gateway.
         assert!(first.stop());
         let (stopped, again) = (now_ms(), start("unit-1"));
         has_synced(&api, "unit-1", stopped).await;
@@ -243,7 +242,7 @@ fn a_revoked_device_is_cut_off_whoever_leads_and_nodes_without_certificates_need
         api.create(&format!("{field}/certificates/lost/revoke"), &revocation).await;
         let revoked = now_ms();
         for is_new_leader in [false, true] {
-            // What the older node writes later has arrived: what the revoked one wrote would be there too.
+            // Once later changes of the older node have arrived, changes of the revoked device would have too.
             has_synced(&api, "older", now_ms() + 2 * CUT_OFF_WITHIN_MS).await;
             let last = last_taken(&api, "lost").await;
             assert!(last <= revoked + CUT_OFF_WITHIN_MS, "{} ms later", last - revoked);

@@ -1,4 +1,5 @@
-//! Too much at once: who floods is refused, the others are served, and a slow follower slows nobody (INV-11).
+//! Overload: a flooding organisation is refused while other organisations are served, and a slow
+//! follower slows no client (INV-11).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -168,7 +169,7 @@ fn a_frozen_follower_slows_neither_the_others_nor_fills_the_leaders_memory() {
              went from {before} to {after} KiB"
         );
         steady.check("one follower is frozen");
-        // Half would be lost to chance on a busy machine; waiting for the frozen one would leave nothing.
+        // A busy machine may halve the rate. A leader that waited for the frozen follower would write nothing.
         assert!(with_two * 3 > with_all, "{with_two} of {with_all} writes/s");
         assert!(after < before + GROWTH_KIB_MAX, "{before} KiB grew to {after} KiB");
         cluster.nodes[frozen].thaw();

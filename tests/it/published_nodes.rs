@@ -96,7 +96,7 @@ fn devices_find_their_formation_at_the_same_port_whoever_leads() {
         let mut devices = Vec::new();
         for (slot, formation) in ["alpha", "beta"].into_iter().enumerate() {
             cluster.any().create("/orgs/acme/formations", &json!({ "app_id": formation })).await;
-            // Each node says where it is itself: on one machine they can't have the same port.
+            // Each node reports its own address, because nodes on one machine can't share a port.
             let mut sockets = Vec::new();
             for (place, node) in cluster.nodes.iter().enumerate() {
                 let mut address: SocketAddr = node.mesh_address().parse().expect("an address");

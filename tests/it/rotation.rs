@@ -54,6 +54,7 @@ fn authority_and_certificates_are_rotated_under_load_and_no_request_fails() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(3);
+        cluster.calm();
         cluster.set("PEAT_RELOAD_CHECK_MS", "200");
         let root = cluster.directory().to_owned();
         let old = Authority::new("old");
@@ -66,14 +67,14 @@ fn authority_and_certificates_are_rotated_under_load_and_no_request_fails() {
         let urls: Vec<_> = cluster.nodes.iter().map(|node| node.url()).collect();
         let steady = Steady::start(&urls, CLIENTS).await;
 
-        // Both authorities are believed, before anybody has a certificate of the new one.
+        // Both authorities are trusted before any node has a certificate of the new authority.
         certificates::write(&root, CA, &format!("{}{}", old.pem, new.pem));
         wait_metric(&cluster, DONE, |count| count == 1).await;
         steady.go_on(50).await;
         new.sign(2091).write(&root);
         wait_metric(&cluster, EXPIRES, |at| at == year_begins(2091)).await;
         steady.go_on(50).await;
-        // Files that nobody could use are refused, said so, and the ones in use go on.
+        // Unusable files are refused with a notice, and the current certificates stay in use.
         certificates::write(&root, CERT, "garbage");
         refused(&cluster, "no certificate in PEM form").await;
         steady.go_on(50).await;
@@ -90,8 +91,8 @@ fn authority_and_certificates_are_rotated_under_load_and_no_request_fails() {
         steady.check("the rotation");
         steady.finish(&cluster.any()).await;
 
-        // A node that starts now knows only the new authority: it joins only where the others show
-        // certificates that the new one has signed.
+        // A node that starts now trusts only the new authority, and so joins only if the other
+        // nodes show their new certificates.
         for position in 0..3 {
             let stopped = cluster.nodes[position].stop();
             assert!(stopped.is_some_and(|status| status.success()));
@@ -116,8 +117,7 @@ async fn refused(cluster: &Cluster, why: &str) {
     }
     wait_metric(cluster, REFUSED, |value| value == 1).await;
     for node in &cluster.nodes {
-        let log = std::fs::read_to_string(&node.log).expect("the log");
-        assert!(log.contains("can't be used; the old content goes on"), "it is not in the log");
+        node.wait_logged("can't be used; the old content goes on").await;
     }
 }
 

@@ -15,7 +15,7 @@ const CLIENTS: usize = 24;
 /// Starts three nodes and a proxy before them.
 async fn cluster_behind_proxy() -> (Cluster, Proxy) {
     let mut cluster = Cluster::prepare(3);
-    // Many times what the proxy needs to see it, so that a busy machine doesn't matter.
+    // Many times the proxy's probe interval, so that a busy machine doesn't matter.
     cluster.set("PEAT_DRAIN_LEAD_MS", &(PROBE_INTERVAL * 10).as_millis().to_string());
     cluster.start_all();
     cluster.wait_ready().await;
@@ -126,6 +126,6 @@ fn draining_node_is_not_ready_serves_on_and_asks_connections_to_close() {
 #[test]
 fn page_on_stopping_runs_as_written() {
     let directory = tempfile::tempdir().expect("a directory");
-    // What a busy machine may need between the signal and the last command that asks the node.
+    // The drain must outlast the time that a busy machine needs between the signal and the last command that asks the node.
     run_page_in("stop.md", directory.path(), &[("PEAT_DRAIN_LEAD_MS", "5000")]);
 }

@@ -30,7 +30,10 @@ const SMALL_DISK_MIB: u64 = 768;
 struct LateSyncs(Child);
 
 impl LateSyncs {
-    fn of(pid: u32, by: Duration) -> Result<Self, String> {
+    /// Returns once strace has attached to every thread that the process has now.
+    async fn of(pid: u32, by: Duration) -> Self {
+        let threads = std::fs::read_dir(format!("/proc/{pid}/task")).expect("the node runs");
+        let threads: Vec<_> = threads.flatten().map(|thread| thread.path()).collect();
         let delay = format!("inject=fdatasync,fsync:delay_enter={}ms", by.as_millis());
         let child = Command::new("strace")
             .args(["-f", "-q", "-o", "/dev/null", "-p", &pid.to_string()])
@@ -38,16 +41,27 @@ impl LateSyncs {
             .args(["-e", &delay])
             .stdin(Stdio::null())
             .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .spawn()
-            .map_err(|error| format!("strace: {error}"))?;
-        Ok(Self(child))
+            .spawn();
+        let syncs = Self(child.expect("strace starts"));
+        wait_for("strace to attach", LIMIT, || std::future::ready(all_traced(&threads))).await;
+        syncs
     }
+}
+
+fn all_traced(threads: &[PathBuf]) -> Result<(), String> {
+    for thread in threads {
+        // A thread that has ended meanwhile has no status.
+        let status = std::fs::read_to_string(thread.join("status")).unwrap_or_default();
+        if status.contains("TracerPid:\t0\n") {
+            return Err(format!("{} has no tracer", thread.display()));
+        }
+    }
+    Ok(())
 }
 
 impl Drop for LateSyncs {
     fn drop(&mut self) {
-        // SIGTERM, so that it lets go of the process.
+        // On SIGTERM, strace detaches from the node.
         let pid = rustix::process::Pid::from_raw(self.0.id() as i32).expect("a process id");
         rustix::process::kill_process(pid, rustix::process::Signal::TERM).ok();
         self.0.wait().ok();
@@ -64,7 +78,7 @@ fn strace_available() -> Result<(), String> {
     probe.wait().ok();
     let output = attached.map_err(|error| format!("strace: {error}"))?;
     let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-    // 124: it was attached until the time was up.
+    // 124: strace was attached until the time was up.
     match output.status.code() {
         Some(124) => Ok(()),
         _ => Err(format!("strace can't attach: {said}")),
@@ -107,7 +121,7 @@ fn leader_whose_disk_does_not_answer_gives_up_leadership_and_comes_back_by_itsel
         let api = cluster.api(stuck);
         let others = cluster.api((stuck + 1) % 3);
         let pid = cluster.nodes[stuck].pid().expect("it runs");
-        let syncs = LateSyncs::of(pid, STUCK).expect("strace attaches");
+        let syncs = LateSyncs::of(pid, STUCK).await;
         let name = format!("node-{}", stuck + 1);
         wait_for("the node to say that its disk is stuck", LIMIT, || async {
             let answer = api.get("/readyz").await?;
@@ -156,13 +170,13 @@ fn slow_follower_holds_up_no_write_and_catches_up() {
     }
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let cluster = Cluster::start(3).await;
+        let cluster = Cluster::start_calm(3).await;
         let leader = cluster.leader().await;
         let api = cluster.api(leader);
         api.create("/orgs", &json!({ "org_id": "acme", "display_name": "0" })).await;
         let slow = (leader + 1) % 3;
         let pid = cluster.nodes[slow].pid().expect("it runs");
-        let syncs = LateSyncs::of(pid, SLOW).expect("strace attaches");
+        let syncs = LateSyncs::of(pid, SLOW).await;
         let begun = std::time::Instant::now();
         let mut last = 0;
         for number in 1..=SERIAL_WRITES {
@@ -175,7 +189,7 @@ fn slow_follower_holds_up_no_write_and_catches_up() {
             })
             .await;
         }
-        // Had every write waited for it, they would have taken twice as long as this.
+        // Had every write waited for the slow disk, the writes would have taken twice this limit.
         let took = begun.elapsed();
         assert!(took < SLOW * SERIAL_WRITES / 2, "{SERIAL_WRITES} writes took {took:?}");
         let synced = matched_of(&api.read("/cluster").await, slow);
@@ -183,7 +197,8 @@ fn slow_follower_holds_up_no_write_and_catches_up() {
         assert!(synced < last, "the node was not slow: it has {synced} of {last} already");
         drop(syncs);
         cluster.wait_equal().await;
-        // It applies what others committed before the leader hears of its last sync.
+        // The follower applies entries committed without it before the leader hears of its last
+        // sync.
         wait_for("the leader to know of it", LIMIT, || async {
             let matched = matched_of(&api.get_json("/cluster").await?, slow);
             if matched >= last { Ok(()) } else { Err(format!("{matched} of {last}")) }
@@ -293,7 +308,7 @@ fn node_whose_table_files_have_flipped_bits_serves_nothing_and_loses_nothing() {
         let flipped = flip_tables(&cluster.nodes[damaged].data.join("db"), &mut random);
         println!("{flipped} bits flipped in the table files of node {}", damaged + 1);
         cluster.nodes[damaged].start();
-        // Either the start finds it, or a reader does.
+        // The node finds the damage either at its start or at a later read.
         let api = cluster.api(damaged);
         let refused = wait_for("the damage to be found", LIMIT, || async {
             match api.get("/readyz").await {
@@ -320,7 +335,6 @@ fn node_whose_table_files_have_flipped_bits_serves_nothing_and_loses_nothing() {
         assert!(said(&cluster, damaged).contains("remove"), "{}", said(&cluster, damaged));
         progress(&load, "writes without the damaged node").await;
         load.check(&cluster.any()).await;
-        // The way back: an empty directory is another node.
         load.stop().await;
     });
 }

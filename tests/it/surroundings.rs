@@ -1,5 +1,5 @@
-//! What is around a node and its command line: the log's reader, limits of the system, proxies, pipes, files that others
-//! changed. None of it may cost more than itself.
+//! The surroundings of a node and its command line: the log's reader, system limits, proxies, pipes
+//! and changed files. A failure of one must not spread to the node.
 
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -46,6 +46,13 @@ impl Node {
     async fn stop(mut self) -> Option<i32> {
         kill_process(Pid::from_child(&self.process), Signal::TERM).expect("it runs");
         wait_end(&mut self.process, LIMIT).await
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.process.kill().ok();
+        self.process.wait().ok();
     }
 }
 
@@ -218,7 +225,7 @@ fn rename(connection: &mut BufReader<TcpStream>, name: &str) -> String {
     head.lines().next().unwrap_or_default().to_owned()
 }
 
-/// Idle clients of a node that may open few files don't take storage's.
+/// Under a low limit of open files, idle clients don't use up the file descriptors that storage needs.
 #[test]
 fn idle_clients_leave_storage_its_files() {
     let _alone = support::alone();
@@ -234,13 +241,13 @@ fn idle_clients_leave_storage_its_files() {
         let mut writer = BufReader::new(TcpStream::connect(&address).expect("a connection"));
         assert!(rename(&mut writer, "Acme").contains("200"));
         let mut idle = Vec::new();
-        // More than it serves at once, and no more than the system keeps waiting for it.
+        // More clients than the node serves at once, but no more than the system's queue holds.
         for _ in 0..400 {
             let mut client = TcpStream::connect(&address).expect("the system's queue takes it");
             client.write_all(b"GET /livez HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n").expect("a request");
             idle.push(client);
         }
-        // The first ones are served; whoever came too late waits.
+        // The first clients are served, and later ones wait.
         idle[0].read_exact(&mut [0; 12]).expect("an answer");
         for number in 0..300 {
             let status = rename(&mut writer, &format!("Acme {number}"));

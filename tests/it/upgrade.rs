@@ -152,7 +152,7 @@ impl Rolling {
             } else {
                 self.cluster.nodes[leader].kill();
             }
-            // Not before another one leads, or it could come back as the leader.
+            // The old leader restarts only after another node leads, or it could be elected again.
             self.cluster.leader().await;
             self.cluster.start_all();
             self.cluster.wait_ready().await;
@@ -189,7 +189,8 @@ impl Rolling {
         slots.map_or(0, |space| space["rows"].as_u64().expect("a number"))
     }
 
-    /// The cluster has its former version, and a node of this build says who holds the new one back.
+    /// The cluster has its former version, and a node of this build names the members that hold the
+    /// upgrade back.
     async fn waits_for(&self, node: usize, held_back_by: &[&str]) {
         let api = self.cluster.api(node);
         let (old, new) = (json!([1, FORMER]), json!([FORMER, VERSION]));
@@ -217,7 +218,7 @@ impl Rolling {
         assert_eq!(self.slots(node), 0, "only the new version has slots");
     }
 
-    /// Finishes the upgrade through some node, and sees what it brings.
+    /// Finishes the upgrade through some node, and checks the new version's features.
     async fn finish(&mut self) {
         let node = self.random.between(0, 3) as usize;
         let raised = wait_for("the upgrade to be finished", STEP_LIMIT, || async {

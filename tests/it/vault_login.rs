@@ -1,8 +1,8 @@
 //! How a node gets in at a Vault that an organisation runs: with its Kubernetes service account, over TLS with an
 //! authority of the organisation's own, into a namespace.
 //!
-//! Vault is the real server. What stands in: Kubernetes' API, which reviews tokens for Vault, and a proxy that looks
-//! at namespaces, because only servers that can't be had here have some.
+//! Vault is the real server. Two parts are mocks: Kubernetes' API, which reviews tokens for Vault, and a proxy that looks
+//! at namespaces, because the free edition of Vault has none.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -63,7 +63,7 @@ fn account_token(name: &str, serial: u32) -> String {
     format!("{}.{}.{signature}", part(json!({ "alg": "ES256" })), part(claims))
 }
 
-/// Kubernetes' API, as far as Vault asks it: the tokens that it has given out and not taken back.
+/// The valid tokens of a stand-in for Kubernetes' API, which Vault asks about.
 type Tokens = Arc<Mutex<Vec<String>>>;
 
 async fn review(State(good): State<Tokens>, Json(asked): Json<Value>) -> (StatusCode, Json<Value>) {
@@ -221,7 +221,7 @@ fn a_missing_policy_costs_one_login_more_and_a_server_behind_is_asked_again() {
             assert!(problems[0].contains("may not be used"), "{problems:?}");
         }
         assert_eq!(seen.logins.load(Ordering::Relaxed), 2);
-        // Two that came too early, one, one after the second login, and one for each later ring.
+        // Two requests got 412, one got 403, one followed the second login, and each later ring sent one.
         assert_eq!(seen.encryptions.load(Ordering::Relaxed), 6);
     });
 }

@@ -1,4 +1,4 @@
-//! Reading a whole snapshot: what it is, and that every byte of it is as it was written.
+//! Reads a whole snapshot, describes its content and checks every byte.
 
 use std::fs::File;
 use std::io::{BufReader, Read};
@@ -24,7 +24,7 @@ const BUFFER_BYTES: usize = 256 << 10;
 /// Reads a snapshot file and checks all of it.
 ///
 /// # Errors
-/// `Refused` where it is no snapshot, damaged, cut, or of a newer format.
+/// `Refused` where the file is no snapshot, damaged, truncated, or of a newer format.
 pub fn inspect(
     path: &Path,
     progress: &mut dyn FnMut(Progress),
@@ -77,7 +77,7 @@ fn read(from: impl Read, progress: &mut dyn FnMut(Progress)) -> Result<Inspectio
     Ok(found)
 }
 
-/// What the header says.
+/// Starts an inspection with the facts in the snapshot's header.
 fn about(header: &proto::SnapshotHeader) -> Result<Inspection, StoreError> {
     let damaged = |what: &str| StoreError::Snapshot(format!("it is damaged: {what}"));
     let membership = stored_membership_from_stored(header.membership.clone().unwrap_or_default())
@@ -105,7 +105,7 @@ fn about(header: &proto::SnapshotHeader) -> Result<Inspection, StoreError> {
     })
 }
 
-/// Notes what a row of the cluster's own says.
+/// Adds the cluster's settings, origin or clock to the inspection, if the row holds one of them.
 fn note(found: &mut Inspection, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
     let wrong = |reason: String| StoreError::Snapshot(format!("it is damaged: {reason}"));
     if key == [ClusterKey::Settings as u8] {
@@ -130,7 +130,7 @@ fn note(found: &mut Inspection, key: &[u8], value: &[u8]) -> Result<(), StoreErr
     Ok(())
 }
 
-/// The members, voters first as they come.
+/// Lists voters and learners in the order of their ids.
 pub(super) fn members(membership: &StoredMembership) -> Vec<SnapshotMember> {
     let voters: Vec<u64> = membership.membership().voter_ids().collect();
     let members = membership.membership().nodes().map(|(node_id, member)| SnapshotMember {
@@ -142,7 +142,7 @@ pub(super) fn members(membership: &StoredMembership) -> Vec<SnapshotMember> {
     members.collect()
 }
 
-/// Counts what is read.
+/// Counts the bytes that are read.
 struct Counted<R> {
     from: R,
     bytes: u64,

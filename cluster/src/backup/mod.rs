@@ -22,6 +22,7 @@ use peat_gateway_state::ids::{Hash32, NodeId};
 use peat_gateway_state::record::ClusterOrigin;
 use thiserror::Error;
 
+use crate::causes::chain;
 use crate::error::StartError;
 use crate::store::StoreError;
 use crate::store::restore::BuildError;
@@ -30,7 +31,7 @@ pub use inspect::{inspect, inspect_stream};
 pub use recover::{RecoverOptions, recover, survey};
 pub use restore::{Operator, restore};
 
-/// Why a snapshot, a restore or a recovery came to nothing.
+/// Why writing or inspecting a snapshot, a restore or a recovery failed.
 #[derive(Debug, Error)]
 pub enum SnapshotError {
     /// The file or the directory can't be used for this, or the request was not accepted. Nothing was
@@ -64,27 +65,27 @@ impl SnapshotError {
     }
 }
 
-/// How far a pass over a snapshot or a disk is.
+/// The progress of a pass over a snapshot or a disk, as reported to the caller's callback.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// Rows seen.
+    /// Rows read so far.
     pub rows: u64,
-    /// Rows that there are; 0 where that isn't known.
+    /// The number of rows to read in all; 0 where unknown.
     pub rows_total: u64,
 }
 
-/// What a snapshot says of itself, checked.
+/// The description of a snapshot whose checksums and hashes were all verified.
 #[derive(Clone, Debug)]
 pub struct Inspection {
     /// Format of the file.
     pub format: u32,
-    /// The cluster whose state it is; `None` for one that has no id.
+    /// The cluster that was backed up; `None` for a cluster without an id.
     pub cluster_id: Option<[u8; 16]>,
-    /// Index of the last entry that it contains; 0 for an empty state.
+    /// Index of the last entry that the snapshot contains; 0 for an empty state.
     pub applied_index: u64,
-    /// That entry's term.
+    /// The term of the last entry that the snapshot contains.
     pub applied_term: u64,
-    /// The members at that entry.
+    /// The members as of `applied_index`.
     pub members: Vec<SnapshotMember>,
     /// Hash of the state.
     pub state_hash: Hash32,
@@ -94,9 +95,9 @@ pub struct Inspection {
     pub seal_domain: Option<[u8; 16]>,
     /// Where the state came from, if its cluster was restored itself.
     pub origin: Option<ClusterOrigin>,
-    /// The cluster's clock at that entry, Unix ms.
+    /// The cluster's clock as of `applied_index`, in Unix ms.
     pub clock_ms: u64,
-    /// All rows.
+    /// The number of rows in all key spaces together.
     pub rows: u64,
     /// Rows and bytes by key space, empty ones left out, in key order.
     pub spaces: Vec<SpaceUse>,
@@ -104,25 +105,25 @@ pub struct Inspection {
     pub bytes: u64,
 }
 
-/// A member of the cluster whose state it is.
+/// A member of the cluster that was backed up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotMember {
-    /// Its id.
+    /// The member's id in the cluster that was backed up.
     pub node_id: NodeId,
-    /// What the operator calls it.
+    /// The node's name for people, from `PEAT_NODE_NAME`.
     pub name: String,
     /// `host:port` of its peer listener.
     pub peer_address: String,
-    /// Whether it votes.
+    /// True for a voter, false for a learner.
     pub voter: bool,
 }
 
-/// What a key space holds.
+/// The size of one key space in a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SpaceUse {
-    /// Its name.
+    /// The name of the key space.
     pub space: &'static str,
-    /// Rows.
+    /// The number of rows in the key space.
     pub rows: u64,
     /// Bytes of keys and values.
     pub bytes: u64,
@@ -131,84 +132,74 @@ pub struct SpaceUse {
 /// A new cluster, not started yet.
 #[derive(Clone, Debug)]
 pub struct NewCluster {
-    /// Its id.
+    /// A fresh id, so that nodes of the old cluster are refused.
     pub cluster_id: [u8; 16],
-    /// Its only node.
+    /// The id of the new cluster's only node.
     pub node_id: NodeId,
-    /// The log index of its first state.
+    /// The log index of the new cluster's first state.
     pub index: u64,
-    /// Hash of that state.
+    /// The hash of the new cluster's first state.
     pub state_hash: Hash32,
-    /// The cluster that it comes from.
+    /// The id of the cluster that the state was taken from.
     pub from_cluster: [u8; 16],
-    /// That cluster's last entry that is contained.
+    /// The index of the old cluster's last entry that the state contains.
     pub from_index: u64,
     /// Rows that were read.
     pub rows: u64,
-    /// Where the data that was there is now; `None` where there was none.
+    /// The folder to which the directory's old data was moved; `None` where there was no data.
     pub retired: Option<PathBuf>,
 }
 
-/// What became of a restore or a recovery.
+/// The result of a successful restore or recovery.
 #[derive(Clone, Debug)]
 pub enum Made {
     /// A new cluster's data directory.
     New(NewCluster),
-    /// An earlier attempt that was interrupted at its end is now at its end; nothing else was done.
+    /// An earlier attempt was interrupted while switching directories. This call finished the
+    /// switch, and did nothing else.
     Completed,
 }
 
-/// What a stopped node's disk holds.
+/// The content of a stopped node's disk, for an operator to review before a recovery.
 #[derive(Clone, Debug)]
 pub struct Survey {
-    /// The cluster that it belonged to.
+    /// The cluster that the node belonged to.
     pub cluster_id: [u8; 16],
-    /// The node.
+    /// The id of the node that the disk belonged to.
     pub node_id: NodeId,
     /// The newest members that its disk knows of.
     pub members: Vec<SnapshotMember>,
     /// The last applied entry on the disk.
     pub applied_index: u64,
-    /// Hash of the state at that entry, recomputed from all rows.
+    /// The hash of the state at `applied_index`, recomputed from all rows.
     pub applied_hash: Hash32,
     /// The last entry that the node knew to be committed.
     pub committed_index: u64,
-    /// The end of its log.
+    /// The index of the last entry in the node's log.
     pub last_log_index: u64,
     /// Entries that the node had promised to keep and that are gone from its disk.
     pub lost_entries: u64,
-    /// The entries above the applied ones.
+    /// The log entries after `applied_index`.
     pub pending: Vec<PendingEntry>,
     /// The last entry that the new cluster will contain.
     pub kept_index: u64,
-    /// Hash of the state at that entry: what has to be typed.
+    /// The hash of the state at `kept_index`, whose first digits the operator must type.
     pub kept_hash: Hash32,
 }
 
-/// An entry above the applied ones.
+/// A log entry that the stopped node's stored state doesn't contain yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingEntry {
-    /// Its log index.
+    /// The entry's index in the old log.
     pub index: u64,
-    /// Its term.
+    /// The term of the leader that wrote the entry.
     pub term: u64,
-    /// Whether the node knew that a quorum has it.
+    /// Whether the node knew that the entry is committed.
     pub committed: bool,
-    /// Whether it becomes part of the new cluster's state.
+    /// Whether the entry becomes part of the new cluster's state.
     pub kept: bool,
-    /// What it is, without its content.
+    /// The kind of entry in words, without its content.
     pub what: String,
-}
-
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        cause = error.source();
-    }
-    text
 }
 
 fn unix_ms() -> u64 {

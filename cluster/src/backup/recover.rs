@@ -1,4 +1,4 @@
-//! A cluster that has lost its quorum for good goes on as a new one, from what one node has.
+//! Makes a new cluster from one surviving node's data, after a quorum was lost for good.
 //!
 //! Memberships in an existing log are never edited: that would commit whatever the log happens to
 //! hold, and the lost majority could come back and contradict it.
@@ -18,21 +18,22 @@ const TYPED_DIGITS_MIN: usize = 8;
 /// Rows between two reports of progress.
 const REPORT_ROWS: u64 = 4_096;
 
-/// How to recover.
+/// The operator's choices for a recovery.
 #[derive(Clone, Debug)]
 pub struct RecoverOptions {
-    /// Also keeps the entries of which the node doesn't know whether a quorum has them.
+    /// Also keeps the entries that the node didn't know to be committed.
     pub keep_unconfirmed: bool,
     /// Takes the state from this snapshot instead of the directory.
     pub from_snapshot: Option<PathBuf>,
-    /// The first digits of the hash of the state that is kept, as typed by who accepts the loss.
+    /// The first digits of the hash of the state that is kept, as typed by the operator who accepts
+    /// the loss.
     pub accepted: String,
 }
 
-/// Looks at a stopped node's directory, and changes nothing.
+/// Reports what a recovery of a stopped node's directory would keep and lose, without recovering.
 ///
 /// # Errors
-/// `Refused` where a process uses it, it is no data directory, or it can't be read or is damaged.
+/// `Refused` where the directory is in use, is no data directory, can't be read or is damaged.
 pub fn survey(data_dir: &Path, keep_unconfirmed: bool) -> Result<Survey, SnapshotError> {
     let (directory, survivor) = open(data_dir)?;
     survey_of(&directory, &survivor, keep(keep_unconfirmed))
@@ -41,8 +42,8 @@ pub fn survey(data_dir: &Path, keep_unconfirmed: bool) -> Result<Survey, Snapsho
 /// Makes a stopped node's directory the first node of a new cluster, and puts its old data aside.
 ///
 /// # Errors
-/// `Refused` where what was typed isn't the state's hash, and for all that [`survey`] refuses: nothing
-/// was changed. After `Failed` run it again.
+/// `Refused` where the typed digits don't match the state's hash, or where [`survey`] refuses:
+/// nothing was changed. After `Failed`, run the recovery again.
 pub fn recover(
     data_dir: &Path,
     options: &RecoverOptions,
@@ -58,7 +59,7 @@ pub fn recover(
     if let Some(file) = &options.from_snapshot {
         let inspection = inspect(file, progress)?;
         check_typed(&options.accepted, &inspection.state_hash.to_string())?;
-        // Whatever the old data is, it goes aside under a name of its own.
+        // The old data is moved aside even where it can't be opened.
         let old = Some(Survivor::open(&directory, lock).map_or(0, |old| old.identity.node_id));
         let _lock = directory.lock().map_err(refused)?;
         let source = Source { file, inspection: &inspection, backup: Backup::default() };
@@ -110,7 +111,7 @@ fn keep(keep_unconfirmed: bool) -> Keep {
     if keep_unconfirmed { Keep::All } else { Keep::Committed }
 }
 
-/// A directory that is there: a recovery never makes one.
+/// Opens a directory that must exist, because a recovery never creates one.
 fn existing(data_dir: &Path) -> Result<Directory, SnapshotError> {
     if !data_dir.is_dir() {
         return Err(SnapshotError::Refused(format!(
@@ -141,11 +142,17 @@ fn survey_of(
     let damaged = |error| {
         let reason = format!(
             "{}; recover from a snapshot instead: --from-snapshot FILE",
-            super::chain(&error)
+            crate::causes::chain(&error)
         );
         SnapshotError::of_directory(&directory.refuse(reason))
     };
     let applied_hash = survivor.verify().map_err(damaged)?;
+    // A diverged state can be consistent in itself, and must not become a new cluster's state.
+    if directory.check_in_service().is_err() {
+        let reason = "its node took itself out of service, and the file OUT-OF-SERVICE says why; recover from another \
+                      node's directory, or from a snapshot: --from-snapshot FILE";
+        return Err(SnapshotError::of_directory(&directory.refuse(reason.to_owned())));
+    }
     let kept_index = survivor.kept(keep);
     let pending = survivor.pending().map_err(damaged)?;
     let kept_hash = survivor.kept_hash(keep).map_err(damaged)?;

@@ -13,7 +13,7 @@ use crate::store::restore::{
     complete_switch, new_node_id,
 };
 
-/// Who restores or recovers; stands in the audit log.
+/// The person who restores or recovers, as the audit log names them.
 #[derive(Clone, Debug)]
 pub struct Operator {
     /// Name of the user on this machine.
@@ -28,11 +28,12 @@ impl Operator {
             principal: format!("operator:{}", self.user),
             source: self.host.clone(),
             request_id: String::new(),
+            method: None,
         }
     }
 }
 
-/// Makes a data directory without data the first node of a new cluster with a snapshot's state.
+/// Restores a snapshot into an empty data directory, which becomes the only node of a new cluster.
 ///
 /// The file is read twice: once to check every byte before anything is written, once to load it.
 ///
@@ -59,7 +60,7 @@ pub fn restore(
     from_file(&source, &directory, Verb::Restore, None, operator, progress).map(Made::New)
 }
 
-/// A snapshot that was checked, and what is to become of it.
+/// A verified snapshot, with the options of its restore.
 pub(super) struct Source<'a> {
     pub(super) file: &'a Path,
     pub(super) inspection: &'a Inspection,
@@ -106,7 +107,7 @@ pub(super) fn from_file(
     })
 }
 
-/// Builds the new directory and puts it in its place; `old_node` is whose data goes aside.
+/// Builds the new directory and switches to it. With `old_node`, that node's data is moved aside.
 pub(super) fn make(
     directory: &Directory,
     verb: Verb,
@@ -151,7 +152,7 @@ pub(super) fn make(
     })
 }
 
-/// A name that nothing in a folder has yet.
+/// Returns `wanted`, with a number appended if the folder has that name already.
 fn free_name(folder: &Path, wanted: &str) -> String {
     let taken = |name: &String| folder.join(name).exists();
     let numbered = (2..).map(|number| format!("{wanted}-{number}"));

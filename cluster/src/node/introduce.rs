@@ -1,4 +1,5 @@
-//! Getting to know a node by its address: who it is, and that both know the cluster token.
+//! Introductions: finds out which node is at an address, and that both sides know the cluster
+//! token.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -7,11 +8,11 @@ use std::time::Duration;
 use peat_gateway_proto::cluster as proto;
 use tonic::{Code, Status};
 
-use super::versions::versions_from_wire;
-use crate::handle::NodeVersions;
 use crate::raft::Member;
+use crate::status::NodeVersions;
 use crate::transport::peers::Peers;
 use crate::transport::token::{TokenKey, proves};
+use crate::wire::versions::versions_from_wire;
 
 /// How long one question may take.
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
@@ -23,26 +24,26 @@ pub(crate) struct Introductions {
     pub(crate) token: TokenKey,
 }
 
-/// A node, as it answered.
+/// A node's answer to the request for its identity.
 #[derive(Clone, Debug)]
 pub(crate) struct Found {
-    /// The address that led to it.
+    /// The address at which the node was asked.
     pub(crate) address: String,
     pub(crate) node_id: u64,
-    /// Made at its start.
+    /// A random id of the node's current process.
     pub(crate) boot_id: u64,
-    /// `None` while it belongs to no cluster.
+    /// `None` while the node belongs to no cluster.
     pub(crate) cluster_id: Option<[u8; 16]>,
-    /// What its build understands.
+    /// The cluster versions that the node's build supports.
     pub(crate) versions: NodeVersions,
-    /// What it says of itself.
+    /// The name and addresses that the node reports.
     pub(crate) member: Member,
-    /// The members of its cluster by id; none before that is initialised.
+    /// The members of the node's cluster by id; empty until the cluster is initialised.
     pub(crate) members: Vec<(u64, Member)>,
 }
 
 impl Introductions {
-    /// Asks a node who it is; the error says what is missing.
+    /// Asks a node for its identity; the error says what is missing.
     pub(crate) async fn identify(&self, address: &str) -> Result<Found, String> {
         let mut challenge = [0; 32];
         getrandom::fill(&mut challenge).map_err(|error| error.to_string())?;

@@ -16,9 +16,10 @@ use peat_gateway_state::{Actor, Command, Envelope, Outcome};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::inner::Inner;
-use crate::handle::Leadership;
+use super::core::Core;
+use super::write::Proposals;
 use crate::raft::TypeConfig;
+use crate::status::Leadership;
 
 /// How long one claim may take before it is tried again.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,16 +34,17 @@ type ServerMetrics = openraft::type_config::alias::WatchReceiverOf<
 
 /// Keeps `leadership` true to what consensus says, until `shutdown`.
 pub(crate) async fn run(
-    inner: std::sync::Arc<Inner>,
+    core: &Core,
+    proposals: Proposals<'_>,
     leadership: watch::Sender<Leadership>,
     shutdown: CancellationToken,
 ) {
-    let mut metrics = inner.raft().server_metrics();
-    let mut health = inner.health.changes();
+    let mut metrics = core.raft.server_metrics();
+    let mut health = core.health.changes();
     loop {
         health.mark_unchanged();
-        // A node that isn't fit does no leader work, whatever consensus makes of it.
-        let term = leading_term(&metrics, inner.node_id()).filter(|_| inner.health.may_lead());
+        // An unfit node does no leader work, even while consensus calls it the leader.
+        let term = leading_term(&metrics, core.node_id()).filter(|_| core.health.may_lead());
         let held = match *leadership.borrow() {
             Leadership::Leader { term, .. } => Some(term),
             Leadership::Follower => None,
@@ -53,20 +55,20 @@ pub(crate) async fn run(
         }
         let claimed = async {
             if let Some(term) = term.filter(|term| held != Some(*term)) {
-                claim(&inner, term, &leadership).await;
+                claim(core, &proposals, term, &leadership).await;
             }
             std::future::pending::<()>().await;
         };
-        // A claim that was given up could still be done, after the next one: then all leader work would be refused for
-        // its epoch. So it goes on for as long as the term does.
+        // An abandoned claim could still commit after the next claim, and all leader work would
+        // then be refused for an outdated epoch. So a claim is awaited until the term ends.
         let ended = async {
             loop {
                 tokio::select! {
                     changed = metrics.changed() => if changed.is_err() { return true },
                     Ok(()) = health.changed() => {}
                 }
-                let now = leading_term(&metrics, inner.node_id());
-                if now.filter(|_| inner.health.may_lead()) != term {
+                let now = leading_term(&metrics, core.node_id());
+                if now.filter(|_| core.health.may_lead()) != term {
                     return false;
                 }
             }
@@ -75,17 +77,17 @@ pub(crate) async fn run(
             () = shutdown.cancelled() => break,
             consensus_ended = ended => if consensus_ended { break },
             () = claimed => {}
-            () = note_quorums(&inner), if term.is_some() => {}
+            () = note_quorums(core), if term.is_some() => {}
         }
     }
     leadership.send_replace(Leadership::Follower);
 }
 
-/// Notes while this node leads when a quorum answered it. Never ends.
-async fn note_quorums(inner: &Inner) {
+/// Keeps noting the time of a quorum's last answer to this leader. Never returns.
+async fn note_quorums(core: &Core) {
     loop {
-        inner.note_quorum();
-        tokio::time::sleep(inner.timing.heartbeat_interval).await;
+        core.note_quorum();
+        tokio::time::sleep(core.timing.heartbeat_interval).await;
     }
 }
 
@@ -95,19 +97,25 @@ fn leading_term(metrics: &ServerMetrics, node: NodeId) -> Option<u64> {
     leads.then_some(metrics.vote.leader_id.term)
 }
 
-/// Commits the epoch and publishes it. Ends when it is published; the caller drops it when the
-/// leadership is lost.
-async fn claim(inner: &Inner, term: u64, leadership: &watch::Sender<Leadership>) {
-    let node = inner.node_id();
+/// Commits the epoch, publishes it and returns. The caller drops the future when leadership is
+/// lost.
+async fn claim(
+    core: &Core,
+    proposals: &Proposals<'_>,
+    term: u64,
+    leadership: &watch::Sender<Leadership>,
+) {
+    let node = core.node_id();
     let actor = Actor {
         principal: format!("node:{node}"),
         source: String::new(),
         request_id: String::new(),
+        method: None,
     };
     let claim = Envelope::new(actor, Command::ClaimEpoch(ClaimEpoch { term, node }));
     let mut pause = CLAIM_PAUSE;
     loop {
-        match inner.propose_leader_work(&claim, CLAIM_TIMEOUT).await {
+        match proposals.propose_leader_work(&claim, CLAIM_TIMEOUT).await {
             Ok(committed) => match committed.outcome {
                 Outcome::EpochClaimed(epoch) => {
                     tracing::info!(term, epoch = epoch.0, "this node leads");

@@ -1,61 +1,59 @@
-//! Says whom a node waits for that has started before a majority of the members has.
+//! Names the missing members while a node waits for a majority at its start.
 //!
-//! Whoever starts one node after the other, each when the one before is ready, waits for ever: the first one can't become
-//! ready alone. Its own word is the only hint.
+//! A supervisor that starts each node only when the previous one is ready waits for ever, because
+//! the first node can't become ready alone. This message is the operator's only hint.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use tokio_util::sync::CancellationToken;
 
-use super::inner::Inner;
+use super::core::Core;
+use super::readiness::Readiness;
 use crate::raft::Member;
 
-/// Pause between two looks; a cluster that starts as a whole has elected a leader before the first one.
+/// The pause before each check for missing members. A cluster that starts as a whole has elected a
+/// leader before the first check.
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Looks for the other members until this node has recovered.
-pub(super) async fn look(inner: Arc<Inner>, shutdown: CancellationToken) {
+pub(super) async fn look(core: &Core, readiness: &Readiness, shutdown: CancellationToken) {
     let looking = async {
         loop {
             tokio::time::sleep(LOOK_INTERVAL).await;
-            if inner.readiness.check().is_ok() {
+            if readiness.check().is_ok() {
                 return;
             }
-            let missing = match inner.leader_age() {
+            let missing = match core.leader_age() {
                 Some(_) => None,
-                None => inner.missing().await,
+                None => missing(core).await,
             };
-            inner.readiness.waits_for(missing);
+            readiness.waits_for(missing);
         }
     };
-    // What is missing then is nobody's business.
+    // Missing members don't matter to a node that is stopping.
     shutdown.run_until_cancelled(looking).await;
 }
 
-impl Inner {
-    /// Asks the other voters for a sign of life; says who gives none, where the others are no majority.
-    async fn missing(&self) -> Option<String> {
-        let others: Vec<(u64, Member)> = {
-            let metrics = self.raft.server_metrics();
-            let metrics = metrics.borrow_watched();
-            let voters = metrics.membership_config.voter_ids();
-            voters
-                .filter(|voter| *voter != self.node_id().0)
-                .filter_map(|voter| {
-                    Some((voter, metrics.membership_config.get_node(&voter)?.clone()))
-                })
-                .collect()
-        };
-        let asked = others.iter().map(|(node_id, member)| async move {
-            let answered = self.peers.peer(*node_id, &member.peer_address).answers().await;
-            answered.is_err().then_some(member)
-        });
-        let silent: Vec<&Member> = join_all(asked).await.into_iter().flatten().collect();
-        describe(&silent, others.len() + 1)
-    }
+/// Asks the other voters for a sign of life. Names the silent voters where the rest are no
+/// majority.
+async fn missing(core: &Core) -> Option<String> {
+    let others: Vec<(u64, Member)> = {
+        let metrics = core.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let voters = metrics.membership_config.voter_ids();
+        voters
+            .filter(|voter| *voter != core.node_id().0)
+            .filter_map(|voter| Some((voter, metrics.membership_config.get_node(&voter)?.clone())))
+            .collect()
+    };
+    let asked = others.iter().map(|(node_id, member)| async move {
+        let answered = core.peers.peer(*node_id, &member.peer_address).answers().await;
+        answered.is_err().then_some(member)
+    });
+    let silent: Vec<&Member> = join_all(asked).await.into_iter().flatten().collect();
+    describe(&silent, others.len() + 1)
 }
 
 fn describe(silent: &[&Member], voters: usize) -> Option<String> {

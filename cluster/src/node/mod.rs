@@ -7,40 +7,40 @@
 //!                ─► consensus ended ─► store closed
 //!  drop          connections cut, consensus ended: what a crash does, but for the process
 //! ```
+//!
+//! Imports point down this list:
+//!
+//! * `start`, `tasks`, `serve`: put a node together, start its background work, answer other nodes.
+//! * `parts`: owns all state, and lends each activity its share.
+//! * The activities, such as `write`, `read`, `membership`, `founding`, `watching` and `versions`. Each names what it
+//!   needs, as parameters or as a struct of references.
+//! * `core`: consensus, store, peers, identity and health.
 
-mod bootstrap;
-pub(crate) mod clock;
-pub(crate) mod confirmation;
-pub(crate) mod consistency;
-pub(crate) mod contact;
+mod core;
 mod departure;
-pub(crate) mod early_election;
-pub(crate) mod fairness;
-pub(crate) mod forward;
+mod early_election;
+mod find_leader;
 mod founding;
-pub(crate) mod identity;
-pub(crate) mod inner;
-pub(crate) mod introduce;
-mod joining;
+mod introduce;
 mod leadership;
-mod log_bound;
 mod majority;
 pub(crate) mod membership;
-pub(crate) mod propose;
-pub(crate) mod raise;
+pub(crate) mod parts;
+mod raise;
 pub(crate) mod read;
-pub(crate) mod readiness;
+mod readiness;
 mod renewal;
-mod scrub;
-pub(crate) mod service;
-mod space;
+mod serve;
 mod start;
 pub(crate) mod status;
+pub(crate) mod survey;
+mod tasks;
 #[cfg(test)]
 mod tests;
 mod transfer;
-pub(crate) mod versions;
-mod watchdog;
+mod versions;
+pub(crate) mod watching;
+pub(crate) mod write;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,33 +50,33 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::ClusterConfig;
-use crate::error::StartError;
 use crate::handle::Handle;
 use crate::membership::Departure;
-pub use fairness::WriteCounts;
-use inner::Inner;
-pub use transfer::TransferError;
+use parts::Parts;
+use transfer::transfer_leadership;
 
-/// How long a stopping leader waits for another one; then it stops anyway.
+pub use transfer::TransferError;
+pub use write::fairness::WriteCounts;
+
+/// How long a stopping leader waits for a successor before stopping anyway.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a stopping node waits for its connections to end.
 const LISTENER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a stopping node waits for rows that a snapshot has written to table files.
+/// How long a stopping node waits for snapshot builders to flush rows to table files.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long consensus may take to end where nothing is waited for.
+/// How long [`Node::abandon`] waits for consensus to end.
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often a node looks whether its consensus still runs.
+/// How often [`Node::failed`] checks that consensus still runs.
 const CONSENSUS_LOOK: Duration = Duration::from_millis(100);
-/// How long a stopping node goes on for the sake of proposals that other nodes forwarded to it; what
-/// is unanswered then has an unknown outcome there.
+/// How long a stopping node keeps working on forwarded proposals. The forwarding node reports an
+/// unknown outcome for each proposal that is unanswered by then.
 const FORWARDED_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A running node. Dropping it without [`Node::stop`] is like pulling the plug.
 ///
 /// The data directory is free again once the node has stopped and all clones of its handle are dropped.
 pub struct Node {
-    inner: Arc<Inner>,
+    parts: Arc<Parts>,
     /// Ends all tasks of this node and cuts its connections.
     shutdown: CancellationToken,
     listener: Option<JoinHandle<()>>,
@@ -85,29 +85,18 @@ pub struct Node {
 }
 
 impl Node {
-    /// Opens the data directory, starts transport and consensus, and bootstraps or rejoins.
-    ///
-    /// Returns when the node runs; a leader may not be known yet, and a bootstrap that waits for
-    /// other nodes goes on: [`Handle::ready`] says what it waits for, [`Node::failed`] if it can't
-    /// succeed.
-    ///
-    /// # Errors
-    /// See [`StartError`]; each says what to do.
-    pub async fn start(config: ClusterConfig) -> Result<Node, StartError> {
-        start::start(config).await
-    }
-
-    /// The handle for the rest of the gateway.
+    /// Returns a handle through which the rest of the gateway uses this node.
     pub fn handle(&self) -> Handle {
-        Handle { inner: self.inner.clone() }
+        Handle { parts: self.parts.clone() }
     }
 
-    /// Resolves when the node can't go on: a storage error, consensus ended, or the first members
-    /// belong to different clusters. The process must end.
+    /// Resolves with the reason when the node can't go on: the storage failed, consensus ended, the
+    /// bootstrap can't succeed, or another process has this node's id. The process must end.
+    /// Cancel-safe.
     pub async fn failed(&mut self) -> String {
-        let mut storage = self.inner.store.failure();
-        let consensus = self.inner.raft.metrics();
-        let mut departure = self.inner.departure.subscribe();
+        let mut storage = self.parts.core.store.failure();
+        let consensus = self.parts.core.raft.metrics();
+        let mut departure = self.parts.exit.subscribe();
         loop {
             if let Some(reason) = storage.borrow_and_update().clone() {
                 return reason;
@@ -122,8 +111,8 @@ impl Node {
             if let Err(fatal) = running {
                 return format!("consensus ended: {fatal}");
             }
-            // Consensus changes its metrics several times for each write, which is no reason to wake up.
-            // A channel that closed has said its last; the others go on.
+            // Consensus changes its metrics several times for each write, which is no reason to
+            // wake up. A closed channel disables only its own branch.
             tokio::select! {
                 Ok(()) = storage.changed() => {}
                 Ok(()) = self.bootstrap_failure.changed() => {}
@@ -133,10 +122,10 @@ impl Node {
         }
     }
 
-    /// Resolves when this node was removed from its cluster, and its data directory says so. The process
-    /// must end; starting it again on that directory is refused.
+    /// Resolves when this node was removed from its cluster. The process must end, and the data
+    /// directory is marked so that this node can't start again. Cancel-safe.
     pub fn removed(&self) -> impl Future<Output = ()> + use<> {
-        let mut departure = self.inner.departure.subscribe();
+        let mut departure = self.parts.exit.subscribe();
         async move {
             // The sender lives as long as the node; without it nothing more can happen.
             if departure.wait_for(|left| *left == Some(Departure::Removed)).await.is_err() {
@@ -149,10 +138,13 @@ impl Node {
     /// store.
     ///
     /// The data directory is free once all clones of the handle are dropped too.
+    ///
+    /// Dropping the future drops the node, which skips the remaining steps as a crash would.
     pub async fn stop(mut self) {
         self.hand_on_leadership().await;
-        // As a follower it still learns what became of entries that it proposed as the leader.
-        let left = tokio::time::timeout(FORWARDED_TIMEOUT, self.inner.forwarded.leave()).await;
+        // As a follower, this node still learns the outcome of the entries that it proposed as
+        // leader.
+        let left = tokio::time::timeout(FORWARDED_TIMEOUT, self.parts.forwarded.leave()).await;
         if left.is_err() {
             tracing::warn!(
                 "proposals of other nodes were still unanswered after {} s",
@@ -160,10 +152,10 @@ impl Node {
             );
         }
         self.shutdown.cancel();
-        if let Err(error) = self.inner.raft.shutdown().await {
+        if let Err(error) = self.parts.core.raft.shutdown().await {
             tracing::warn!(%error, "consensus did not end cleanly");
         }
-        let finished = self.inner.store.finish_snapshots();
+        let finished = self.parts.core.store.finish_snapshots();
         if tokio::time::timeout(SNAPSHOT_TIMEOUT, finished).await.is_err() {
             tracing::warn!("a snapshot did not end in time; it still uses the data directory");
         }
@@ -174,20 +166,25 @@ impl Node {
         }
     }
 
-    /// Ends the node as a crash would: nothing is handed on or answered. Returns once consensus has ended, so that the
-    /// process can end without cutting it in two.
+    /// Ends the node as a crash would: leadership isn't handed on, and forwarded proposals aren't
+    /// answered. Waits a bounded time for consensus to end, so that the process doesn't exit in the
+    /// middle of a step.
+    ///
+    /// Dropping the future ends the node too, without that wait.
     pub async fn abandon(self) {
         self.shutdown.cancel();
-        let ended = self.inner.raft.shutdown();
+        let ended = self.parts.core.raft.shutdown();
         if tokio::time::timeout(ABANDON_TIMEOUT, ended).await.is_err() {
             tracing::warn!("consensus did not end in time");
         }
     }
 
-    /// Has the follower that is closest to this leader take over, if there is one, and waits for it.
-    /// This node goes on as a follower. Without effect where another node leads.
+    /// Transfers leadership to the most up-to-date follower, if any, and waits for the transfer.
+    /// This node goes on as a follower. Does nothing where another node leads.
+    ///
+    /// Dropping the future ends only the wait: a transfer that has begun goes on.
     pub async fn hand_on_leadership(&self) {
-        match self.inner.transfer_leadership(None, TRANSFER_TIMEOUT).await {
+        match transfer_leadership(&self.parts.core, None, TRANSFER_TIMEOUT).await {
             Ok(node) => tracing::info!(%node, "leadership is handed on"),
             Err(TransferError::NotLeader | TransferError::NoOther) => {}
             Err(error) => tracing::warn!(%error, "could not hand on leadership"),
@@ -198,8 +195,8 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         self.shutdown.cancel();
-        // Consensus ends by itself only when nobody holds it any more; handles may live longer.
-        let raft = self.inner.raft.clone();
+        // Consensus must be stopped explicitly, because handles that hold it may outlive the node.
+        let raft = self.parts.core.raft.clone();
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move { raft.shutdown().await.ok() });
         }

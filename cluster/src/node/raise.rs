@@ -1,4 +1,4 @@
-//! Raising the cluster's version, by an operator's word or because every member agrees.
+//! Raises the cluster's version, on an operator's request or once every member agrees.
 //!
 //! ```text
 //!  every member says [min, max] of its build ──► lowest max above the cluster's version?
@@ -6,11 +6,9 @@
 //!     applied ──► commands up to it are proposed; FORMAT is marked: older builds don't start any more
 //! ```
 //!
-//! What a build says can be out of date by a moment: a member may be exchanged for an older build
-//! between its answer and the raise. That build stops at the raise, which it can't read; it never
-//! misreads what follows.
+//! A member may be exchanged for an older build between reporting its version and the raise. That
+//! build can't read the raise and stops there, so later entries are never misread.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
@@ -21,17 +19,26 @@ use peat_gateway_state::record::Upgrade as Who;
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, VERSION};
 use tokio_util::sync::CancellationToken;
 
-use super::inner::Inner;
-use super::versions::{ASK_TIMEOUT, upgrade};
+use super::core::Core;
+use super::status;
+use super::versions::{ASK_TIMEOUT, Versions, upgrade};
+use super::write::Proposals;
 use crate::error::{ProposeError, RaiseError};
-use crate::handle::{Leadership, Raised, Upgrade};
+use crate::status::{Leadership, Raised, Upgrade};
 
 /// How long a raise may take.
 const RAISE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a leader asks whether all agree to raise the version without an operator.
 const AGREEMENT_PAUSE: Duration = Duration::from_secs(2);
 
-impl Inner {
+/// Raises the cluster's version.
+pub(crate) struct Raiser<'a> {
+    pub(crate) core: &'a Core,
+    pub(crate) versions: Versions<'a>,
+    pub(crate) proposals: Proposals<'a>,
+}
+
+impl Raiser<'_> {
     /// Raises the version here, or has the leader do it.
     pub(crate) async fn raise_version(
         &self,
@@ -40,9 +47,11 @@ impl Inner {
         timeout: Duration,
     ) -> Result<Raised, RaiseError> {
         let raised = async {
-            match self.leader() {
+            match self.core.leader() {
                 None => Err(RaiseError::Unavailable("no leader is known".to_owned())),
-                Some(leader) if leader == self.node_id() => self.raise_here(actor, &without).await,
+                Some(leader) if leader == self.core.node_id() => {
+                    self.raise_here(actor, &without).await
+                }
                 Some(leader) => self.ask_leader(leader.0, actor, &without).await,
             }
         };
@@ -62,18 +71,19 @@ impl Inner {
             RaiseError::Unavailable(format!("could not ask the leader {leader:016x}: {reason}"))
         };
         let address = {
-            let metrics = self.raft.server_metrics();
+            let metrics = self.core.raft.server_metrics();
             let metrics = metrics.borrow_watched();
             let member = metrics.membership_config.get_node(&leader);
             member.map(|member| member.peer_address.clone())
         };
         let address = address.ok_or_else(|| unavailable(&"it is no member"))?;
-        let peer = self.peers.peer(leader, &address);
+        let peer = self.core.peers.peer(leader, &address);
         let mut client = peer.cluster().map_err(|status| unavailable(&status.message()))?;
         let request = proto::RaiseVersionRequest {
             principal: actor.principal,
             source: actor.source,
             request_id: actor.request_id,
+            method: actor.method,
             without: without.iter().map(|node| node.0).collect(),
         };
         let call = peer.request(request).map_err(|status| unavailable(&status.message()))?;
@@ -85,28 +95,28 @@ impl Inner {
 
     /// Raises the version by this leader, to the newest that every member supports.
     ///
-    /// Members in `without` count only if they answer. One that comes back with an older build stops
-    /// at the raise, so that it can do no harm; it only isn't there.
+    /// Members in `without` count only if they answer. A member that comes back with an older build
+    /// stops at the raise, and so can do no harm.
     async fn raise_here(&self, actor: Actor, without: &[NodeId]) -> Result<Raised, RaiseError> {
-        let leadership = *self.leadership.borrow();
+        let leadership = *self.core.leadership.borrow();
         let Leadership::Leader { term, epoch } = leadership else {
             return Err(RaiseError::Unavailable("this node doesn't lead yet".to_owned()));
         };
-        let from = self.cluster_version();
-        let mut members = self.members(ASK_TIMEOUT).await;
+        let from = self.versions.cluster_version();
+        let mut members = status::members(self.core, ASK_TIMEOUT).await;
         members.retain(|member| member.versions.is_some() || !without.contains(&member.node_id));
         let Some(Upgrade { to, held_back_by, .. }) = upgrade(from, Who::Manual, &members) else {
-            let applied_index = self.store.view().applied_index();
+            let applied_index = self.core.store.view().applied_index();
             return Ok(Raised { from, to: from, applied_index });
         };
-        // This node is a member: what nobody holds back, its own build supports.
+        // This node is among the members, so this check covers its own build too.
         if !held_back_by.is_empty() {
             return Err(RaiseError::HeldBack(held_back_by.join("; ")));
         }
         let fence = Fence { term, epoch: Some(epoch) };
         let command = Command::RaiseVersion(RaiseVersion { fence, version: to });
         let envelope = Envelope::new(actor, command);
-        let committed = match self.propose_leader_work(&envelope, RAISE_TIMEOUT).await {
+        let committed = match self.proposals.propose_leader_work(&envelope, RAISE_TIMEOUT).await {
             Ok(committed) => committed,
             Err(ProposeError::Unknown(reason)) => return Err(RaiseError::Unknown(reason)),
             Err(error) => return Err(RaiseError::Unavailable(error.to_string())),
@@ -120,17 +130,18 @@ impl Inner {
         }
     }
 
-    /// Raises the version where an upgrade is complete and everybody agrees.
+    /// Raises the version where an upgrade is complete and all members agree.
     async fn raise_if_all_agree(&self) {
-        if self.cluster_version() >= VERSION {
+        if self.versions.cluster_version() >= VERSION {
             return;
         }
-        let upgrade = self.upgrade(&self.members(ASK_TIMEOUT).await);
+        let upgrade = self.versions.upgrade(&status::members(self.core, ASK_TIMEOUT).await);
         let Some(Upgrade { automatic_in: Some(Duration::ZERO), .. }) = upgrade else {
             return;
         };
-        let principal = format!("node:{}", self.node_id());
-        let actor = Actor { principal, source: String::new(), request_id: String::new() };
+        let principal = format!("node:{}", self.core.node_id());
+        let actor =
+            Actor { principal, source: String::new(), request_id: String::new(), method: None };
         if let Err(error) = self.raise_here(actor, &[]).await {
             tracing::warn!(%error, "could not finish the upgrade");
         }
@@ -138,12 +149,12 @@ impl Inner {
 }
 
 /// Finishes upgrades without an operator while this node leads, until `shutdown`.
-pub(super) async fn raise_when_all_agree(inner: Arc<Inner>, shutdown: CancellationToken) {
-    let mut leadership = inner.leadership();
+pub(super) async fn raise_when_all_agree(raiser: Raiser<'_>, shutdown: CancellationToken) {
+    let mut leadership = raiser.core.leadership.clone();
     loop {
         let leads = matches!(*leadership.borrow_and_update(), Leadership::Leader { .. });
         if leads {
-            inner.raise_if_all_agree().await;
+            raiser.raise_if_all_agree().await;
         }
         tokio::select! {
             () = shutdown.cancelled() => return,
@@ -153,23 +164,24 @@ pub(super) async fn raise_when_all_agree(inner: Arc<Inner>, shutdown: Cancellati
     }
 }
 
-/// Raises the version for another node: here or nowhere.
+/// Answers another node's request to raise the version. The request is never forwarded again.
 pub(crate) async fn answer_raise(
-    inner: &Inner,
+    raiser: Raiser<'_>,
     asked: proto::RaiseVersionRequest,
 ) -> proto::RaiseVersionResponse {
     use proto::raise_version_response::Result as Wire;
-    let leader = inner.leader();
-    let result = if leader != Some(inner.node_id()) {
+    let leader = raiser.core.leader();
+    let result = if leader != Some(raiser.core.node_id()) {
         Wire::NotLeader(proto::NotLeader { leader: leader.map_or(0, |leader| leader.0) })
     } else {
         let actor = Actor {
             principal: asked.principal,
             source: asked.source,
             request_id: asked.request_id,
+            method: asked.method,
         };
         let without: Vec<NodeId> = asked.without.into_iter().map(NodeId).collect();
-        match inner.raise_here(actor, &without).await {
+        match raiser.raise_here(actor, &without).await {
             Ok(raised) => Wire::Raised(proto::VersionRaised {
                 from: raised.from.into(),
                 to: raised.to.into(),

@@ -1,11 +1,19 @@
-//! What a running node takes up without a restart: certificates and the cluster token.
+//! Replaces the peer certificates and the cluster token without a restart.
 
+use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::inner::Inner;
 use crate::blocking::blocking;
+use crate::transport::tls::PeerCertificates;
+use crate::transport::token::TokenKey;
 
-impl Inner {
+/// The certificates and the token with which this node authenticates to other nodes.
+pub(crate) struct Credentials {
+    pub(super) certificates: Option<Arc<PeerCertificates>>,
+    pub(super) token: TokenKey,
+}
+
+impl Credentials {
     pub(crate) async fn reload_peer_certificates(&self) -> Result<bool, String> {
         let Some(certificates) = self.certificates.clone() else { return Ok(false) };
         let reloading = blocking(move || certificates.reload());

@@ -1,4 +1,4 @@
-//! What a node says of itself, and of the others.
+//! A node's status, and its report on the other members.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,112 +8,120 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::{Instant as _, ServerState};
 use peat_gateway_proto::cluster as proto;
 use peat_gateway_proto::stored::VoterSet;
+use peat_gateway_state::VERSION;
+use peat_gateway_state::command::FIRST_VERSION;
 use peat_gateway_state::ids::{Hash32, NodeId};
 use tonic::{Response, Status};
 
-use super::inner::Inner;
-use super::versions::{versions_from_wire, versions_to_wire};
-use crate::handle::{NodeStatus, Role};
+use super::core::Core;
 use crate::health::Alarm;
 use crate::raft::Member;
+use crate::status::{NodeStatus, NodeVersions, Role};
 use crate::transport::admission;
 use crate::transport::peers::Peer;
+use crate::wire::versions::{versions_from_wire, versions_to_wire};
 
-impl Inner {
-    pub(crate) fn local_status(&self) -> NodeStatus {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let role = match metrics.state {
-            ServerState::Leader => Role::Leader,
-            ServerState::Follower => Role::Follower,
-            ServerState::Candidate => Role::Candidate,
-            ServerState::Learner => Role::Learner,
-            ServerState::Shutdown => Role::Down,
-        };
-        let term = metrics.current_term;
-        // The watched value blocks consensus while it is borrowed.
-        drop(metrics);
-        let (applied_index, state_hash) = self.store.state_hash();
-        let voter = self.membership().voter_ids().any(|voter| voter == self.identity.node_id());
-        NodeStatus {
-            node_id: self.node_id(),
-            name: self.member.name.clone(),
-            http_address: self.member.http_address.clone(),
-            peer_address: self.member.peer_address.clone(),
-            role,
-            voter,
-            reachable: true,
-            term,
-            applied_index,
-            last_log_index: self.store.last_log_index(),
-            matched_index: None,
-            lag: None,
-            last_contact_ms: None,
-            state_hash: Some(state_hash),
-            build_version: env!("CARGO_PKG_VERSION").to_owned(),
-            versions: Some(self.versions()),
-            problem: None,
-            alarms: self.health.alarms(),
+pub(crate) fn local_status(core: &Core) -> NodeStatus {
+    let metrics = core.raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let role = match metrics.state {
+        ServerState::Leader => Role::Leader,
+        ServerState::Follower => Role::Follower,
+        ServerState::Candidate => Role::Candidate,
+        ServerState::Learner => Role::Learner,
+        ServerState::Shutdown => Role::Down,
+    };
+    let term = metrics.current_term;
+    // The watched value blocks consensus while it is borrowed.
+    drop(metrics);
+    let (applied_index, state_hash) = core.store.state_hash();
+    let voter = core.membership().voter_ids().any(|voter| voter == core.identity.node_id());
+    NodeStatus {
+        node_id: core.node_id(),
+        name: core.member.name.clone(),
+        http_address: core.member.http_address.clone(),
+        peer_address: core.member.peer_address.clone(),
+        role,
+        voter,
+        reachable: true,
+        term,
+        applied_index,
+        last_log_index: core.store.last_log_index(),
+        matched_index: None,
+        lag: None,
+        last_contact_ms: None,
+        state_hash: Some(state_hash),
+        build_version: env!("CARGO_PKG_VERSION").to_owned(),
+        versions: Some(own_versions(core)),
+        problem: None,
+        alarms: core.health.alarms(),
+    }
+}
+
+pub(crate) async fn members(core: &Core, timeout: Duration) -> Vec<NodeStatus> {
+    let membership = core.membership();
+    let voters: BTreeSet<u64> = membership.voter_ids().collect();
+    let asked = membership.nodes().map(|(node_id, member)| async move {
+        if *node_id == core.identity.node_id() {
+            let mut own = proto::StatusResponse::default();
+            tell_membership(core, &mut own);
+            return (local_status(core), own.replication);
+        }
+        let peer = core.peers.peer(*node_id, &member.peer_address);
+        let answer = tokio::time::timeout(timeout, ask(&peer)).await;
+        let answer = answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")));
+        status(*node_id, member, answer)
+    });
+    let (mut nodes, told): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().unzip();
+    let leader = nodes.iter().position(|node| node.role == Role::Leader);
+    let end = leader.map_or(0, |leader| nodes[leader].last_log_index);
+    let replication = leader.map(|leader| &told[leader]);
+    for node in &mut nodes {
+        node.voter = voters.contains(&node.node_id.0);
+        if node.role == Role::Leader {
+            (node.matched_index, node.lag) = (Some(node.last_log_index), Some(0));
+        }
+        let known = replication.into_iter().flatten().find(|r| r.node_id == node.node_id.0);
+        if let Some(known) = known {
+            node.matched_index = Some(known.matched_index);
+            node.lag = Some(end.saturating_sub(known.matched_index));
+            node.last_contact_ms = known.last_contact_ms;
         }
     }
+    nodes
+}
 
-    pub(crate) async fn members(&self, timeout: Duration) -> Vec<NodeStatus> {
-        let membership = self.membership();
-        let voters: BTreeSet<u64> = membership.voter_ids().collect();
-        let asked = membership.nodes().map(|(node_id, member)| async move {
-            if *node_id == self.identity.node_id() {
-                let mut own = proto::StatusResponse::default();
-                self.tell_membership(&mut own);
-                return (self.local_status(), own.replication);
-            }
-            let peer = self.peers.peer(*node_id, &member.peer_address);
-            let answer = tokio::time::timeout(timeout, ask(&peer)).await;
-            let answer = answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")));
-            status(*node_id, member, answer)
-        });
-        let (mut nodes, told): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().unzip();
-        let leader = nodes.iter().position(|node| node.role == Role::Leader);
-        let end = leader.map_or(0, |leader| nodes[leader].last_log_index);
-        let replication = leader.map(|leader| &told[leader]);
-        for node in &mut nodes {
-            node.voter = voters.contains(&node.node_id.0);
-            if node.role == Role::Leader {
-                (node.matched_index, node.lag) = (Some(node.last_log_index), Some(0));
-            }
-            let known = replication.into_iter().flatten().find(|r| r.node_id == node.node_id.0);
-            if let Some(known) = known {
-                node.matched_index = Some(known.matched_index);
-                node.lag = Some(end.saturating_sub(known.matched_index));
-                node.last_contact_ms = known.last_contact_ms;
-            }
-        }
-        nodes
-    }
+/// Adds the membership to this node's status and, on a leader, the state of the other members.
+pub(crate) fn tell_membership(core: &Core, status: &mut proto::StatusResponse) {
+    let metrics = core.raft.metrics().borrow_watched().clone();
+    let membership = &metrics.membership_config;
+    status.membership_index = membership.log_id().as_ref().map_or(0, |id| id.index);
+    let sets = membership.get_joint_config().iter();
+    status.voter_sets =
+        sets.map(|set| VoterSet { node_ids: set.iter().copied().collect() }).collect();
+    let (Some(replication), Some(heartbeat)) = (metrics.replication, metrics.heartbeat) else {
+        return;
+    };
+    let others = replication.into_iter().filter(|(node, _)| *node != metrics.id);
+    status.replication = others
+        .map(|(node_id, matched)| proto::Replication {
+            node_id,
+            matched_index: matched.map_or(0, |id| id.index),
+            last_contact_ms: heartbeat
+                .get(&node_id)
+                .copied()
+                .flatten()
+                .map(|at| at.into_inner().elapsed().as_millis() as u64),
+        })
+        .collect();
+}
 
-    /// Adds to this node's status what it knows of the membership and, as leader, of the others.
-    pub(crate) fn tell_membership(&self, status: &mut proto::StatusResponse) {
-        let metrics = self.raft.metrics().borrow_watched().clone();
-        let membership = &metrics.membership_config;
-        status.membership_index = membership.log_id().as_ref().map_or(0, |id| id.index);
-        let sets = membership.get_joint_config().iter();
-        status.voter_sets =
-            sets.map(|set| VoterSet { node_ids: set.iter().copied().collect() }).collect();
-        let (Some(replication), Some(heartbeat)) = (metrics.replication, metrics.heartbeat) else {
-            return;
-        };
-        let others = replication.into_iter().filter(|(node, _)| *node != metrics.id);
-        status.replication = others
-            .map(|(node_id, matched)| proto::Replication {
-                node_id,
-                matched_index: matched.map_or(0, |id| id.index),
-                last_contact_ms: heartbeat
-                    .get(&node_id)
-                    .copied()
-                    .flatten()
-                    .map(|at| at.into_inner().elapsed().as_millis() as u64),
-            })
-            .collect();
-    }
+/// Returns this build's range of versions, and the time until this node agrees to an automatic
+/// raise.
+pub(crate) fn own_versions(core: &Core) -> NodeVersions {
+    let ran = core.started.elapsed();
+    let agrees_in = core.timing.upgrade_delay.saturating_sub(ran);
+    NodeVersions { min: FIRST_VERSION, max: VERSION, agrees_in }
 }
 
 /// Asks a node for its status.
@@ -123,7 +131,7 @@ pub(super) async fn ask(peer: &Peer) -> Result<proto::StatusResponse, Status> {
     client.status(call).await.map(Response::into_inner)
 }
 
-/// A member's status with what it tells of the others.
+/// Returns a member's status, including its report on the other members.
 fn status(
     node_id: u64,
     member: &Member,
@@ -172,7 +180,7 @@ fn problem(node_id: u64, member: &Member, status: &Status) -> String {
     }
 }
 
-/// Writes a node's own status as its answer.
+/// Encodes this node's status for another node.
 pub(crate) fn to_wire(status: NodeStatus, leader: Option<NodeId>) -> proto::StatusResponse {
     proto::StatusResponse {
         node_id: status.node_id.0,

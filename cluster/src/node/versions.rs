@@ -1,80 +1,82 @@
-//! The cluster's version: who supports what, and what may be proposed. `raise` raises it.
+//! The cluster's version: what each member supports, and which commands may be proposed. Module
+//! `raise` raises the version.
 //!
 //! A command names the version that it needs (`peat_gateway_state::command::version` is the table).
-//! Whoever proposes it checks: the node that a client asks, before it forwards; the leader, for what
-//! another node forwards; and `apply` once more. Commands that every build knows pass without a look.
+//! Three places check: the node that a client asks, before forwarding; the leader, for forwarded
+//! commands; and `apply` once more. Commands that every build knows pass unchecked.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use peat_gateway_proto::cluster as proto;
 use peat_gateway_state::command::FIRST_VERSION;
-use peat_gateway_state::query;
 use peat_gateway_state::record::Upgrade as Who;
-use peat_gateway_state::{Command, Envelope, VERSION};
+use peat_gateway_state::{Command, Envelope, VERSION, query};
 use tokio_util::sync::CancellationToken;
 
-use super::inner::Inner;
+use super::core::Core;
+use super::read::ReadRounds;
+use super::read::view::read;
+use super::status;
 use crate::blocking::blocking;
 use crate::error::ProposeError;
-use crate::handle::{Consistency, NodeStatus, NodeVersions, Role, Upgrade};
+use crate::request::Consistency;
+use crate::status::{NodeStatus, NodeVersions, Role, Upgrade};
 
-/// How long members may take to say what they support.
+/// How long members may take to report their supported versions.
 pub(super) const ASK_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a refused command may take to be sure that the cluster's version isn't newer by now.
+/// The time limit of the linearizable read that confirms the cluster's version before a command is
+/// refused as too new.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between two looks at the state for a new version; applying doesn't wait for it.
 const MARK_PAUSE: Duration = Duration::from_millis(200);
 
-/// When this node's build began to run, and the newest cluster version that it has seen.
+/// The newest cluster version that this node has seen.
 pub(crate) struct KnownVersion {
-    started: Instant,
     newest: AtomicU16,
 }
 
 impl KnownVersion {
     pub(crate) fn new() -> Self {
-        Self { started: Instant::now(), newest: AtomicU16::new(FIRST_VERSION) }
+        Self { newest: AtomicU16::new(FIRST_VERSION) }
     }
 }
 
-impl Inner {
-    /// What this build understands, and when this node agrees to a raise.
-    pub(crate) fn versions(&self) -> NodeVersions {
-        let ran = self.known_version.started.elapsed();
-        let agrees_in = self.timing.upgrade_delay.saturating_sub(ran);
-        NodeVersions { min: FIRST_VERSION, max: VERSION, agrees_in }
-    }
+/// Checks commands and builds against the cluster's version.
+pub(crate) struct Versions<'a> {
+    pub(crate) core: &'a Core,
+    pub(crate) known: &'a KnownVersion,
+    pub(crate) reads: &'a ReadRounds,
+}
 
+impl Versions<'_> {
     /// The cluster's version as it is applied here.
     pub(crate) fn cluster_version(&self) -> u16 {
-        let known = self.known_version.newest.load(Ordering::Relaxed);
+        let known = self.known.newest.load(Ordering::Relaxed);
         if known >= VERSION {
-            // It never goes back, and this build would not run in a newer one.
+            // The version never goes back, and this build would not run in a newer one.
             return known;
         }
-        let applied = match query::settings(&self.store.view()) {
+        let applied = match query::settings(&self.core.store.view()) {
             Ok(settings) => settings.map_or(FIRST_VERSION, |settings| settings.version),
             Err(error) => {
                 tracing::error!(%error, "could not read the cluster's version");
                 FIRST_VERSION
             }
         };
-        self.known_version.newest.fetch_max(applied, Ordering::Relaxed).max(applied)
+        self.known.newest.fetch_max(applied, Ordering::Relaxed).max(applied)
     }
 
-    /// Whether the cluster is known to have this version; it never loses it again.
+    /// Whether the cluster is known to have reached this version. Versions never go down.
     fn has_version(&self, needed: u16) -> bool {
         needed <= FIRST_VERSION
-            || needed <= self.known_version.newest.load(Ordering::Relaxed)
+            || needed <= self.known.newest.load(Ordering::Relaxed)
             || needed <= self.cluster_version()
     }
 
-    /// Says whether a node with such a build may become a member, which may join or be added.
+    /// Checks that a new member's build supports the cluster's version.
     ///
     /// # Errors
-    /// Says what to start instead.
+    /// A sentence that says whether the node needs a newer or an older build.
     pub(crate) fn admits_version(&self, versions: NodeVersions) -> Result<(), String> {
         let version = self.cluster_version();
         if (versions.min..=versions.max).contains(&version) {
@@ -88,20 +90,21 @@ impl Inner {
         ))
     }
 
-    /// Refuses a command that is newer than the cluster. Costs nothing where it isn't.
+    /// Refuses a command that is newer than the cluster. Other commands pass without a call to
+    /// another node.
     pub(super) async fn admit(&self, command: &Command) -> Result<(), ProposeError> {
         let needed = command.minimum_version();
         if self.has_version(needed) || command.sets_version() {
             return Ok(());
         }
         // This node may lag behind a raise that the client knows of.
-        let newest = self.read(Consistency::default(), CONFIRM_TIMEOUT).await;
+        let newest = read(self.core, self.reads, Consistency::default(), CONFIRM_TIMEOUT).await;
         newest.map_err(|error| ProposeError::Unavailable(error.to_string()))?;
         if self.has_version(needed) {
             return Ok(());
         }
         let version = self.cluster_version();
-        let members = self.members(ASK_TIMEOUT).await;
+        let members = status::members(self.core, ASK_TIMEOUT).await;
         let blockers = blockers(needed, &members);
         let held_back = match blockers.is_empty() {
             true => "every member supports it; finish the upgrade with `peat-gateway cluster \
@@ -112,7 +115,7 @@ impl Inner {
         Err(ProposeError::TooNew { needed, version, held_back })
     }
 
-    /// Refuses what another node forwarded and this one, which knows as much, would not propose.
+    /// Refuses a forwarded command that needs a newer cluster version than this node has applied.
     pub(super) fn admit_envelope(&self, envelope: &[u8]) -> Result<(), String> {
         let needed = Envelope::version_of(envelope).ok_or("the command can't be read")?;
         if self.has_version(needed) {
@@ -124,7 +127,7 @@ impl Inner {
 
     /// The newest version that all members support.
     pub(crate) async fn common_version(&self, timeout: Duration) -> Result<u16, String> {
-        let members = self.members(timeout).await;
+        let members = status::members(self.core, timeout).await;
         let mut common = VERSION;
         for member in &members {
             match member.versions {
@@ -137,20 +140,20 @@ impl Inner {
 
     /// The upgrade that these members are in.
     pub(crate) fn upgrade(&self, members: &[NodeStatus]) -> Option<Upgrade> {
-        let settings = query::settings(&self.store.view()).ok().flatten()?;
+        let settings = query::settings(&self.core.store.view()).ok().flatten()?;
         upgrade(settings.version, settings.upgrade.unwrap_or_default(), members)
     }
 }
 
-/// Keeps what is noted in the data directory true to the cluster's version, until `shutdown`.
-pub(super) async fn keep_marked(inner: Arc<Inner>, shutdown: CancellationToken) {
-    let mut changes = inner.changes();
+/// Keeps the version in the data directory equal to the cluster's version, until `shutdown`.
+pub(super) async fn keep_marked(versions: Versions<'_>, shutdown: CancellationToken) {
+    let mut changes = versions.core.store.changes();
     let mut marked = FIRST_VERSION;
     loop {
         changes.borrow_and_update();
-        let version = inner.cluster_version();
+        let version = versions.cluster_version();
         if version > marked {
-            let store = inner.store.clone();
+            let store = versions.core.store.clone();
             let written = blocking(move || store.mark_version(version)).await;
             match written.map_err(std::io::Error::other).flatten() {
                 Ok(()) => marked = version,
@@ -218,27 +221,6 @@ fn named(member: &NodeStatus) -> String {
     }
 }
 
-/// Reads what a build understands.
-pub(crate) fn versions_from_wire(versions: proto::NodeVersions) -> NodeVersions {
-    let number = |wide: u32| u16::try_from(wide).unwrap_or(u16::MAX);
-    NodeVersions {
-        min: number(versions.min),
-        max: number(versions.max),
-        agrees_in: Duration::from_millis(versions.agrees_in_ms),
-    }
-}
-
-/// Writes what a build understands.
-pub(crate) fn versions_to_wire(versions: NodeVersions) -> proto::NodeVersions {
-    // Rounded up: a node that says 0 agrees.
-    let agrees_in_ms = versions.agrees_in.as_micros().div_ceil(1000);
-    proto::NodeVersions {
-        min: versions.min.into(),
-        max: versions.max.into(),
-        agrees_in_ms: u64::try_from(agrees_in_ms).unwrap_or(u64::MAX),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use peat_gateway_state::ids::NodeId;
@@ -298,12 +280,5 @@ mod tests {
         assert_eq!((found.to, found.held_back_by.len(), found.automatic_in), (3, 0, None));
         let further = upgrade(3, Who::Manual, &members).expect("an upgrade");
         assert_eq!((further.to, further.held_back_by.len()), (4, 1));
-    }
-
-    #[test]
-    fn node_that_agrees_in_a_moment_does_not_agree_yet() {
-        let told = NodeVersions { min: 1, max: 2, agrees_in: Duration::from_micros(1) };
-        let read = versions_from_wire(versions_to_wire(told));
-        assert_eq!((read.min, read.max, read.agrees_in.as_millis()), (1, 2, 1));
     }
 }

@@ -1,31 +1,23 @@
-//! What clients do: writes with values that are told apart, linearizable and stale reads.
+//! Simulated clients: writes of unique values, linearizable reads and stale reads.
 
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
 use peat_gateway_state::command::{Idempotency, QuotaChanges, UpdateOrganization};
-use peat_gateway_state::ids::{Hash32, OrgId};
-use peat_gateway_state::{Actor, Command, Envelope, Outcome, query};
+use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::{Command, Envelope, Outcome, query};
 
 use super::history::{Answer, Ask, History, Number};
 use super::host::Shared;
+use super::names::{actor, register};
 use crate::error::ProposeError;
 use crate::handle::{Consistency, Handle, View};
 
 /// How long a client waits for one answer.
 const TIMEOUT: Duration = Duration::from_millis(2_500);
-/// How often a client asks again for what it doesn't know.
+/// How often a client tries a request whose outcome is unknown.
 const TRIES: u32 = 3;
-
-/// The organisation whose display name is a register.
-pub(super) fn register(number: usize) -> OrgId {
-    OrgId::from_trusted(format!("register-{number}"))
-}
-
-pub(super) fn actor() -> Actor {
-    Actor { principal: "client".to_owned(), source: String::new(), request_id: String::new() }
-}
 
 fn write(register_number: usize, value: &str, retries: bool) -> Envelope {
     let command = Command::UpdateOrganization(UpdateOrganization {
@@ -39,7 +31,7 @@ fn write(register_number: usize, value: &str, retries: bool) -> Envelope {
     Envelope::new(actor(), command).with_idempotency(idempotency)
 }
 
-/// The registers as a view has them.
+/// Reads the first `count` registers from a view.
 pub(super) fn registers(view: &View, count: usize) -> Vec<Option<String>> {
     let name = |number| {
         let found = query::organization(view, &register(number)).expect("a view can be read");
@@ -48,7 +40,7 @@ pub(super) fn registers(view: &View, count: usize) -> Vec<Option<String>> {
     (0..count).map(name).collect()
 }
 
-/// Begins an operation at a host; it stays unanswered where no node runs.
+/// Begins an operation at a host. The operation fails at once if no node runs there.
 pub(super) fn begin(
     host: &Shared,
     registers_count: usize,

@@ -1,12 +1,13 @@
-//! Disks: how fast they sync, what is durable on them, and what a crash leaves.
+//! Simulated disks: the speed of syncs, durability, and the remains of a crash.
 //!
-//! A crash copies a data directory as it could be after a power cut. What was synced is there; of what
-//! was written since, each sector is or isn't, whatever the order of the writes: of the log and of RocksDB's WAL
-//! (buffers are handed over first, so that more can be left than was ever written), and of the synced
-//! mark. Files that RocksDB or the store finished are synced before they get their names, and stay.
+//! A crash copies a data directory as a power cut could leave it. Synced bytes survive. Each sector
+//! written since survives or not, regardless of the order of writes. That applies to the log, the
+//! synced mark and RocksDB's WAL; buffers are handed to the system first, so that buffered bytes
+//! can survive too. Finished files of RocksDB and the store are synced before being named, and
+//! always survive.
 //!
-//! Some crashes end only the process. Then all that was written is there, and what wasn't synced can still be lost by
-//! the next one.
+//! Some crashes end only the process. All written bytes survive then, but the next crash can still
+//! lose the unsynced bytes.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -25,15 +26,15 @@ tokio::task_local! {
     pub(super) static PLACE: usize;
 }
 
-/// What a disk writes whole, bytes.
+/// Bytes that a disk writes atomically.
 const SECTOR: usize = 4096;
 
 thread_local! {
     static DISKS: RefCell<Vec<Disk>> = const { RefCell::new(Vec::new()) };
     static DURABLE: RefCell<BTreeMap<PathBuf, LogId>> = const { RefCell::new(BTreeMap::new()) };
-    /// Of WAL files: how long they were at their last sync.
+    /// The length of each WAL file at its last sync.
     static LENGTHS: RefCell<BTreeMap<PathBuf, usize>> = const { RefCell::new(BTreeMap::new()) };
-    /// Of files that are written in place: what was in them at their last sync.
+    /// The content at the last sync of each file that is written in place.
     static CONTENTS: RefCell<BTreeMap<PathBuf, Vec<u8>>> = const { RefCell::new(BTreeMap::new()) };
 }
 
@@ -66,7 +67,7 @@ pub(super) fn sync_delay(place: usize) -> Duration {
     })
 }
 
-/// Everything written to a database so far is durable now.
+/// Records all writes to a database so far as durable.
 pub(crate) fn synced(database: &Database) {
     if !super::active() {
         return;
@@ -82,7 +83,7 @@ pub(crate) fn synced(database: &Database) {
     }
 }
 
-/// A file that is written in place is durable now as it is.
+/// Records the current content of a file written in place as durable.
 pub(crate) fn file_synced(file: &File) {
     if super::active() {
         let path = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()));
@@ -110,8 +111,8 @@ pub(super) fn durable(data_dir: &Path) -> Option<LogId> {
     DURABLE.with_borrow(|durable| durable.get(&data_dir.join("db")).copied())
 }
 
-/// Copies what a data directory of a host holds after a crash. RocksDB goes on in the old one, and
-/// nobody looks at it again.
+/// Copies a host's data directory as a crash would leave it. RocksDB goes on in the old directory,
+/// which is never read again.
 pub(super) fn copy_after_crash(place: usize, from: &Path, to: &Path) -> io::Result<()> {
     DISKS.with_borrow_mut(|disks| {
         let random = &mut disks[place].random;
@@ -126,14 +127,14 @@ pub(super) fn copy_after_crash(place: usize, from: &Path, to: &Path) -> io::Resu
     Ok(())
 }
 
-/// Copies a data directory that no node uses, with all that is in it.
+/// Copies the whole data directory of a stopped node.
 pub(super) fn copy_whole(place: usize, from: &Path, to: &Path) -> io::Result<()> {
     DISKS.with_borrow_mut(|disks| copy(&mut disks[place].random, true, from, to))
 }
 
 fn copy(random: &mut Random, has_power: bool, from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
-    // Older ones were handed over when this one was begun.
+    // Only the newest WAL file can lose bytes: older files were handed over when it was begun.
     let current_wal = wal_files(from)?.pop().map(|(path, _)| path);
     let mut entries = fs::read_dir(from)?.collect::<Result<Vec<_>, _>>()?;
     entries.sort_by_key(fs::DirEntry::file_name);
@@ -143,7 +144,7 @@ fn copy(random: &mut Random, has_power: bool, from: &Path, to: &Path) -> io::Res
         let name = name.to_string_lossy();
         let mut content = CONTENTS.with_borrow(|contents| contents.get(&old).cloned());
         if content.is_none() && name.ends_with(".segment") {
-            // It was made since the last sync, and is empty but for what was written.
+            // The file was created after the last sync, so its durable content is zeros.
             content = Some(vec![0; fs::metadata(&old)?.len() as usize]);
         }
         if entry.file_type()?.is_dir() {
@@ -180,7 +181,7 @@ fn copy(random: &mut Random, has_power: bool, from: &Path, to: &Path) -> io::Res
     Ok(())
 }
 
-/// RocksDB's threads remove files that it doesn't need any more, at any time.
+/// Ignores a missing file, because RocksDB's threads delete obsolete files at any time.
 fn unless_gone(copied: io::Result<()>) -> io::Result<()> {
     copied.or_else(|error| match error.kind() {
         io::ErrorKind::NotFound => Ok(()),
@@ -188,7 +189,7 @@ fn unless_gone(copied: io::Result<()>) -> io::Result<()> {
     })
 }
 
-/// Loses some of what a file got after its first `synced` bytes.
+/// Loses a random part of a file's content after the first `synced` bytes.
 fn cut(random: &mut Random, content: &mut Vec<u8>, synced: usize) {
     match random.of(0..4) {
         0 => content.truncate(synced),
@@ -198,7 +199,7 @@ fn cut(random: &mut Random, content: &mut Vec<u8>, synced: usize) {
             content.truncate(synced + random.of(0..unsynced + 1) as usize);
         }
         _ => {
-            // The file has its length, and some sectors don't have their bytes.
+            // The file keeps its length, but some sectors read as zeros.
             let mut at = synced;
             while at < content.len() {
                 let end = content.len().min((at / SECTOR + 1) * SECTOR);

@@ -1,10 +1,9 @@
-//! What makes two runs differ, closed: the system's random numbers and clocks, as this thread sees
-//! them.
+//! Replaces the system's random numbers and clocks on this thread, so that runs are repeatable.
 //!
-//! The linker resolves `getrandom` and `clock_gettime` to the functions here before it looks at libc,
-//! so *all* code of the test binary comes through: the standard library (the seeds of its hash maps,
-//! and with them tokio's `select!`), openraft's election timeouts, our ids, every `Instant`. On a
-//! thread that doesn't simulate they do what libc does.
+//! The linker resolves `getrandom` and `clock_gettime` to the functions here before it looks at
+//! libc, so *all* code of the test binary comes through: the standard library (the seeds of its
+//! hash maps, and with them tokio's `select!`), openraft's election timeouts, our ids, every
+//! `Instant`. On a thread that doesn't simulate both functions behave as libc's.
 
 use std::cell::Cell;
 use std::ffi::{c_int, c_uint, c_void};
@@ -12,7 +11,7 @@ use std::time::Duration;
 
 /// Unix time at which simulations begin: 2027-01-15.
 const EPOCH: Duration = Duration::from_secs(1_800_000_000);
-/// What the monotonic clock shows then.
+/// The monotonic clock's reading when a simulation begins.
 const BOOT: Duration = Duration::from_secs(1_000);
 
 thread_local! {
@@ -22,7 +21,7 @@ thread_local! {
     static WALL_OFFSET: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
-/// Closes the entropy of this thread, for good.
+/// Switches this thread to seeded random numbers and simulated clocks, for good.
 pub(super) fn close(seed: u64) {
     RANDOM.set(seed);
     ACTIVE.set(true);
@@ -32,12 +31,12 @@ pub(super) fn active() -> bool {
     ACTIVE.get()
 }
 
-/// Moves this thread's clocks to `elapsed` after the begin.
+/// Moves this thread's clocks to `elapsed` after the start of the simulation.
 pub(super) fn set_elapsed(elapsed: Duration) {
     ELAPSED.set(elapsed);
 }
 
-/// Moves the wall clock, and only that one, to `offset` after where it should be.
+/// Sets the wall clock `offset` ahead of the true time. The monotonic clock is unaffected.
 pub(super) fn set_wall_offset(offset: Duration) {
     WALL_OFFSET.set(offset);
 }
@@ -51,7 +50,7 @@ fn next() -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// As libc's. `buffer` must have room for `length` bytes.
+/// Replaces libc's `getrandom`. `buffer` must have room for `length` bytes.
 #[expect(unsafe_code, reason = "stands for a function of libc")]
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint) -> isize {
@@ -66,7 +65,7 @@ unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint
     length as isize
 }
 
-/// As libc's. `time` must be valid for a write.
+/// Replaces libc's `clock_gettime`. `time` must be valid for a write.
 #[expect(unsafe_code, reason = "stands for a function of libc")]
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: c_int, time: *mut libc::timespec) -> c_int {
@@ -83,7 +82,7 @@ unsafe extern "C" fn clock_gettime(clock: c_int, time: *mut libc::timespec) -> c
         tv_sec: now.as_secs() as libc::time_t,
         tv_nsec: libc::c_long::from(now.subsec_nanos()),
     };
-    // SAFETY: the caller promises that it may be written.
+    // SAFETY: the caller promises that `time` may be written.
     unsafe { time.write(now) };
     0
 }

@@ -1,4 +1,4 @@
-//! What goes wrong, and how it is put right.
+//! Injects faults and schedules their repair.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,79 +6,18 @@ use std::time::Duration;
 use openraft::ServerState;
 use peat_gateway_state::ids::NodeId;
 
-use super::clients::actor;
 use super::host;
-use super::random::Random;
+use super::names::actor;
+use super::plan::Fault;
 use super::run::{Run, Wake};
 use super::{disk, entropy};
 use crate::membership::MembershipOrder;
 
-/// A kind of fault or of an operator's action.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Fault {
-    /// One node's power is cut.
-    Crash,
-    /// Several or all nodes' power is cut at once.
-    CrashMany,
-    /// A node stops in order and starts again.
-    Restart,
-    /// A node is cut off from all others.
-    Isolate,
-    /// Messages of one direction between two nodes are lost.
-    OneWay,
-    /// Two nodes don't reach each other, the others do.
-    CutLink,
-    /// A link delivers nothing for a while, then everything.
-    Hold,
-    /// A link is slow.
-    SlowLink,
-    /// A link loses messages.
-    Loss,
-    /// A disk syncs slowly.
-    SlowDisk,
-    /// The wall clocks jump.
-    ClockJump,
-    /// An operator hands leadership to another node.
-    Transfer,
-    /// A node campaigns without need.
-    Elect,
-    /// A node makes a snapshot now.
-    Snapshot,
-    /// An operator adds or removes voters.
-    Membership,
-}
-
-impl Fault {
-    pub(super) const ALL: [Self; 15] = [
-        Self::Crash,
-        Self::CrashMany,
-        Self::Restart,
-        Self::Isolate,
-        Self::OneWay,
-        Self::CutLink,
-        Self::Hold,
-        Self::SlowLink,
-        Self::Loss,
-        Self::SlowDisk,
-        Self::ClockJump,
-        Self::Transfer,
-        Self::Elect,
-        Self::Snapshot,
-        Self::Membership,
-    ];
-
-    /// Some of all kinds, so that runs differ in what they mix.
-    pub(super) fn some(random: &mut Random) -> Vec<Self> {
-        let some: Vec<Self> = Self::ALL.into_iter().filter(|_| random.chance(55)).collect();
-        if some.is_empty() { vec![Self::Crash] } else { some }
-    }
-}
-
-/// Waits for the outcome of a change of membership.
+/// How long to wait for the outcome of a membership change.
 const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Run<'_> {
-    /// Makes something go wrong; what must be put right later is scheduled.
+    /// Injects a fault, and schedules its repair.
     pub(super) fn inflict(&mut self, fault: Fault) {
         let place = self.any_place();
         let other = self.other_place(place);
@@ -146,13 +85,13 @@ impl Run<'_> {
             Fault::Elect => {
                 self.note(&format!("node {place} campaigns"));
                 self.on_node(place, |handle| async move {
-                    handle.inner.raft().trigger().elect(false).await.ok();
+                    handle.parts.core.raft.trigger().elect(false).await.ok();
                 });
             }
             Fault::Snapshot => {
                 self.note(&format!("node {place} makes a snapshot"));
                 self.on_node(place, |handle| async move {
-                    handle.inner.raft().trigger().snapshot().await.ok();
+                    handle.parts.core.raft.trigger().snapshot().await.ok();
                 });
             }
             Fault::Membership => self.change_membership(),
@@ -160,7 +99,7 @@ impl Run<'_> {
     }
 
     fn crash(&mut self, places: &[usize]) {
-        // A machine without power says no farewell to its connections.
+        // A machine that loses power doesn't close its connections.
         let silently = self.random.chance(50);
         for place in places {
             if !self.is_up(*place) {
@@ -182,11 +121,11 @@ impl Run<'_> {
         }
         self.note(&format!("hand leadership from node {leader} to node {to}"));
         self.on_node(leader, move |handle| async move {
-            handle.inner.raft().trigger().transfer_leader(to_id).await.ok();
+            handle.parts.core.raft.trigger().transfer_leader(to_id).await.ok();
         });
     }
 
-    /// Gives an order about members, or has consensus change the voters by itself.
+    /// Gives a random membership order, or demotes voters directly through openraft.
     fn change_membership(&mut self) {
         let Some(leader) = self.leader() else { return };
         let voters: BTreeSet<u64> =
@@ -213,7 +152,7 @@ impl Run<'_> {
         });
     }
 
-    /// Makes a voter a learner, which no order does; the leader promotes it again.
+    /// Turns one or two voters into learners, which no operator can order. The leader promotes them again.
     fn demote(&mut self, leader: usize, voters: &BTreeSet<u64>) {
         let candidates: Vec<u64> = voters.iter().copied().collect();
         let mut wanted = voters.clone();
@@ -223,12 +162,13 @@ impl Run<'_> {
         }
         self.note(&format!("change voters from {voters:x?} to {wanted:x?}"));
         self.on_node(leader, move |handle| async move {
-            let change = handle.inner.raft().change_membership(wanted, true);
+            let change = handle.parts.core.raft.change_membership(wanted, true);
             tokio::time::timeout(MEMBERSHIP_TIMEOUT, change).await.ok();
         });
     }
 
-    /// The place of a node that leads, the newest where an older one doesn't know yet.
+    /// Returns the place of the leader with the highest term. A deposed node may still believe that
+    /// it leads.
     pub(super) fn leader(&self) -> Option<usize> {
         let leaders = self.seen.running().filter(|node| node.state == Some(ServerState::Leader));
         leaders.max_by_key(|node| node.term).map(|node| node.place)

@@ -1,4 +1,4 @@
-//! The flusher without its thread: a task that syncs when the simulated disk has got so far.
+//! Replaces the flusher's thread with a task that syncs after the simulated disk's delay.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use tokio::sync::Notify;
 
 use super::disk;
 
-/// The mark is synced this long after it was written, without a job.
+/// How long the task waits for a job before it syncs the mark anyway.
 const MARK_INTERVAL: Duration = Duration::from_secs(1);
 
 type Step = Mutex<Box<dyn FnMut() + Send>>;
@@ -37,7 +37,7 @@ impl SimulatedThread {
         Self { step, work }
     }
 
-    /// A job waits.
+    /// Tells the task that a job is waiting.
     pub(crate) fn wake(&self) {
         self.work.notify_one();
     }

@@ -1,4 +1,4 @@
-//! What clients asked, when, and what they were told.
+//! The clients' requests and answers, with their times.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +17,13 @@ pub(super) enum Ask {
         /// Whether the client tries again, with one idempotency key, while the outcome is unknown.
         retries: bool,
     },
-    /// Reads all registers, as new as every answer that anybody had before.
+    /// Reads all registers linearizably.
     Read,
-    /// Reads what the node has, at least up to an index.
+    /// Reads the node's local state once the node has applied `min_index`.
     ReadStale { min_index: u64 },
 }
 
-/// What it was told. Reasons are for the trace.
+/// The answer that a client got. The reasons are only printed in the trace.
 #[expect(dead_code, reason = "the trace prints all of it")]
 #[derive(Clone, Debug)]
 pub(super) enum Answer {
@@ -31,13 +31,13 @@ pub(super) enum Answer {
     Written { index: u64, applied_index: u64 },
     /// The state refused the write; nothing happened.
     Refused(String),
-    /// Nothing happened.
+    /// The request failed and certainly had no effect.
     Nothing(String),
-    /// It may have happened.
+    /// The request may have had an effect.
     Unknown(String),
     /// The registers at an applied index.
     Registers { applied: u64, values: Vec<Option<String>> },
-    /// No answer to a read.
+    /// The read failed, for this reason.
     NoRead(String),
 }
 
@@ -46,18 +46,18 @@ pub(super) enum Answer {
 pub(super) struct Operation {
     pub(super) place: usize,
     pub(super) ask: Ask,
-    /// The newest index that anybody had been told of when it began.
+    /// The highest index that any client had seen when this operation began.
     pub(super) told_before: u64,
     pub(super) answer: Option<Answer>,
 }
 
-/// Leader work, as its worker was answered.
+/// A committed command of leader work, with the answer that its worker got.
 #[derive(Clone, Debug)]
 pub(super) struct LeaderWork {
     pub(super) place: usize,
     pub(super) epoch: Epoch,
     pub(super) index: u64,
-    /// The state took it.
+    /// Whether the state accepted the work.
     pub(super) counted: bool,
 }
 
@@ -68,7 +68,7 @@ pub(super) struct History {
     /// Operations that were answered since the last look.
     pub(super) answered: Vec<Number>,
     pub(super) leader_work: Vec<LeaderWork>,
-    /// The newest index that anybody was told of.
+    /// The highest index that any client has seen.
     pub(super) told: u64,
     next: Number,
 }
@@ -87,7 +87,7 @@ impl History {
             (Answer::Written { index, applied_index }, _) => {
                 self.told = self.told.max(*index).max(*applied_index);
             }
-            // Reading the past tells nobody what is newest.
+            // A stale read proves nothing about the newest index.
             (Answer::Registers { applied, .. }, Ask::Read) => self.told = self.told.max(*applied),
             _ => {}
         }

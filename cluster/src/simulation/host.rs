@@ -1,4 +1,4 @@
-//! One host: its data directory, the node that runs on it, and what clients ask of that node.
+//! One simulated host: its data directory, its node, and the clients' jobs for that node.
 
 use std::cell::RefCell;
 use std::future::{Future, pending};
@@ -18,32 +18,32 @@ use crate::handle::Handle;
 use crate::membership::MembershipConfig;
 use crate::node::Node;
 
-/// Work that waits for a host's runtime.
+/// Most jobs that wait for a host's runtime; further jobs are dropped.
 const JOBS_MAX: usize = 4_096;
 
 /// Work of a client, run beside the node as the gateway's API would.
 pub(super) type Job = Pin<Box<dyn Future<Output = ()>>>;
 
-/// A host as the driver and its software share it.
+/// The state of a host, shared between the driver and the host's software.
 pub(super) struct Host {
     pub(super) place: usize,
     pub(super) name: String,
     pub(super) config: ClusterConfig,
-    /// How often its software was started.
+    /// How often the host's node was restarted or replaced.
     pub(super) starts: u64,
     pub(super) running: Option<Running>,
-    /// Why its node ended by itself.
+    /// Why the host's node failed to start or ended by itself.
     pub(super) failed: Option<String>,
-    /// Its node has stopped because it was asked to.
+    /// The host's node has stopped because it was asked to.
     pub(super) stopped: bool,
-    /// Its node was removed from the cluster, and knows it.
+    /// The host's node was removed from the cluster, and knows it.
     pub(super) left: bool,
-    /// Its disk was set back in time: what its node holds is no witness any more.
+    /// The host's disk was set back in time, so invariants can't rely on what its node holds.
     pub(super) is_set_back: bool,
     pub(super) history: Rc<RefCell<History>>,
 }
 
-/// A node that runs.
+/// The means to use and stop a running node.
 pub(super) struct Running {
     pub(super) handle: Handle,
     jobs: mpsc::Sender<Job>,
@@ -92,14 +92,14 @@ impl Host {
         Rc::new(RefCell::new(host))
     }
 
-    /// Gives a job to the host's runtime; it is lost where no node runs.
+    /// Gives a job to the host's runtime. The job is dropped if no node runs.
     pub(super) fn run(&self, job: impl Future<Output = ()> + 'static) {
         if let Some(running) = &self.running {
             running.jobs.try_send(Box::pin(job)).ok();
         }
     }
 
-    /// Asks the node to stop in order; the next start uses the same directory.
+    /// Asks the node to stop gracefully; the next start uses the same directory.
     pub(super) fn stop(&mut self) {
         if let Some(running) = &self.running {
             running.stop.notify_one();
@@ -117,13 +117,13 @@ impl Host {
         self.running = None;
     }
 
-    /// Keeps a copy of the disk as it is, for [`Self::set_back`]. No node runs on it.
+    /// Copies the disk of a stopped node, for [`Self::set_back`].
     pub(super) fn keep_copy(&self) {
         let copied = disk::copy_whole(self.place, &self.config.data_dir, &self.copy());
         copied.expect("could not copy a data directory");
     }
 
-    /// Puts the copy in the place of the disk.
+    /// Replaces the disk with the copy from [`Self::keep_copy`].
     pub(super) fn set_back(&mut self) {
         self.config.data_dir = self.copy();
         self.is_set_back = true;
@@ -133,14 +133,14 @@ impl Host {
         self.config.data_dir.with_file_name("copy")
     }
 
-    /// Leaves on the disk what a power cut leaves, for the next start.
+    /// Replaces the data directory with the remains of a power cut, for the next start.
     pub(super) fn cut_power(&mut self) {
         let old = self.config.data_dir.clone();
         let mut new = old.clone();
         self.starts += 1;
         new.set_file_name(self.starts.to_string());
         if let Some(running) = &self.running {
-            running.handle.inner.store().hand_over_unsynced();
+            running.handle.parts.core.store.hand_over_unsynced();
         }
         disk::copy_after_crash(self.place, &old, &new).expect("could not copy a data directory");
         self.config.data_dir = new;
@@ -153,7 +153,7 @@ pub(super) fn name(place: usize) -> String {
     format!("node-{place}")
 }
 
-/// What a host runs, from its start to its crash.
+/// Runs a host's node and jobs, until the node stops or the host crashes.
 pub(super) async fn software(host: Shared) -> turmoil::Result {
     let (place, config) = {
         let host = host.borrow();
@@ -208,7 +208,7 @@ pub(super) async fn software(host: Shared) -> turmoil::Result {
     }
 }
 
-/// Timing of simulated nodes: the product's, with snapshots so small that they happen.
+/// Returns the product's timing, with snapshots frequent enough to occur in a short run.
 pub(super) fn timing(snapshot_entries: u64, entries_kept: u64) -> Timing {
     Timing {
         heartbeat_interval: Duration::from_millis(100),
@@ -218,7 +218,7 @@ pub(super) fn timing(snapshot_entries: u64, entries_kept: u64) -> Timing {
         entries_kept,
         upgrade_delay: Duration::from_secs(1),
         storage: StorageLimits {
-            // The free space of this machine would decide what happens.
+            // Otherwise the real disk's free space would influence the run.
             free_bytes_min: 0,
             free_percent_min: 0,
             comparison_interval: Duration::from_secs(2),

@@ -1,5 +1,5 @@
-//! The leader's work as the gateway does it: journal what the mesh saw, deliver, move the cursor. Some
-//! of it is late on purpose: a worker that doesn't know yet that its epoch is over.
+//! Imitates the gateway's leader work: journalling, delivering and moving a cursor. Some commands
+//! are late on purpose, like those of a worker whose epoch has ended unnoticed.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -17,13 +17,13 @@ use peat_gateway_state::record::{
 };
 use peat_gateway_state::{Command, Envelope, Outcome, RefusalKind, query};
 
-use super::clients::{actor, register};
 use super::history::{History, LeaderWork};
+use super::names::{actor, register};
 use crate::handle::{Handle, Leadership};
 
 /// How long one command may take.
 const TIMEOUT: Duration = Duration::from_millis(2_500);
-/// Between two rounds of work.
+/// The pause between two rounds of work.
 const PAUSE: Duration = Duration::from_millis(60);
 
 /// The organisation whose formation the leader observes.
@@ -51,7 +51,7 @@ pub(super) async fn run(place: usize, handle: Handle, history: Rc<RefCell<Histor
                 let fence = Fence { term, epoch: Some(epoch) };
                 worker.round(fence).await;
                 worker.remember(fence);
-                // The node has stopped where nobody tells of leadership any more.
+                // The leadership channel closes when the node has stopped.
                 if let Ok(Err(_)) = tokio::time::timeout(PAUSE, leadership.changed()).await {
                     return;
                 }
@@ -83,7 +83,7 @@ impl Worker {
         }
     }
 
-    /// Journals an event, and acknowledges for the sink all that this node has applied.
+    /// Journals an event, and acknowledges for the sink all events that this node has applied.
     async fn round(&mut self, fence: Fence) {
         if let Some(old) = self.old.filter(|old| old.epoch < fence.epoch) {
             self.append(old).await;
@@ -92,7 +92,7 @@ impl Worker {
         self.acknowledge(fence).await;
     }
 
-    /// Work of an epoch that is over.
+    /// Proposes work under the fence of an epoch that has ended.
     async fn late(&mut self) {
         if let Some(old) = self.old {
             self.acknowledge(old).await;
@@ -115,6 +115,7 @@ impl Worker {
             app_id: app(),
             document: DocumentKey::from_trusted("tracks:1"),
             events: vec![SequencedEvent::Inline(event)],
+            sender: None,
         };
         let (batches, rows) = (vec![batch], RowForm::Shared);
         let command = AppendChanges { fence, org_id: org(), batches, rows };
@@ -154,13 +155,13 @@ impl Worker {
     }
 }
 
-/// The first leader's settings of a cluster.
+/// Returns the command with which the first leader writes the cluster's settings.
 pub(super) fn initialize(term: u64, cluster_id: [u8; 16]) -> Envelope {
     let settings = ClusterSettings {
         cluster_id,
         seal_domain: [1; 16],
         version: FIRST_VERSION,
-        // Longer than the wall clocks jump: a key that has expired makes a write happen again.
+        // Longer than any clock jump, because a retry with an expired key would be applied again.
         idempotency_retention_ms: 24 * 3_600_000,
         journal_retention_ms: 0,
         key_check: Vec::new(),
@@ -169,7 +170,7 @@ pub(super) fn initialize(term: u64, cluster_id: [u8; 16]) -> Envelope {
     Envelope::new(actor(), Command::InitializeCluster(InitializeCluster { term, settings }))
 }
 
-/// Requests that make what the workload works on.
+/// Returns the requests that create the workload's registers, organisation, formation and sink.
 pub(super) fn set_up(registers: usize) -> Vec<Envelope> {
     let organization = |org_id: OrgId| {
         Command::CreateOrganization(CreateOrganization {
@@ -198,6 +199,7 @@ pub(super) fn set_up(registers: usize) -> Vec<Envelope> {
         credentials: None,
         order: None,
         attempts_max: None,
+        name: None,
     }));
     commands.into_iter().map(|command| Envelope::new(actor(), command)).collect()
 }

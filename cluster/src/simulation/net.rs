@@ -1,5 +1,4 @@
-//! Sockets as the crate's unit tests see them: of the simulated network in a simulation, else the
-//! operating system's.
+//! Sockets for the crate's unit tests: simulated during a simulation, and real otherwise.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -9,7 +8,7 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::{TcpListener as SimulatedListener, TcpStream as SimulatedStream};
 
-/// A connection.
+/// A TCP connection, real or simulated.
 pub(crate) enum TcpStream {
     Real(tokio::net::TcpStream),
     Simulated(SimulatedStream),
@@ -49,8 +48,8 @@ impl TcpListener {
     }
 }
 
-/// Finds addresses. In a simulation it is the host's own one: the product binds to loopback only where
-/// it has no certificates.
+/// Resolves an address. In a simulation the result is the host's own address, because without
+/// certificates the product binds to loopback only.
 pub(crate) async fn lookup_host(address: &str) -> io::Result<std::vec::IntoIter<SocketAddr>> {
     if !super::active() {
         let found: Vec<SocketAddr> = tokio::net::lookup_host(address).await?.collect();

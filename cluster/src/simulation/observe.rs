@@ -1,11 +1,11 @@
-//! The whole cluster as nobody inside can see it: every node at the same moment, and the one log that
-//! all of them must agree on.
+//! Observes all nodes at the same moment, and keeps the one log on which the nodes must agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::{EntryPayload, ServerState};
+use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::{Command, Envelope, codec, query};
 
@@ -19,69 +19,72 @@ use crate::raft::{Entry, LogId, Vote};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Logged {
     pub(super) term: u64,
-    /// Of everything in it.
+    /// A hash of the whole entry, by which logs are compared.
     pub(super) digest: u64,
 }
 
-/// What a committed entry means for clients.
+/// A committed entry with its meaning for clients.
 #[derive(Clone, Debug)]
 pub(super) struct Committed {
     pub(super) logged: Logged,
     pub(super) meaning: Meaning,
-    /// The place of the node on which it was seen as committed first.
+    /// The place of the node on which the entry was seen as committed first.
     pub(super) seen_at: usize,
 }
 
 /// The part of a command that invariants speak of.
 #[derive(Clone, Debug)]
 pub(super) enum Meaning {
-    /// A register is made, where it isn't there yet.
+    /// Creates a register unless the register exists.
     Create { register: String, value: String },
-    /// A register gets a value, once per value.
+    /// Sets a register. A repetition of the same value has no effect.
     Write { register: String, value: String },
-    /// A leader begins its epoch: the entry's index.
+    /// Begins a leader's epoch. The entry's index is the epoch's number.
     Claim,
-    /// Work of an epoch.
+    /// A command that is fenced by an epoch.
     LeaderWork,
-    /// Anything else.
+    /// A command that no invariant looks into.
     Other,
 }
 
-/// A node as it was seen last; one that is down keeps what its disk may hold.
+/// The last observation of a node. For a node that is down, this keeps the possible content of its
+/// disk.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeSeen {
     pub(super) place: usize,
     pub(super) node_id: u64,
-    /// Counts the starts of its host.
+    /// The host's count of starts; a change reveals a restart.
     pub(super) starts: u64,
     pub(super) runs: bool,
     pub(super) state: Option<ServerState>,
     pub(super) term: u64,
     pub(super) leader: Option<u64>,
     pub(super) vote: Option<Vote>,
-    /// The end of its log as it is on its disk.
+    /// The last entry on the node's disk.
     pub(super) last: Option<LogId>,
-    /// The end of its log as consensus counts it, a snapshot that is being installed included.
+    /// The last log index according to openraft, including a snapshot that is being installed.
     pub(super) last_counted: u64,
     pub(super) purged: Option<LogId>,
     pub(super) snapshot: Option<LogId>,
     pub(super) committed: Option<LogId>,
     pub(super) applied: u64,
     pub(super) state_hash: Option<Hash32>,
+    /// The sums behind `state_hash`, which are cheaper to compare than to digest at every step.
+    sums: Option<StateHash>,
     pub(super) cursor: u64,
     pub(super) journal_last: u64,
     pub(super) leadership: Leadership,
-    /// The voters of its membership; two sets while it changes.
+    /// The voters that the node knows: two sets during a joint membership.
     pub(super) voters: Vec<BTreeSet<u64>>,
-    /// Every entry of its log, and older ones that were not looked at yet.
+    /// Every entry of the node's log, and purged entries that weren't compared yet.
     pub(super) log: BTreeMap<u64, Logged>,
-    /// The last entry of its log that was durable at the last sync.
+    /// The last entry that was durable at the node's last sync.
     pub(super) durable: Option<LogId>,
-    /// Committed entries below were compared already.
+    /// The index of the next committed entry to compare with the other nodes.
     compared: u64,
 }
 
-/// Things that must have happened for runs to mean something.
+/// Counts the events without which the runs would prove little.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Events {
     pub(super) truncated_logs: u64,
@@ -89,7 +92,7 @@ pub(super) struct Events {
     pub(super) joint_memberships: u64,
 }
 
-/// Where a look at a node notes what is new.
+/// Collects the changes found in one observation of a node.
 struct News<'s> {
     appeared: &'s mut Vec<(usize, u64)>,
     events: &'s mut Events,
@@ -100,16 +103,16 @@ struct News<'s> {
 #[derive(Default)]
 pub(super) struct Seen {
     pub(super) nodes: Vec<NodeSeen>,
-    /// The committed log, as whichever node showed it first.
+    /// The committed log. Each entry comes from the first node that showed it as committed.
     pub(super) committed: BTreeMap<u64, Committed>,
-    /// Entries that two nodes hold as committed and that differ: index, the node that was second.
+    /// Committed entries that differ between two nodes: the index, and the second node's place.
     pub(super) conflicts: Vec<(u64, usize)>,
     /// Entries that appeared in a node's log since the last look: place, index.
     pub(super) appeared: Vec<(usize, u64)>,
     pub(super) events: Events,
-    /// What entries mean, by index and term.
+    /// The meaning of each entry, by index and term.
     meanings: BTreeMap<(u64, u64), Meaning>,
-    /// Every committed entry below is known.
+    /// The first index that is missing from `committed`.
     pub(super) known_end: u64,
 }
 
@@ -141,12 +144,12 @@ impl Seen {
         }
     }
 
-    /// The places of nodes that run.
+    /// Returns the running nodes.
     pub(super) fn running(&self) -> impl Iterator<Item = &NodeSeen> {
         self.nodes.iter().filter(|node| node.runs)
     }
 
-    /// Adds what a node newly holds as committed, and compares it with what others hold.
+    /// Records a node's newly committed entries, and compares them with the other nodes' entries.
     fn compare(&mut self, place: usize) {
         let node = &mut self.nodes[place];
         let (Some(committed), true) = (node.committed, node.runs) else { return };
@@ -174,12 +177,12 @@ impl Seen {
 }
 
 impl NodeSeen {
-    /// Where its log ends.
+    /// Returns the index after the node's last log entry.
     pub(super) fn end(&self) -> u64 {
         self.last.map_or(0, |id| id.index + 1)
     }
 
-    /// Whether its log holds an entry, or something that contains it.
+    /// Whether the node holds an entry, in its log or in a snapshot.
     pub(super) fn holds(&self, index: u64, term: u64) -> bool {
         match self.log.get(&index) {
             Some(logged) => logged.term == term,
@@ -187,12 +190,12 @@ impl NodeSeen {
         }
     }
 
-    /// Whether a newer leader's entry stands in an entry's place.
+    /// Whether the entry at `index` has a higher term than `term`.
     pub(super) fn replaced(&self, index: u64, term: u64) -> bool {
         self.log.get(&index).is_some_and(|logged| logged.term > term)
     }
 
-    /// Whether what it holds of the log up to an index was synced.
+    /// Whether the node has synced its log up to an index.
     pub(super) fn is_durable(&self, index: u64) -> bool {
         self.purged.is_some_and(|purged| purged.index >= index)
             || self.durable.is_some_and(|durable| durable.index >= index)
@@ -204,21 +207,21 @@ impl NodeSeen {
             self.runs = false;
             return;
         };
-        let inner = &running.handle.inner;
-        if self.node_id != inner.node_id().0 {
+        let parts = &running.handle.parts;
+        if self.node_id != parts.core.node_id().0 {
             let (place, durable) = (self.place, self.durable);
             *self = Self { place, durable, ..Self::default() };
         }
         if self.starts != host.starts || !self.runs {
-            // It begins anew from its disk.
+            // The node begins anew from its disk.
             self.log.clear();
             self.compared = 0;
             self.last = None;
         }
         self.starts = host.starts;
         self.runs = true;
-        self.node_id = inner.node_id().0;
-        let metrics = inner.raft().metrics();
+        self.node_id = parts.core.node_id().0;
+        let metrics = parts.core.raft.metrics();
         let metrics = metrics.borrow_watched();
         self.state = Some(metrics.state);
         self.term = metrics.current_term;
@@ -233,11 +236,11 @@ impl NodeSeen {
         news.events.joint_memberships += u64::from(voters.len() > 1 && voters != self.voters);
         self.voters = voters;
         drop(metrics);
-        self.leadership = *inner.leadership().borrow();
-        let log = inner.store().log_seen();
+        self.leadership = *parts.core.leadership.borrow();
+        let log = parts.core.store.log_seen();
         self.vote = log.vote;
-        // Metrics may be a moment behind what is acted upon. They call a snapshot committed when its
-        // installation begins: then the log is still the old one, and its end may be uncommitted.
+        // Metrics may lag a moment. They also call a snapshot committed when its installation
+        // begins, while the old log, whose end may be uncommitted, is still in place.
         let end = log.last.map_or(0, |id| id.index);
         let committed = committed.filter(|id| id.index <= end);
         self.committed = [committed, log.committed, log.applied]
@@ -248,23 +251,25 @@ impl NodeSeen {
             self.read_log(host, log.last, &mut news);
         }
         if let Some(purged) = log.purged.filter(|purged| self.purged != Some(*purged)) {
-            // A snapshot was installed where the log didn't hold what was purged: the entries before
-            // are not the ones that were seen.
+            // If the log didn't hold the purged entry, a snapshot was installed and replaced the
+            // entries seen so far.
             let held = self.log.get(&purged.index);
             if held.is_none_or(|held| held.term != purged.leader_id.term) {
                 self.log = self.log.split_off(&(purged.index + 1));
             }
         }
         self.purged = log.purged;
-        // Metrics wait where consensus waits for its disk; what is purged was in a snapshot.
+        // Metrics lag while consensus waits for its disk, but purged entries are certainly in a
+        // snapshot.
         let covered = log.purged.filter(|_| metrics_purged != log.purged);
         self.snapshot = [snapshot, covered].into_iter().flatten().max_by_key(|id| id.index);
         self.last = log.last;
-        let (applied, hash) = inner.store().state_hash();
-        if applied != self.applied || self.state_hash != Some(hash) {
+        let (applied, sums) = parts.core.store.state_sums();
+        if applied != self.applied || self.sums.as_ref() != Some(&sums) {
             self.applied = applied;
-            self.state_hash = Some(hash);
-            let view = inner.store().view();
+            self.state_hash = Some(sums.digest());
+            self.sums = Some(sums);
+            let view = parts.core.store.view();
             let cursor = query::cursor(&view, &leader_work::org(), &leader_work::sink());
             self.cursor = cursor.expect("readable").map_or(0, |cursor| cursor.acknowledged);
             let counters = query::counters(&view, &leader_work::org()).expect("readable");
@@ -272,7 +277,7 @@ impl NodeSeen {
         }
     }
 
-    /// Reads what is new in the log, after the last entry that is as it was.
+    /// Reads the log's entries after the last unchanged entry.
     fn read_log(&mut self, host: &Host, last: Option<LogId>, news: &mut News<'_>) {
         let end = last.map_or(0, |id| id.index + 1);
         let mut same = self.log.keys().next_back().map_or(0, |index| index + 1).min(end);
@@ -297,7 +302,7 @@ impl NodeSeen {
 fn entries(host: &Host, start: u64, end: u64) -> Vec<Entry> {
     host.running
         .as_ref()
-        .map_or_else(Vec::new, |running| running.handle.inner.store().entries(start, end))
+        .map_or_else(Vec::new, |running| running.handle.parts.core.store.entries(start, end))
 }
 
 fn entry(host: &Host, index: u64) -> Option<Entry> {

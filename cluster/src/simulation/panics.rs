@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 
 static PANICKED: Mutex<Option<String>> = Mutex::new(None);
 
-/// From now on panics are noted, and printed as ever.
+/// Installs a hook that records panics and still prints them.
 pub(super) fn watch() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

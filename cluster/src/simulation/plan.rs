@@ -1,9 +1,8 @@
-//! What a seed decides before the run begins.
+//! The plan of a run, and the kinds of faults.
 
-use super::faults::Fault;
 use super::random::Random;
 
-/// What a seed decides before the run begins.
+/// The parameters that a seed decides before the run begins.
 #[derive(Clone, Debug)]
 pub(super) struct Plan {
     pub(super) hosts: usize,
@@ -14,7 +13,7 @@ pub(super) struct Plan {
     pub(super) fault_pause_ms_max: u64,
     pub(super) client_pause_ms_max: u64,
     pub(super) trouble_ms: u64,
-    /// Trouble begins with the first start, not with a cluster that is set up.
+    /// Faults begin with the first start, before the cluster is set up.
     pub(super) trouble_at_once: bool,
     /// After the trouble, a member's disk is set back in time.
     pub(super) sets_disk_back: bool,
@@ -34,5 +33,66 @@ impl Plan {
             trouble_at_once: random.chance(20),
             sets_disk_back: random.chance(20),
         }
+    }
+}
+
+/// A kind of fault or of an operator's action.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Fault {
+    /// One node's power is cut.
+    Crash,
+    /// Several or all nodes' power is cut at once.
+    CrashMany,
+    /// A node stops gracefully and starts again.
+    Restart,
+    /// A node is cut off from all others.
+    Isolate,
+    /// Messages of one direction between two nodes are lost.
+    OneWay,
+    /// Two nodes don't reach each other, the others do.
+    CutLink,
+    /// A link delivers nothing for a while, then everything.
+    Hold,
+    /// A link is slow.
+    SlowLink,
+    /// A link loses messages.
+    Loss,
+    /// A disk syncs slowly.
+    SlowDisk,
+    /// The wall clocks jump.
+    ClockJump,
+    /// An operator hands leadership to another node.
+    Transfer,
+    /// A node campaigns without need.
+    Elect,
+    /// A node makes a snapshot now.
+    Snapshot,
+    /// An operator adds or removes voters.
+    Membership,
+}
+
+impl Fault {
+    pub(super) const ALL: [Self; 15] = [
+        Self::Crash,
+        Self::CrashMany,
+        Self::Restart,
+        Self::Isolate,
+        Self::OneWay,
+        Self::CutLink,
+        Self::Hold,
+        Self::SlowLink,
+        Self::Loss,
+        Self::SlowDisk,
+        Self::ClockJump,
+        Self::Transfer,
+        Self::Elect,
+        Self::Snapshot,
+        Self::Membership,
+    ];
+
+    /// Picks a random subset of the faults, so that runs mix different kinds.
+    pub(super) fn some(random: &mut Random) -> Vec<Self> {
+        let some: Vec<Self> = Self::ALL.into_iter().filter(|_| random.chance(55)).collect();
+        if some.is_empty() { vec![Self::Crash] } else { some }
     }
 }

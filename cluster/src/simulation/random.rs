@@ -18,7 +18,7 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number of a range that isn't empty.
+    /// Returns a number in `range`, which must not be empty.
     pub(super) fn of(&mut self, range: Range<u64>) -> u64 {
         range.start + self.next() % (range.end - range.start)
     }
@@ -28,7 +28,7 @@ impl Random {
         self.of(0..100) < percent
     }
 
-    /// One of a list that isn't empty.
+    /// Returns an element of a list, which must not be empty.
     pub(super) fn choose<T: Copy>(&mut self, of: &[T]) -> T {
         of[self.of(0..of.len() as u64) as usize]
     }

@@ -21,14 +21,14 @@ use super::{clients, disk, entropy, leader_work, panics};
 use crate::bugs::{self, Bug};
 use crate::handle::{Handle, Leadership};
 
-/// Simulated time between two looks.
+/// Simulated time between two checks of the invariants.
 const STEP: Duration = Duration::from_millis(1);
-/// How long a cluster may take to form, and how long it may take to be well again.
+/// How long a cluster may take to form, or to recover after the faults.
 pub(super) const PATIENCE_MS: u64 = 40_000;
 /// Registers that clients write and read.
 const REGISTERS: usize = 3;
 
-/// Something to do at a later time.
+/// A scheduled start of a node or repair of a fault.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Wake {
     Start(usize),
@@ -55,7 +55,7 @@ pub(super) struct Run<'s> {
     values: u64,
 }
 
-/// What a run showed.
+/// The result of a run.
 pub(super) struct Report {
     pub(super) violation: Option<Violation>,
     pub(super) trace: Vec<String>,
@@ -63,7 +63,7 @@ pub(super) struct Report {
     pub(super) counts: BTreeMap<String, u64>,
 }
 
-/// Runs a seed on this thread, which can do nothing else afterwards.
+/// Runs a seed on this thread. The thread keeps simulated clocks and random numbers afterwards.
 pub(super) fn run(seed: u64, bug: Option<Bug>, directory: &Path) -> Report {
     entropy::close(seed);
     bugs::plant(bug);
@@ -89,7 +89,7 @@ pub(super) fn run(seed: u64, bug: Option<Bug>, directory: &Path) -> Report {
         let (name, host) = (host.borrow().name.clone(), host.clone());
         sim.host(name, move || host::software(host.clone()));
     }
-    // Ending nodes one by one costs time and shows nothing, also in a panic: the process ends.
+    // The run is never dropped, even in a panic: stopping nodes costs time, and the process ends anyway.
     let mut run = ManuallyDrop::new(Run {
         sim,
         up: vec![true; plan.hosts],
@@ -136,7 +136,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Waits for the cluster and makes what the workload works on.
+    /// Waits for a leader, and creates the records that the workload needs.
     fn set_up(&mut self) -> Result<(), Violation> {
         let begin = self.now_ms();
         let done = Rc::new(Cell::new(false));
@@ -181,7 +181,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Ends all trouble: everything that is scheduled happens now.
+    /// Ends all faults by carrying out every scheduled repair now.
     fn heal(&mut self) {
         self.note("heal");
         for wake in std::mem::take(&mut self.wakes).into_values().flatten() {
@@ -189,8 +189,7 @@ impl Run<'_> {
         }
     }
 
-    /// Demands that the cluster be well again: one leader whose work goes on, all members equal, every
-    /// member answers.
+    /// Waits for recovery: leader work advances, all members agree, and every member answers.
     pub(super) fn progress(&mut self) -> Result<(), Violation> {
         let begin = self.now_ms();
         let journal = |seen: &Seen| seen.running().map(|node| node.cursor).max().unwrap_or(0);
@@ -236,7 +235,7 @@ impl Run<'_> {
         let Some(leader) = self.leader() else { return Vec::new() };
         let host = self.hosts[leader].borrow();
         let Some(running) = &host.running else { return Vec::new() };
-        let ids = running.handle.inner.member_ids();
+        let ids = running.handle.parts.core.member_ids();
         (0..self.hosts.len()).filter(|p| ids.contains(&self.seen.nodes[*p].node_id)).collect()
     }
 
@@ -255,7 +254,7 @@ impl Run<'_> {
         format!("members {:?}, agree: {}, {last:#?}", self.members(), self.members_agree())
     }
 
-    /// One step of everything, and a look at it.
+    /// Advances the simulation by one step, and checks the invariants.
     pub(super) fn step(&mut self) -> Result<(), Violation> {
         entropy::set_elapsed(self.sim.elapsed());
         self.sim.step().expect("a host's software returns no error");
@@ -336,7 +335,7 @@ impl Run<'_> {
         }
     }
 
-    /// Cuts a node's power; `silently` keeps its connections from saying so.
+    /// Cuts a node's power. With `silently`, the peers don't see their connections close.
     pub(super) fn cut_power(&mut self, place: usize, silently: bool) {
         self.up[place] = false;
         let name = host::name(place);
@@ -367,7 +366,7 @@ impl Run<'_> {
         self.schedule(down_ms, Wake::StartStopped(place));
     }
 
-    /// Has clients ask for a while.
+    /// Sends random writes and reads for `length_ms`.
     pub(super) fn write_for(&mut self, length_ms: u64) -> Result<(), Violation> {
         let end = self.now_ms() + length_ms;
         while self.now_ms() < end {
@@ -405,7 +404,7 @@ impl Run<'_> {
         number
     }
 
-    /// Runs something on a node's host.
+    /// Runs `work` on a host, if the host's node is running.
     pub(super) fn on_node<F: Future<Output = ()> + 'static>(
         &self,
         place: usize,
@@ -476,7 +475,7 @@ async fn make(handle: &Handle, term: u64) -> Option<()> {
     handle.propose_leader_work(&settings, timeout).await.ok()?;
     for envelope in leader_work::set_up(REGISTERS) {
         let committed = handle.propose(&envelope, timeout).await.ok()?;
-        // What is there already was made by an earlier try.
+        // An earlier attempt may already have created the record.
         if let Outcome::Refused(refusal) = committed.outcome
             && refusal.code != peat_gateway_state::outcome::code::ALREADY_EXISTS
         {

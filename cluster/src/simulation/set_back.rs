@@ -1,30 +1,31 @@
-//! A disk that is set back in time, as by a restored virtual machine: an old copy of a member's data directory takes
-//! the place of the newest, while all others have true disks.
+//! A disk that is set back in time, as by a restored virtual machine: an old copy replaces one
+//! member's data directory, while all other disks are intact.
 //!
-//! It is no fault among the others: a majority of true disks is what the product's promise asks for.
+//! This fault isn't mixed with the others, because the product's promise needs a majority of intact
+//! disks.
 
 use std::time::Duration;
 
 use peat_gateway_state::ids::NodeId;
 
-use super::clients::actor;
 use super::invariants::Violation;
+use super::names::actor;
 use super::run::{PATIENCE_MS, Run, Wake, no_progress};
 use crate::health::AlarmCode;
 use crate::membership::MembershipOrder;
 
-/// How long clients write between the copy and its return.
+/// How long clients write between copying the disk and setting it back.
 const LATER_MS: u64 = 1_500;
 /// How long an answer may be under way.
 const ACKNOWLEDGED_MS: u64 = 200;
-/// Between two tries of an operator to remove the node.
+/// The pause between two tries of an operator to remove the node.
 const ORDER_PAUSE_MS: u64 = 500;
-/// Waits for the outcome of an order.
+/// How long to wait for the outcome of a membership order.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Run<'_> {
-    /// Sets a disk back in a cluster that is well, and demands that its node take itself out of service, that nothing
-    /// else happen, and that a new node can take its place.
+    /// Sets a disk back in a healthy cluster. The node must take itself out of service, all
+    /// invariants must hold, and a new node must be able to take its place.
     pub(super) fn set_a_disk_back(&mut self) -> Result<(), Violation> {
         let members = self.members();
         if members.len() < 3 {
@@ -37,7 +38,7 @@ impl Run<'_> {
         self.wake(Wake::Start(place));
         self.progress()?;
 
-        // Half of the time another member hears nothing of what is written now.
+        // Half of the time another member misses the following writes.
         let others: Vec<usize> = members.into_iter().filter(|other| *other != place).collect();
         let away = self.random.chance(50).then(|| self.random.choose(&others));
         if let Some(away) = away {
@@ -50,7 +51,7 @@ impl Run<'_> {
         self.note(&format!("set the disk of node {place} back"));
         self.count("disks set back");
         self.cut_power(place, false);
-        // What it acknowledged last arrives while its disk is still true.
+        // The node's last acknowledgements arrive before its disk is set back.
         self.write_for(ACKNOWLEDGED_MS)?;
         self.hosts[place].borrow_mut().set_back();
         self.wake(Wake::Start(place));
@@ -83,11 +84,10 @@ impl Run<'_> {
         let begin = self.now_ms();
         loop {
             if let Some(leader) = self.leader() {
-                let is_member = self.hosts[leader]
-                    .borrow()
-                    .running
-                    .as_ref()
-                    .is_none_or(|running| running.handle.inner.member_ids().contains(&node.0));
+                let is_member =
+                    self.hosts[leader].borrow().running.as_ref().is_none_or(|running| {
+                        running.handle.parts.core.member_ids().contains(&node.0)
+                    });
                 if !is_member {
                     return Ok(());
                 }

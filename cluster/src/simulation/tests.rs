@@ -9,15 +9,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::faults::Fault;
+use super::plan::Fault;
 use super::run::run;
 use crate::bugs::Bug;
 
-/// Seeds that the test command runs; `PEAT_TEST_SIM_SEEDS=N` runs others, `PEAT_TEST_SEED=N` one.
+/// The default number of seeds. `PEAT_TEST_SIM_SEEDS=N` sets another number, and `PEAT_TEST_SEED=N`
+/// runs a single seed.
 const SEEDS: u64 = 300;
 /// Processes at a time.
 const PARALLEL: usize = 2;
-/// A seed takes seconds; one that takes this long hangs.
+/// A seed normally takes seconds, and counts as hung after this time.
 const SEED_TIMEOUT: Duration = Duration::from_secs(180);
 /// The test that children run.
 const CHILD: &str = "simulation::tests::every_invariant_holds_in_every_seed";
@@ -125,7 +126,7 @@ fn every_planted_bug_is_found_by_its_invariant() {
 #[test]
 fn work_beside_the_runtime_goes_through_one_place() {
     // The flusher has its own seam, and no simulated node makes files ahead; the others are waited for at once.
-    let allowed = ["blocking.rs", "flusher.rs", "open.rs", "background.rs", "spare.rs"];
+    let allowed = ["blocking.rs", "flusher.rs", "open.rs", "spare.rs"];
     let crate_root = std::env::var("CARGO_MANIFEST_DIR").unwrap();
     let mut open = vec![Path::new(&crate_root).join("src")];
     let mut checked = 0;
@@ -149,7 +150,7 @@ fn work_beside_the_runtime_goes_through_one_place() {
     assert!(checked > 30, "{checked}");
 }
 
-/// Runs a seed in this process, and tells the parent what came of it.
+/// Runs a seed in this process, and reports the result to the parent.
 fn one_seed(seed: u64) {
     let memory = PathBuf::from("/dev/shm");
     let parent = if memory.is_dir() { memory } else { std::env::temp_dir() };

@@ -1,4 +1,4 @@
-//! What happened, step by step: compared between runs, and printed when an invariant fails.
+//! The events of a run, which are compared between runs and printed when an invariant fails.
 
 use std::hash::{DefaultHasher, Hasher};
 
@@ -19,7 +19,7 @@ impl Trace {
         self.lines.push(line);
     }
 
-    /// Notes what changed on the nodes.
+    /// Adds a line for each node whose state has changed.
     pub(super) fn note_nodes(&mut self, at_ms: u64, seen: &Seen) {
         self.nodes.resize(seen.nodes.len(), String::new());
         for (place, node) in seen.nodes.iter().enumerate() {
@@ -31,7 +31,7 @@ impl Trace {
         }
     }
 
-    /// Differs where anything differs.
+    /// Returns a hash of all lines, by which two runs are compared.
     pub(super) fn hash(&self) -> u64 {
         self.hasher.finish()
     }

@@ -1,11 +1,14 @@
 //! The newest log entries in memory, so that replication and apply don't read them back.
+//!
+//! A read from the files first writes the queued records. Without the cache, consensus would do that on its own
+//! thread, and would wait for a slow disk.
 
 use std::collections::VecDeque;
 
 use crate::raft::Entry;
 use crate::wire::entry::encoded_bytes;
 
-/// Bytes of entries kept, as encoded. Beyond, the oldest leave; readers then go to RocksDB.
+/// Bytes of entries kept, as encoded. Beyond, the oldest leave; readers then go to the log's files.
 const CACHE_BYTES_MAX: usize = 32 << 20;
 /// Entries kept: a third of a second's at full speed, while followers and `apply` are some milliseconds behind. Memory
 /// that is used again only after many megabytes has left the processor's caches, and each use waits for it.

@@ -1,14 +1,14 @@
 //! State hashes at indexes that all nodes pass, so that they can be compared while writes go on.
 //!
-//! A node knows its hash where a batch of entries ended, and batches end elsewhere on every node. So every
-//! node also ends one at each multiple of [`CHECKPOINT_ENTRIES`], and remembers the newest of those hashes.
+//! A node knows its state hash only at the end of a batch, and batches end at different entries on
+//! each node. So every node also ends a batch at each multiple of [`CHECKPOINT_ENTRIES`], and
+//! remembers the newest such hashes.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
 use peat_gateway_state::ids::Hash32;
 
-use super::Store;
 use super::view::Position;
 
 /// Entries between two checkpoints.
@@ -43,17 +43,9 @@ impl Checkpoints {
         }
         newest.push_back((index, position.hash.digest()));
     }
-}
 
-impl Store {
-    /// The state's hash at all indexes that are known, in order; the last is the newest view's.
-    pub(crate) fn state_hashes(&self) -> Vec<(u64, Hash32)> {
-        let checkpoints = &self.inner.checkpoints.newest;
-        let mut hashes: Vec<_> =
-            checkpoints.lock().unwrap_or_else(PoisonError::into_inner).iter().copied().collect();
-        let now = self.state_hash();
-        hashes.retain(|(index, _)| *index < now.0);
-        hashes.push(now);
-        hashes
+    /// Returns the remembered indexes and hashes, oldest first.
+    pub(super) fn all(&self) -> Vec<(u64, Hash32)> {
+        self.newest.lock().unwrap_or_else(PoisonError::into_inner).iter().copied().collect()
     }
 }

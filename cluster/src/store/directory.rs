@@ -1,4 +1,4 @@
-//! The data directory: whose it is, which format it has, and that one process uses it.
+//! The data directory: its owner, its format, and the lock that admits one process.
 //!
 //! ```text
 //!  LOCK         held by the process that uses the directory
@@ -11,6 +11,7 @@
 //!  OUT-OF-SERVICE  why this directory must never be used again, see `quarantine`
 //!  snapshots/   snapshots on their way between nodes; removed at start
 //!  REMOVED      says that its node was removed from the cluster: never used again
+//!  removed/     the data of a removed node in whose place a new node has begun, see `removed`
 //!  UNFINISHED   a restore or a recovery is under way, or was interrupted; see `restore::place`
 //!  RETIRED      a recovery has put this directory aside; it is never opened again
 //! ```
@@ -24,12 +25,12 @@ use peat_gateway_state::VERSION;
 use peat_gateway_state::command::FIRST_VERSION;
 use rustix::fs::FlockOperation;
 
-use super::space::{MAKE_ROOM, is_full};
+use super::error::{MAKE_ROOM, is_full};
 use super::steps::step;
 use crate::error::StartError;
 
-/// How long a start waits for the lock: a process that is just ending holds it a moment longer, and so does
-/// a child that it has begun to make. Then the directory is somebody else's.
+/// How long a start waits for the directory's lock. An ending process, or a child that it has just
+/// forked, holds the lock a moment longer. After this time the directory counts as in use.
 const LOCK_PATIENCE: Duration = Duration::from_secs(1);
 /// Pause between two tries for the lock.
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
@@ -37,13 +38,20 @@ const LOCK_PAUSE: Duration = Duration::from_millis(20);
 const FORMAT: u32 = 3;
 /// The first line of `FORMAT`.
 const TITLE: &str = "peat-gateway data directory";
-/// What may stand in a directory that is new to us: a volume's own directory, our lock, and the FORMAT file of
-/// a first start that was killed before it had its name.
+/// Entries with which a directory still counts as empty: a volume's own folder, our lock, and the
+/// temporary FORMAT file of a first start that was killed.
 const IGNORED: [&str; 3] = ["lost+found", "LOCK", "FORMAT.tmp"];
-/// Says that a restore or a recovery has not ended: its verb, then how far it is.
+/// The file that marks an unfinished restore or recovery. It names the operation and the stage
+/// reached.
 pub(super) const UNFINISHED: &str = "UNFINISHED";
-/// Says that a directory was put aside, and why.
+/// The file that marks a directory as put aside, and holds the reason.
 pub(super) const RETIRED: &str = "RETIRED";
+/// The file of the votes and entries that other nodes have promised.
+pub(super) const PROMISES: &str = "promises";
+/// The note that the node's data is damaged or was set back.
+pub(super) const OUT_OF_SERVICE: &str = "OUT-OF-SERVICE";
+/// The note that the node was removed from its cluster.
+pub(super) const REMOVED: &str = "REMOVED";
 
 /// Paths of a data directory.
 #[derive(Clone, Debug)]
@@ -51,7 +59,7 @@ pub(crate) struct Directory {
     root: PathBuf,
 }
 
-/// Keeps other processes out until it is dropped, or the process ends however it does.
+/// Keeps other processes out until dropped, or until this process ends in any way.
 pub(crate) struct DirectoryLock {
     _file: File,
 }
@@ -78,7 +86,7 @@ impl Directory {
     }
 
     pub(super) fn promises(&self) -> PathBuf {
-        self.root.join("promises")
+        self.root.join(PROMISES)
     }
 
     pub(super) fn log(&self) -> PathBuf {
@@ -90,7 +98,7 @@ impl Directory {
     }
 
     pub(super) fn out_of_service(&self) -> PathBuf {
-        self.root.join("OUT-OF-SERVICE")
+        self.root.join(OUT_OF_SERVICE)
     }
 
     pub(super) fn snapshots(&self) -> PathBuf {
@@ -121,7 +129,7 @@ impl Directory {
         }
     }
 
-    /// Refuses a directory in which a restore or a recovery was interrupted, and one that was put
+    /// Refuses a directory in which a restore or a recovery was interrupted, or which was put
     /// aside: neither may ever run as a node.
     pub(super) fn check_finished(&self) -> Result<(), StartError> {
         self.check_not_retired()?;
@@ -196,7 +204,7 @@ impl Directory {
 
     /// Refuses a directory whose node was removed.
     pub(super) fn check_not_removed(&self) -> Result<(), StartError> {
-        match fs::read_to_string(self.root.join("REMOVED")) {
+        match fs::read_to_string(self.root.join(REMOVED)) {
             Ok(text) => Err(StartError::Removed {
                 path: self.root.display().to_string(),
                 reason: text.trim().to_owned(),
@@ -208,7 +216,7 @@ impl Directory {
 
     /// Marks the directory as one whose node was removed; durable when it returns.
     pub(super) fn mark_removed(&self, reason: &str) -> io::Result<()> {
-        self.write_durably(&self.root.join("REMOVED"), reason.as_bytes())
+        self.write_durably(&self.root.join(REMOVED), reason.as_bytes())
     }
 
     fn read_format(&self, text: &str) -> Result<(), StartError> {
@@ -257,11 +265,11 @@ impl Directory {
         )))
     }
 
-    /// Notes the cluster's version where builds too old for it look before anything else. Durable when
-    /// it returns.
+    /// Writes the cluster's version to FORMAT, which an outdated build reads first. Durable on
+    /// return.
     pub(super) fn mark_version(&self, version: u16) -> io::Result<()> {
         let path = self.root.join("FORMAT");
-        // Never back: after a crash the state may lag behind what was noted.
+        // The noted version is never lowered, although after a crash the state may lag behind.
         let text = fs::read_to_string(&path)?;
         if marked_version(&text) >= version {
             return Ok(());
@@ -287,7 +295,7 @@ impl Directory {
         self.check(sync_directory(&self.root), "sync it")
     }
 
-    /// Turns a failure into one that names the directory.
+    /// Adds the directory's path and the attempted action to an error.
     pub(super) fn check<T, E: std::fmt::Display>(
         &self,
         result: Result<T, E>,
@@ -305,7 +313,7 @@ impl Directory {
     }
 }
 
-/// What FORMAT holds in a cluster of this version.
+/// Returns the content of `FORMAT` for a cluster of this version.
 fn format_text(version: u16) -> String {
     format!("{TITLE}\nformat {FORMAT}\ncluster version {version}\n")
 }

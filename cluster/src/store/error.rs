@@ -10,32 +10,32 @@ use thiserror::Error;
 /// The store failed. Whatever the kind, the node must end: going on could break a promise.
 #[derive(Debug, Error)]
 pub(crate) enum StoreError {
-    /// RocksDB refused.
+    /// A call to RocksDB failed.
     #[error("could not {doing}")]
     Database {
-        /// What was attempted.
+        /// The operation that failed, worded to fit into the error's message.
         doing: &'static str,
-        /// What RocksDB said.
+        /// The error that RocksDB returned.
         #[source]
         source: rocksdb::Error,
     },
-    /// A file refused.
+    /// An operation on a file failed.
     #[error("could not {doing} {path}")]
     File {
-        /// What was attempted.
+        /// The operation that failed, worded to fit into the error's message.
         doing: &'static str,
-        /// Which file.
+        /// The file or directory that the operation failed on.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
     /// Stored bytes are not what this build writes.
     #[error("could not decode the stored {what}: {reason}")]
     Decode {
-        /// What they should be.
+        /// What the bytes should have been, such as `log entry`.
         what: &'static str,
-        /// What is wrong.
+        /// Why the bytes could not be decoded.
         reason: String,
     },
     /// Entries that were asked for are not in the log.
@@ -45,21 +45,21 @@ pub(crate) enum StoreError {
         start: u64,
         /// The index after the last one asked for.
         end: u64,
-        /// The first that is missing.
+        /// The index of the first missing entry.
         missing: u64,
     },
     /// Entries were given that don't follow the last one.
     #[error("could not {doing} entry {found}: {expected} is the next index")]
     NotConsecutive {
-        /// What was attempted.
+        /// The operation that failed, worded to fit into the error's message.
         doing: &'static str,
         /// The index given.
         found: u64,
         /// The index needed.
         expected: u64,
     },
-    /// A write could not be made durable. It isn't tried again: after a failed sync nobody knows
-    /// which pages the kernel threw away.
+    /// A write could not be made durable. A failed sync is never retried, because the kernel may
+    /// have discarded any dirty page.
     #[error("could not make a write durable: {0}")]
     Flush(String),
     /// A snapshot is damaged, foreign or of another version. The state is as before.
@@ -68,7 +68,7 @@ pub(crate) enum StoreError {
     /// The directory belongs to another cluster.
     #[error("could not join cluster {wanted}: this data directory belongs to cluster {own}")]
     OtherCluster {
-        /// The cluster it belongs to, hex.
+        /// The id of the directory's own cluster, in hex.
         own: String,
         /// The cluster that was asked for, hex.
         wanted: String,
@@ -76,9 +76,9 @@ pub(crate) enum StoreError {
     /// An entry could not be applied.
     #[error("could not apply log entry {index}")]
     Apply {
-        /// Its index.
+        /// The log index of the entry.
         index: u64,
-        /// Why.
+        /// The state machine's error.
         #[source]
         source: ApplyError,
     },
@@ -88,8 +88,8 @@ pub(crate) enum StoreError {
 }
 
 impl StoreError {
-    /// Whether it says that what is stored isn't what was written: the data is damaged, not only the disk
-    /// unwilling. A row that can't be decoded isn't counted: a newer version may have written it.
+    /// Whether the error shows damaged data, as opposed to a failed operation. A row that can't be
+    /// decoded isn't counted: a newer version may have written it.
     pub(super) fn is_damage(&self) -> bool {
         let corrupt = |error: &rocksdb::Error| error.kind() == rocksdb::ErrorKind::Corruption;
         match self {
@@ -128,14 +128,11 @@ impl From<StoreError> for io::Error {
     }
 }
 
-/// An error with all its causes on one line, for a log or a watch.
-pub(crate) fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(inner) = cause {
-        text.push_str(": ");
-        text.push_str(&inner.to_string());
-        cause = inner.source();
-    }
-    text
+/// Whether a failure's text reports a full disk. RocksDB's errors have no kind for that case.
+pub(super) fn is_full(failure: &str) -> bool {
+    failure.contains("No space left on device") || failure.contains("Disk quota exceeded")
 }
+
+/// What to do about a full disk.
+pub(super) const MAKE_ROOM: &str = "the disk is full: free some space and start the node again; nothing \
+                                    that was acknowledged is lost";

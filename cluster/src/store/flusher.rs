@@ -8,9 +8,10 @@
 //! ```
 //!
 //! A caller writes to the log first and queues its job second, so the sync that a job waits for
-//! covers its write. Jobs finish in the order of the queue. A vote is kept by the mark itself: where
-//! nothing else waits, an election costs one small sync for each promise. When a sync fails, every job from
-//! then on fails: which pages reached the disk is unknown, and trying again would only hide it.
+//! covers its write. Jobs finish in the order of the queue. A vote is kept by the mark itself:
+//! where nothing else waits, an election costs one small sync for each promise. When a sync fails,
+//! every job from then on fails: which pages reached the disk is unknown, and trying again would
+//! only hide the loss.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -20,8 +21,7 @@ use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
 
-use super::error::StoreError;
-use super::space;
+use super::error::{MAKE_ROOM, StoreError, is_full};
 use super::stall::SyncWatch;
 use super::steps::{fault, step};
 use super::synced::SyncedFile;
@@ -30,10 +30,10 @@ use crate::raft::Vote;
 /// Jobs that may wait. Beyond, writers block until the disk has caught up, which slows proposals.
 const QUEUED_JOBS_MAX: usize = 4096;
 
-/// What a job's writes mean for the synced mark.
+/// The change that a job makes to the synced mark.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum MarkChange {
-    /// Nothing.
+    /// The mark stays where it is.
     None,
     /// The log now ends before this index.
     LogEnd(u64),
@@ -44,7 +44,7 @@ pub(super) enum MarkChange {
 }
 
 impl MarkChange {
-    /// Whether the job waits for what was written.
+    /// Whether the job waits for a sync of the log.
     fn needs_sync(self) -> bool {
         !matches!(self, Self::Vote(_))
     }
@@ -58,7 +58,7 @@ struct Job {
     done: Done,
 }
 
-/// Where the store says that it failed. The first reason stays.
+/// Publishes the store's failure. The first reason stays.
 #[derive(Clone)]
 pub(super) struct Failure(Arc<watch::Sender<Option<String>>>);
 
@@ -73,8 +73,8 @@ impl Failure {
             if current.is_some() {
                 return false;
             }
-            let reason = match space::is_full(reason) {
-                true => format!("{reason}; {}", space::MAKE_ROOM),
+            let reason = match is_full(reason) {
+                true => format!("{reason}; {}", MAKE_ROOM),
                 false => reason.to_owned(),
             };
             tracing::error!(reason, "the store failed");
@@ -88,7 +88,7 @@ impl Failure {
     }
 }
 
-/// What the store has done since it was opened.
+/// Counts of the store's work since it was opened, for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StorageCounts {
     /// Syncs of the log.
@@ -111,7 +111,7 @@ pub(super) struct Counters {
     pub append_bytes: AtomicU64,
     pub apply_batches: AtomicU64,
     pub applied_entries: AtomicU64,
-    /// What the flusher is at, and how long syncs take.
+    /// The duration of the flusher's current work and of past syncs.
     pub syncs: SyncWatch,
 }
 
@@ -138,7 +138,7 @@ pub(super) struct Flusher {
     /// Jobs that are not done.
     waiting: Arc<AtomicUsize>,
     thread: Option<JoinHandle<()>>,
-    /// What stands for the thread in the simulation.
+    /// The simulation's replacement for the thread.
     #[cfg(test)]
     simulated: Option<crate::simulation::flusher::SimulatedThread>,
 }
@@ -258,7 +258,7 @@ impl<S: FnMut() -> Result<(), String>> Worker<S> {
     fn run(mut self, jobs: &Receiver<Job>) {
         let mut batch = Vec::new();
         loop {
-            // Without a mark to sync there is nothing to wake for but a job.
+            // The thread wakes without a job only when the mark is due for a sync.
             let timeout = self.synced.due().unwrap_or(Duration::MAX);
             match jobs.recv_timeout(timeout) {
                 Ok(job) => batch.push(job),
@@ -270,14 +270,14 @@ impl<S: FnMut() -> Result<(), String>> Worker<S> {
                 self.flush(&mut batch);
             }
         }
-        // The last applied rows may be unsynced: not a promise, but it saves applying them again.
+        // A last sync keeps the writes for which no job waited. No promise depends on this sync.
         if self.failed.is_none() && (self.sync)().is_ok() {
             step!(LastSync);
             self.sync_mark();
         }
     }
 
-    /// What the thread does when it wakes, for the simulation.
+    /// Runs one iteration of the thread's loop, for the simulation.
     #[cfg(test)]
     fn flush_waiting(&mut self, jobs: &Receiver<Job>) {
         let mut batch: Vec<Job> = jobs.try_iter().collect();
@@ -295,7 +295,7 @@ impl<S: FnMut() -> Result<(), String>> Worker<S> {
                 (job.done)(Ok(()));
                 self.waiting.fetch_sub(1, Ordering::Release);
             }
-            // Long enough that whoever was told says so before the disk has it.
+            // Long enough for the early acknowledgement to leave before the disk has the entries.
             std::thread::sleep(Duration::from_millis(20));
         });
         let counters = self.counters.clone();
@@ -321,7 +321,7 @@ impl<S: FnMut() -> Result<(), String>> Worker<S> {
         }
     }
 
-    /// Writes what all jobs together mean for the mark: once, because each is a system call.
+    /// Applies all jobs' changes to the mark in one write, which saves a system call for each job.
     fn change_mark(&mut self, batch: &[Job]) -> std::io::Result<()> {
         let mut mark = self.synced.mark();
         let mut at_once = false;

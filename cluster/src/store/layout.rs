@@ -17,7 +17,6 @@ use rocksdb::{
     DBRecoveryMode, LogLevel, Options, WriteBatch, WriteOptions,
 };
 
-use super::background;
 use super::directory::DirectoryLock;
 use super::error::StoreError;
 use super::quarantine::Damage;
@@ -26,20 +25,20 @@ use super::segments::Segments;
 /// A RocksDB whose column families can come and go while it is shared.
 pub(super) type Db = rocksdb::DBWithThreadMode<rocksdb::MultiThreaded>;
 
-/// The column family of all that isn't an entry or a row.
+/// The column family of the node's identity and the state's position.
 pub(super) const META: &str = "raft_meta";
-/// RocksDB insists on it; it stays empty.
+/// The column family that RocksDB insists on; always empty.
 pub(super) const DEFAULT: &str = "default";
 
 /// Keys of `raft_meta`.
 pub(super) mod key {
-    /// `stored.v1.Vote`.
+    /// The node's vote, as `stored.v1.Vote`.
     pub(crate) const VOTE: &[u8] = b"vote";
     /// `stored.v1.LogId` of the last purged entry.
     pub(crate) const PURGED: &[u8] = b"last_purged";
     /// `stored.v1.LogId` of the last entry known to be committed.
     pub(crate) const COMMITTED: &[u8] = b"committed";
-    /// `stored.v1.NodeIdentity`.
+    /// The ids of the node and its cluster, as `stored.v1.NodeIdentity`.
     pub(crate) const IDENTITY: &[u8] = b"identity";
     /// `stored.v1.LogId` of the last applied entry.
     pub(crate) const APPLIED: &[u8] = b"applied";
@@ -51,42 +50,47 @@ pub(super) mod key {
     pub(crate) const GENERATION: &[u8] = b"generation";
 }
 
-/// Shared by all column families; what is read often stays, up to here.
+/// The size of the block cache that all column families share.
 const BLOCK_CACHE_BYTES: usize = 64 << 20;
 /// All memtables together; beyond, RocksDB writes the oldest one out.
 const MEMTABLES_BYTES_MAX: usize = 96 << 20;
-/// One memtable. Each becomes a file that is written again when files are merged: fewer, larger ones are merged less
-/// often.
+/// The size of one memtable. Each memtable becomes a table file, and fewer, larger files are merged
+/// less often.
 pub(super) const MEMTABLE_BYTES: usize = 32 << 20;
-/// Memtables of a family. Where all but one wait for the disk, RocksDB slows writes down, and where all do, it stops them:
-/// with two, each burst of changes waited for the one before. All families have as many, because their memtables
-/// become files together. A disk that doesn't keep up costs a node up to 128 MiB of memory for each.
+/// Most memtables of a family. RocksDB slows writes when all but one wait for the disk, and stops
+/// writes when all wait; with two, each burst of changes waited for the previous burst. All
+/// families have the same number, because they are flushed together. A disk that doesn't keep up
+/// costs up to 128 MiB of memory for each family.
 const MEMTABLES_MAX: i32 = 4;
-/// The WAL on disk; beyond, memtables are written out so that old files can go. It is also what a
-/// restart reads at most.
+/// Most bytes of the WAL, and so the most that a restart reads. Beyond, memtables are written out
+/// so that old files can go.
 const WAL_BYTES_MAX: u64 = 128 << 20;
+/// Most background jobs at once. RocksDB splits two jobs into one flush and one compaction.
+const BACKGROUND_JOBS_MAX: i32 = 2;
 /// Open table files; beyond, the least used are closed.
 const OPEN_FILES_MAX: i32 = 512;
-/// New table files of a family until they are merged. Each time, all that overlaps is written again, which is nearly
-/// everything where records change here and there; each file more costs a look at its filter.
+/// The number of new table files at which a family's files are merged. A merge rewrites all
+/// overlapping files, which under scattered writes is nearly everything. Each unmerged file costs a
+/// read one more filter check.
 pub(super) const NEW_FILES_MERGED: i32 = 8;
 /// Bits of the bloom filter per key: 1 % false positives.
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
 /// The part of a state family's memtable that is a bloom filter: most keys that are looked for stand elsewhere or
 /// nowhere, and a search through a memtable that finds nothing costs as much as an insertion.
 const MEMTABLE_BLOOM_RATIO: f64 = 0.01;
-/// One part of a table file's index or filter. With parts of 4 KiB, finding the right one took three times as long as
-/// asking it.
+/// One part of a table file's index or filter. With parts of 4 KiB, finding the right part took
+/// three times as long as searching that part.
 const INDEX_PART_BYTES: usize = 32 << 10;
 /// RocksDB's own text logs.
 const TEXT_LOG_FILES_MAX: usize = 4;
-/// One of them.
+/// The largest size of one of RocksDB's text logs.
 const TEXT_LOG_BYTES_MAX: usize = 4 << 20;
 /// Bytes that RocksDB hands to the disk at a time while it writes table files, so that a sync of
 /// the log never waits for a whole file.
 const WRITE_BACK_BYTES: u64 = 1 << 20;
-/// It waits until the disk has them before it hands over more. Else a table file queues up there as fast as it is
-/// made, and a sync of the log behind it took up to 150 ms. The crate has no function for this option.
+/// Makes RocksDB wait until the disk has one part of a table file before handing over the next.
+/// Otherwise the whole file queues up at the disk, and a sync of the log behind it took up to 150
+/// ms. The crate has no function for this option.
 const WAIT_FOR_WRITE_BACK: &str = "strict_bytes_per_sync=true";
 
 /// An open database, and the lock that keeps other processes out.
@@ -143,8 +147,8 @@ pub(super) fn generation_of(column: &str) -> Option<u64> {
 
 /// Options of the whole database.
 ///
-/// `manual_wal_flush`: a write goes to RocksDB's buffer, and the flusher hands all of it to the
-/// disk with one write and one sync. Killing the process loses what a power cut would, so tests
+/// `manual_wal_flush`: a write goes to RocksDB's buffer, and the flusher hands the whole buffer to
+/// the disk with one write and one sync. Killing the process loses what a power cut would, so tests
 /// that kill prove durability too.
 ///
 /// `PointInTime` recovery keeps the longest undamaged beginning of the WAL, so that a tail torn by
@@ -155,7 +159,6 @@ pub(super) fn generation_of(column: &str) -> Option<u64> {
 /// `atomic_flush`: applied rows aren't in the WAL, so all memtables go to table files together. Else a crash could leave
 /// some of an entry's rows, or an applied id without its rows.
 pub(super) fn database_options() -> Options {
-    background::start();
     let mut options = Options::default()
         .get_options_from_string(WAIT_FOR_WRITE_BACK)
         .expect("RocksDB knows the option");
@@ -168,7 +171,7 @@ pub(super) fn database_options() -> Options {
     options.set_max_total_wal_size(WAL_BYTES_MAX);
     options.set_atomic_flush(true);
     options.set_db_write_buffer_size(MEMTABLES_BYTES_MAX);
-    options.set_max_background_jobs(background::JOBS_MAX);
+    options.set_max_background_jobs(BACKGROUND_JOBS_MAX);
     options.set_max_open_files(OPEN_FILES_MAX);
     options.set_bytes_per_sync(WRITE_BACK_BYTES);
     options.set_skip_stats_update_on_db_open(true);
@@ -176,6 +179,11 @@ pub(super) fn database_options() -> Options {
     options.set_log_level(LogLevel::Warn);
     options.set_keep_log_file_num(TEXT_LOG_FILES_MAX);
     options.set_max_log_file_size(TEXT_LOG_BYTES_MAX);
+    // The simulation keeps its files in memory, where reserving space means zeroing pages.
+    #[cfg(test)]
+    if crate::simulation::active() {
+        return options.get_options_from_string("allow_fallocate=false").unwrap();
+    }
     options
 }
 
@@ -187,7 +195,7 @@ pub(super) struct ColumnOptions {
 
 impl ColumnOptions {
     pub(super) fn new() -> Self {
-        // 0: it adapts to what its entries take.
+        // With 0, the cache adapts to the size of its entries.
         Self { cache: Cache::new_hyper_clock_cache(BLOCK_CACHE_BYTES, 0) }
     }
 
@@ -196,8 +204,8 @@ impl ColumnOptions {
         let mut tables = BlockBasedOptions::default();
         tables.set_block_cache(&self.cache);
         tables.set_cache_index_and_filter_blocks(true);
-        // In parts: the index of a large table file as one block is too large for a shard of the cache, and
-        // would be read and unpacked again for each key that isn't there.
+        // The index is partitioned. As one block, a large table file's index exceeds a shard of the
+        // cache, and would be read and unpacked again for each absent key.
         tables.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
         tables.set_metadata_block_size(INDEX_PART_BYTES);
         tables.set_pin_l0_filter_and_index_blocks_in_cache(true);

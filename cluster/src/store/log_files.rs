@@ -1,4 +1,4 @@
-//! What the log is told and asked, and what may be left to it.
+//! The writes and reads that the store makes on the log's files.
 //!
 //! ```text
 //!  log       segments
@@ -9,57 +9,17 @@
 use std::sync::atomic::Ordering;
 
 use peat_gateway_proto::stored as proto;
+use peat_gateway_state::Family;
 use prost::Message;
-use rocksdb::{WriteBatch, WriteOptions};
+use rocksdb::{FlushOptions, ReadOptions, ReadTier, WriteBatch, WriteOptions};
 
 use super::error::StoreError;
-use super::layout::{Database, key};
+use super::layout::{Database, META, key, state_column};
+use super::log_facts::{LogEnds, LogFacts};
 use super::segments::SegmentRows;
 use super::steps::step;
-use crate::raft::{Entry, LogId, Vote};
+use crate::raft::{Entry, LogId};
 use crate::wire::stored::{log_id_from_stored, vote_from_stored};
-
-/// What the log says besides its entries.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct LogFacts {
-    pub vote: Option<Vote>,
-    /// The last entry known to be committed.
-    pub committed: Option<LogId>,
-    /// The last purged entry.
-    pub purged: Option<LogId>,
-}
-
-/// What is known of a log without its entries.
-#[derive(Clone, Debug, Default)]
-pub(super) struct LogEnds {
-    pub facts: LogFacts,
-    /// The index of the first entry that is there.
-    pub first: Option<u64>,
-    /// The last entry that is there.
-    pub last: Option<LogId>,
-}
-
-/// One write: all of it is there after a crash, or a beginning of its entries without what was purged.
-#[derive(Clone, Copy, Default)]
-pub(super) struct LogWrite<'e> {
-    /// They follow the last one.
-    pub entries: &'e [Entry],
-    pub vote: Option<Vote>,
-    pub committed: Option<LogId>,
-    /// The entries up to here are no part of the log any more.
-    pub purged: Option<LogId>,
-}
-
-impl LogWrite<'_> {
-    /// The facts once it is written.
-    pub(super) fn facts(&self, before: &LogFacts) -> LogFacts {
-        LogFacts {
-            vote: self.vote.or(before.vote),
-            committed: self.committed.or(before.committed),
-            purged: self.purged.or(before.purged),
-        }
-    }
-}
 
 /// Entries in the order of a gapless range.
 pub(super) struct LogRows {
@@ -73,7 +33,7 @@ impl LogRows {
     /// The next entry and its encoded bytes; `None` at the end of the range.
     ///
     /// # Errors
-    /// It is missing or damaged.
+    /// The next entry is missing or damaged.
     pub(super) fn next(&mut self) -> Result<Option<(Entry, usize)>, StoreError> {
         let Self { start, next, end, .. } = *self;
         if next >= end {
@@ -88,7 +48,7 @@ impl LogRows {
 }
 
 impl Database {
-    /// Reads what is known of the log.
+    /// Returns the log's bounds and facts.
     pub(super) fn log_ends(&self) -> Result<LogEnds, StoreError> {
         if self.log.is_new() {
             self.log.begin_with(self.restored_facts()?);
@@ -96,7 +56,8 @@ impl Database {
         Ok(self.log.ends())
     }
 
-    /// What a restore has written about the log, which begins behind the restored state.
+    /// Reads the vote and positions that a restore left in `raft_meta`. The new log begins after
+    /// the restored state.
     fn restored_facts(&self) -> Result<LogFacts, StoreError> {
         let position = |key: &[u8]| -> Result<Option<LogId>, StoreError> {
             let Some(bytes) = self.meta(key)? else { return Ok(None) };
@@ -118,15 +79,15 @@ impl Database {
         Ok(LogRows { rows: self.log.rows(start, end)?, start, next: start, end })
     }
 
-    /// Writes rows that entries of the log make. After a crash the last ones are missing, all those of an entry
-    /// together with its position, and the entries are applied again.
+    /// Writes applied rows without the write-ahead log. A crash loses the rows of the last entries
+    /// together with the applied position, and these entries are applied again.
     pub(super) fn write_applied(&self, batch: WriteBatch) -> Result<(), StoreError> {
         let mut options = WriteOptions::default();
         options.disable_wal(true);
         self.db.write_opt(batch, &options).map_err(StoreError::database("apply entries"))
     }
 
-    /// Gives everything written so far to the system, which may keep it or not.
+    /// Gives everything written so far to the system, without a sync.
     #[cfg(test)]
     pub(crate) fn hand_over(&self) -> Result<(), StoreError> {
         self.db.flush_wal(false).map_err(StoreError::database("write the WAL"))?;
@@ -136,7 +97,7 @@ impl Database {
     /// Makes everything written so far durable, but for applied rows.
     ///
     /// # Errors
-    /// The disk failed; whether something is durable isn't known any more.
+    /// The disk failed, and the durability of recent writes is unknown.
     pub(super) fn sync(&self) -> Result<(), String> {
         if self.wal_written.swap(false, Ordering::AcqRel) {
             let synced = self.db.flush_wal(true);
@@ -144,5 +105,29 @@ impl Database {
             step!(WalSynced);
         }
         self.log.sync()
+    }
+
+    /// The index of the last entry whose rows are in table files; 0 where there is none.
+    pub(super) fn persisted(&self) -> Result<u64, StoreError> {
+        let mut options = ReadOptions::default();
+        options.set_read_tier(ReadTier::Persisted);
+        let meta = self.column(META)?;
+        let stored = self.db.get_cf_opt(&meta, key::APPLIED, &options);
+        let Some(bytes) = stored.map_err(StoreError::database("read raft_meta"))? else {
+            return Ok(0);
+        };
+        let id = proto::LogId::decode(&*bytes).map_err(StoreError::decode("applied position"))?;
+        Ok(id.index)
+    }
+
+    /// Flushes all memtables to table files. With `wait`, blocks until the flush is done.
+    pub(super) fn write_out(&self, generation: u64, wait: bool) -> Result<(), StoreError> {
+        let [records, journal, documents] =
+            Family::ALL.map(|family| self.column(&state_column(family, generation)));
+        let columns = [&records?, &journal?, &documents?, &self.column(META)?];
+        let mut options = FlushOptions::default();
+        options.set_wait(wait);
+        let flushed = self.db.flush_cfs_opt(&columns, &options);
+        flushed.map_err(StoreError::database("write applied rows to table files"))
     }
 }

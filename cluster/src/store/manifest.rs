@@ -1,10 +1,10 @@
 //! A MANIFEST whose end looks torn but is damaged.
 //!
-//! RocksDB takes a last record that is cut off for one that a power cut tore, and forgets it without a
-//! word: rightly, because what that record told had not happened yet. But a flipped bit in the *length*
-//! of any record makes it, and all that follow, look cut off too. Then table files are forgotten whose
-//! write-ahead log is long gone, and their rows with them. So what is cut off is looked at before RocksDB
-//! does: where another length makes its checksum right, the record is whole and its length damaged.
+//! RocksDB silently drops a truncated last record, which is right after a power cut. But a flipped
+//! bit in the *length* of any record makes the rest of the file look truncated too. RocksDB would
+//! then forget table files, and their rows would be lost. So a truncated record is examined before
+//! RocksDB opens the database: if another length makes the checksum match, the record is whole and
+//! its length is damaged.
 //!
 //! The file's format: blocks of 32 KiB; a record is CRC-32C (masked) of type and data, 4 bytes; length of the
 //! data, 2 bytes; type, 1 byte; data. The last 6 bytes of a block are unused where no header fits.
@@ -18,14 +18,14 @@ const HEADER_BYTES: usize = 7;
 /// Added to a rotated CRC before it is stored, so that data may hold CRCs itself.
 const CRC_MASK: u32 = 0xa282_ead8;
 
-/// Says what is wrong with the current MANIFEST of a database, if something is that RocksDB wouldn't see.
+/// Describes any damage to the current MANIFEST that RocksDB would overlook.
 ///
 /// # Errors
 /// A file can't be read.
 pub(super) fn damage(database: &Path) -> io::Result<Option<String>> {
     let current = fs::read_to_string(database.join("CURRENT"))?;
     let name = current.trim_end();
-    // What else is wrong with CURRENT, RocksDB says itself.
+    // RocksDB reports a malformed CURRENT file itself.
     if !name.starts_with("MANIFEST-") || name.contains('/') {
         return Ok(None);
     }
@@ -40,7 +40,7 @@ pub(super) fn damage(database: &Path) -> io::Result<Option<String>> {
     }))
 }
 
-/// Where the record begins that ends behind the file or its block; `None` where none does.
+/// Returns the offset of the first record that runs past the end of the file or of its block.
 fn cut_off(bytes: &[u8]) -> Option<usize> {
     let mut at = 0;
     while at < bytes.len() {
@@ -59,7 +59,7 @@ fn cut_off(bytes: &[u8]) -> Option<usize> {
     None
 }
 
-/// Whether some length, none longer than what there is, makes the checksum of the record at the beginning right.
+/// Whether the record's checksum matches some prefix of the bytes after its header.
 fn is_whole_with_another_length(record: &[u8]) -> bool {
     let &[a, b, c, d, _, _, kind, ref rest @ ..] = record else { return false };
     let wanted = u32::from_le_bytes([a, b, c, d]);
@@ -69,7 +69,7 @@ fn is_whole_with_another_length(record: &[u8]) -> bool {
         crc = crc32c::crc32c_append(crc, &[*byte]);
         crc
     });
-    // The smallest edit has some bytes of data.
+    // Length 0 needs no check, because every MANIFEST edit has data.
     prefixes.any(|crc| masked(crc) == wanted)
 }
 

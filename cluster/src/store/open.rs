@@ -1,37 +1,36 @@
 //! Opening a data directory: lock, format, RocksDB, identity, and whether anything synced is gone.
 
-use std::fs;
-use std::io;
 use std::path::Path;
-use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, RwLock};
 use std::time::Duration;
+use std::{fs, io};
 
 use peat_gateway_proto::stored as proto;
-use peat_gateway_state::command::FIRST_VERSION;
-use peat_gateway_state::{Family, codec, query};
+use peat_gateway_state::{Family, codec};
 use prost::Message;
 use rocksdb::{ColumnFamilyDescriptor, Options, WriteBatch};
 use tokio::sync::watch;
 
+use super::changes::Changes;
+use super::core::Core;
 use super::directory::{Directory, DirectoryLock};
-use super::error::{StoreError, chain};
+use super::error::{MAKE_ROOM, StoreError, is_full};
 use super::flusher::{Counters, Failure, Flusher};
+use super::identity::NodeIdentity;
 use super::layout::{
     ColumnOptions, DEFAULT, Database, Db, META, database_options, generation_of, key, state_column,
 };
-use super::log::{Log, write_vote};
+use super::log::write_vote;
+use super::log_state::Log;
 use super::manifest;
 use super::segments::Segments;
-use super::snapshot::{drop_generation, remove_unfinished};
-use super::space::{MAKE_ROOM, is_full};
+use super::snapshot::drop_generation;
+use super::snapshot_work::remove_unfinished;
 use super::steps::step;
 use super::synced::SyncedFile;
-use super::turns::Turns;
-use super::view::{Position, View};
-use super::{Inner, NodeIdentity, Opened, Store};
+use super::view::{Position, View, cluster_version};
+use crate::causes::chain;
 use crate::error::StartError;
-use crate::handle::Changes;
 use crate::wire::stored::{log_id_from_stored, stored_membership_from_stored};
 
 /// How long the list of column families may take to read: it is a few kilobytes.
@@ -40,8 +39,8 @@ const LIST_COLUMNS_LIMIT: Duration = Duration::from_secs(20);
 const REBUILD: &str = "this node must not vote; remove it from the cluster and join again with an \
                        empty data directory";
 
-/// See [`Store::open`].
-pub(super) fn open(data_dir: &Path) -> Result<Opened, StartError> {
+/// Opens a data directory, and also returns whether the directory was new.
+pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), StartError> {
     let directory = Directory::create(data_dir)?;
     let lock = directory.lock()?;
     step!(DirectoryLocked);
@@ -65,14 +64,14 @@ pub(super) fn open(data_dir: &Path) -> Result<Opened, StartError> {
     let log = Log::load(&database, &synced.mark()).map_err(damaged)?;
     check_synced(&directory, &database, &log, &synced)?;
     check_state(&log, &position).map_err(damaged)?;
-    // Consensus takes for durable what it finds.
+    // Consensus treats every entry that it finds as durable.
     database.log.settle(synced.mark().log_end).map_err(damaged)?;
     directory.check(synced.settle(), "write its file synced")?;
     step!(MarkSettled);
     #[cfg(test)]
     crate::simulation::disk::synced(&database);
     if let Some(vote) = &log.vote {
-        // It may be in the mark alone, which is written over once the log is synced.
+        // The vote may be in the mark alone, which is written over once the log is synced.
         write_vote(&database, vote).map_err(damaged)?;
     }
     remove_unfinished(&snapshots).map_err(damaged)?;
@@ -94,36 +93,21 @@ pub(super) fn open(data_dir: &Path) -> Result<Opened, StartError> {
     let version = cluster_version(&view).map_err(damaged)?;
     directory.check_cluster(version)?;
     directory.check(directory.mark_version(version), "write FORMAT")?;
-    let inner = Inner {
+    let core = Core {
         flusher,
         log: Mutex::new(log),
         newest: RwLock::new(view),
-        generation: Default::default(),
-        loading: Arc::default(),
-        rows: Mutex::default(),
         identity: Mutex::new(identity),
         changes: watch::Sender::new(changes),
         applied: watch::Sender::new(applied),
         checkpoints: Default::default(),
-        turns: Turns::new(),
-        builders: Default::default(),
-        kept_log: Default::default(),
-        ending: Default::default(),
         failure,
         counters,
         columns,
         directory: directory.clone(),
-        temporary_files: AtomicU64::new(0),
         database,
     };
-    Ok(Opened { store: Store { inner: Arc::new(inner) }, was_new })
-}
-
-/// The cluster's version as of a view.
-pub(super) fn cluster_version(view: &View) -> Result<u16, StoreError> {
-    let settings = query::settings(view)
-        .map_err(|error| StoreError::Decode { what: "settings", reason: error.to_string() })?;
-    Ok(settings.map_or(FIRST_VERSION, |settings| settings.version))
+    Ok((core, was_new))
 }
 
 /// Reads which column families a database has.
@@ -134,7 +118,7 @@ fn list_columns(directory: &Directory, path: &Path) -> Result<Vec<String>, Start
     let own_path = path.to_owned();
     let reading = std::thread::Builder::new().name("list-columns".into()).spawn(move || {
         let names = Db::list_cf(&Options::default(), &own_path);
-        // Nobody waits any more where it took too long.
+        // The receiver is gone after a timeout.
         sender.send(names).ok();
     });
     directory.check(reading, "start the thread that reads its column families")?;
@@ -187,7 +171,7 @@ pub(super) fn open_database(
     Ok((Database::new(db, log, lock), names))
 }
 
-/// Reads who the directory belongs to; a new one gets its node id, durably.
+/// Reads the directory's node and cluster ids; a new directory gets its node id, durably.
 fn identify(
     directory: &Directory,
     database: &Database,
@@ -204,7 +188,7 @@ fn identify(
         })?;
         return Ok((identity, synced, false));
     }
-    // Either it is new, or the database lost everything.
+    // Either the directory is new, or the database lost everything.
     match SyncedFile::open(&path).map(|synced| synced.mark()) {
         Ok(mark) if mark.log_end > 0 || mark.vote.is_some() => {
             let synced = mark.log_end.saturating_sub(1);
@@ -240,7 +224,7 @@ pub(super) fn new_node_id(directory: &Directory) -> Result<u64, StartError> {
     }
 }
 
-/// Reads where the state stands.
+/// Reads the state's applied id, membership, hash and generation.
 pub(super) fn read_position(database: &Database) -> Result<Position, StoreError> {
     let generation = match database.meta(key::GENERATION)? {
         None => 0,
@@ -269,8 +253,8 @@ pub(super) fn read_position(database: &Database) -> Result<Position, StoreError>
     Ok(Position { applied, membership, hash, generation })
 }
 
-/// Reads where the state stands, drops what an interrupted install left, and creates what an
-/// interrupted first start left out.
+/// Reads the state's position, drops the column families of an interrupted install, and creates any
+/// that an interrupted first start left out.
 fn recover_position(
     database: &Database,
     columns: &ColumnOptions,
@@ -301,7 +285,7 @@ fn recover_position(
     Ok(position)
 }
 
-/// Refuses a directory that has lost what it said was on disk.
+/// Refuses a directory that has lost synced entries.
 fn check_synced(
     directory: &Directory,
     database: &Database,
@@ -336,7 +320,7 @@ fn check_gapless(database: &Database, log: &Log, from: u64) -> Result<(), StoreE
     Ok(())
 }
 
-/// Refuses a state that ends before the log begins: what is between them can't be applied again.
+/// Refuses a state that ends before the log begins: the missing entries can't be applied again.
 pub(super) fn check_state(log: &Log, position: &Position) -> Result<(), StoreError> {
     let applied = position.applied.map_or(0, |id| id.index);
     match log.purged.filter(|purged| purged.index > applied) {

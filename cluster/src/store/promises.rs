@@ -1,7 +1,8 @@
-//! The file `promises`: what the other nodes have told this one to be on their disks.
+//! The file `promises`, which records the votes and entries that other nodes have acknowledged as
+//! durable.
 //!
-//! It is written in place, so that it costs a page and no names. A write that a power cut tears makes the file
-//! unreadable; then nothing is known, as at the first start.
+//! The file is written in place, which costs one page and no change of the directory. A write that
+//! a power cut tears makes the file unreadable; then nothing is known, as at the first start.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -20,12 +21,12 @@ pub(crate) struct PromisesFile {
     inode: u64,
 }
 
-/// What the file said when it was opened.
+/// The content of the file when it was opened.
 #[derive(Debug, Default)]
 pub(crate) struct PromisesFound {
     /// The other nodes' promises.
     pub(crate) promises: Vec<proto::Promise>,
-    /// The data directory is a copy: the file isn't the one that was written.
+    /// Whether the file is a copy of the written file, and the data directory therefore a copy too.
     pub(crate) is_copy: bool,
 }
 
@@ -90,7 +91,7 @@ mod tests {
         let copy = directory.path().join("copy");
         std::fs::copy(&path, &copy).unwrap();
         assert!(PromisesFile::open(&copy).unwrap().1.is_copy);
-        // Torn: then it says nothing.
+        // A torn file yields no promises.
         file.file.write_all_at(&[0xff], 9).unwrap();
         let (_, found) = PromisesFile::open(&path).unwrap();
         assert!(found.promises.is_empty() && !found.is_copy);

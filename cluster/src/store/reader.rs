@@ -1,8 +1,8 @@
-//! Reading the log: from memory where it can be, and never with a gap.
+//! Reads the log without gaps, from memory where possible.
 
 use std::fmt::Debug;
 use std::io;
-use std::ops::RangeBounds;
+use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
 use futures_util::stream::{self, Stream, StreamExt};
@@ -11,9 +11,9 @@ use openraft::storage::LeaderBoundedStreamError;
 use openraft::type_config::alias::LeaderIdOf;
 use openraft::{OptionalSend, RaftLogReader};
 
-use super::Inner;
+use super::core::Core;
 use super::error::StoreError;
-use super::log::{Found, Limit, half_open};
+use super::log_state::{Found, Limit};
 use crate::raft::{Entry, TypeConfig, Vote};
 
 /// What one request to a follower carries at most, so that it fits a message and a time limit.
@@ -24,12 +24,12 @@ const UNLIMITED: Limit = Limit { entries: usize::MAX, bytes: usize::MAX };
 /// Reads the log as it is at each call. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct LogReader {
-    inner: Arc<Inner>,
+    core: Arc<Core>,
 }
 
 impl LogReader {
-    pub(super) fn new(inner: Arc<Inner>) -> Self {
-        Self { inner }
+    pub(super) fn new(core: Arc<Core>) -> Self {
+        Self { core }
     }
 
     /// Reads what the log has of a range, from the range's first present entry on.
@@ -38,10 +38,10 @@ impl LogReader {
     /// An entry between the log's first and last is missing or damaged.
     fn read(&self, start: u64, end: u64, limit: Limit) -> Result<Vec<Entry>, StoreError> {
         let found = {
-            let log = self.inner.log();
+            let log = self.core.log();
             let (Some(first), Some(last)) = (log.first, log.last) else { return Ok(Vec::new()) };
             let range = (start.max(first), end.min(last.index + 1));
-            log.find(&self.inner.database, range, limit)?
+            log.find(&self.core.database, range, limit)?
         };
         let mut rows = match found {
             Found::Cached(entries) => return Ok(entries),
@@ -68,14 +68,14 @@ impl LogReader {
     }
 
     fn read_checked(&self, start: u64, end: u64, limit: Limit) -> Result<Vec<Entry>, io::Error> {
-        Ok(self.inner.check(self.read(start, end, limit))?)
+        Ok(self.core.check(self.read(start, end, limit))?)
     }
 
     /// One chunk of a stream; empty at the end of the range or of the log.
     fn next_chunk(&self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         let entries = self.read_checked(start, end, REQUEST_LIMIT)?;
         match entries.first() {
-            // What a stream is asked for must not have been purged behind its back.
+            // A purge has overtaken the stream, and going on would skip entries.
             Some(first) if first.log_id.index != start && self.purged_beyond(start) => {
                 Err(StoreError::MissingEntry { start, end, missing: start }.into())
             }
@@ -84,18 +84,18 @@ impl LogReader {
     }
 
     fn purged_beyond(&self, index: u64) -> bool {
-        self.inner.log().purged.is_some_and(|purged| purged.index >= index)
+        self.core.log().purged.is_some_and(|purged| purged.index >= index)
     }
 
-    /// Whether a quorum's word that this node leads is the newest vote: it is saved before another leader's entries
-    /// take the place of any.
+    /// Whether the newest vote is for this node and granted by a quorum. Another leader's vote is
+    /// saved before that leader replaces any entry.
     fn leads(&self) -> bool {
-        let node_id = self.inner.identity().node_id;
+        let node_id = self.core.identity().node_id;
         self.vote().is_some_and(|vote| vote.committed && vote.leader_id.voted_for == node_id)
     }
 
     fn vote(&self) -> Option<Vote> {
-        self.inner.log().vote
+        self.core.log().vote
     }
 }
 
@@ -116,9 +116,9 @@ impl RaftLogReader<TypeConfig> for LogReader {
         let entries = self.read_checked(start, end, REQUEST_LIMIT)?;
         if start < end && entries.first().is_none_or(|first| first.log_id.index != start) {
             if self.purged_beyond(start) || !self.leads() {
-                // A stream to a follower outlives the leadership by a little, and then nothing keeps this node from
-                // purging what that stream would send next, or another leader from having it cut off. openraft takes
-                // no entries as a heartbeat, which the follower refuses; an error would end this node.
+                // A stream to a follower briefly outlives the leadership, and its next entries may
+                // then be purged or truncated. openraft sends an empty result as a heartbeat, which
+                // the follower refuses. An error would end this node.
                 return Ok(Vec::new());
             }
             return Err(StoreError::MissingEntry { start, end, missing: start }.into());
@@ -193,4 +193,19 @@ impl<E, F: FnMut(u64) -> Result<Vec<Entry>, E>> Iterator for Chunks<F> {
             }
         }
     }
+}
+
+/// Converts a range of indexes to an inclusive start and an exclusive end.
+fn half_open(range: &impl RangeBounds<u64>) -> (u64, u64) {
+    let start = match range.start_bound() {
+        Bound::Included(index) => *index,
+        Bound::Excluded(index) => index.saturating_add(1),
+        Bound::Unbounded => 0,
+    };
+    let end = match range.end_bound() {
+        Bound::Included(index) => index.saturating_add(1),
+        Bound::Excluded(index) => *index,
+        Bound::Unbounded => u64::MAX,
+    };
+    (start, end)
 }

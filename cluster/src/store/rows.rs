@@ -1,9 +1,9 @@
 //! The rows that `apply` reads again and again, in memory.
 //!
-//! Deciding one request reads the cluster's clock and settings, an organisation, the head of its audit
-//! chain: the same few rows for many entries, each some microseconds in RocksDB. The machine is the only
-//! writer of rows, so it can keep what it read and wrote, and its answers are always those of the newest
-//! view. A snapshot that is installed empties it.
+//! Deciding one request reads the cluster's clock and settings, an organisation, the head of its
+//! audit chain: the same few rows for many entries, each some microseconds in RocksDB. The machine
+//! is the only writer of rows, so a cache of its reads and writes always agrees with the newest
+//! view. Installing a snapshot empties the cache.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -17,11 +17,11 @@ use super::view::{View, full_key};
 const HALF_BYTES_MAX: usize = 4 << 20;
 /// A longer value is not kept.
 const VALUE_BYTES_MAX: usize = 4 << 10;
-/// What a row costs besides its bytes.
+/// The estimated memory of a cached row besides its key and value.
 const ROW_BYTES: usize = 64;
 
-/// Whether `apply` may read a row soon after it was written or asked for: not what is appended and read by others,
-/// nor what is only asked for to see that it isn't there.
+/// Whether rows of a space are worth caching. `apply` doesn't read appended rows back, and looks up
+/// some other rows only to confirm their absence.
 fn is_read_again(space: u8) -> bool {
     const APPENDED: [u8; 6] = [
         Space::Audit.byte(),
@@ -44,12 +44,12 @@ pub(super) struct RowCache {
     young_bytes: usize,
     old: Half,
     first_expiry: First,
-    /// The key that is looked for: there is one for every read.
+    /// A buffer for the full key of a lookup, reused to save an allocation for each read.
     wanted: Vec<u8>,
 }
 
-/// The first key of [`Space::IdempotencyExpiry`]. Every tick of the cluster's clock asks what has expired;
-/// nearly always it is nothing, and an iterator is dear.
+/// The first key of [`Space::IdempotencyExpiry`]. Every tick of the cluster's clock looks for
+/// expired rows. There are rarely any, and an iterator is expensive.
 #[derive(Debug, Default, PartialEq, Eq)]
 enum First {
     #[default]
@@ -61,7 +61,7 @@ enum First {
 }
 
 impl RowCache {
-    /// Notes what was written, or read.
+    /// Caches a row that was written or read.
     pub(super) fn keep(&mut self, key: Vec<u8>, value: Option<Vec<u8>>) {
         if !key.first().is_some_and(|space| is_read_again(*space)) {
             return;
@@ -93,7 +93,7 @@ impl RowCache {
         };
     }
 
-    /// Forgets everything.
+    /// Empties the cache, so that the next reads go to RocksDB.
     pub(super) fn clear(&mut self) {
         *self = Self::default();
     }

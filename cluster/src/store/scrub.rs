@@ -1,4 +1,4 @@
-//! Reading everything that is stored, slowly, to find damage before anybody asks for what is damaged.
+//! Reads all stored data slowly, to find damage before a request does.
 //!
 //! ```text
 //!  a view ──all rows──► checksums by RocksDB ──► sum ──equal?── the hash that `apply` keeps
@@ -13,13 +13,14 @@ use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::{Family, Space};
 
 use super::Store;
-use super::error::{StoreError, chain};
+use super::error::StoreError;
 use super::layout::META;
+use crate::causes::chain;
 
 /// Bytes read between two looks at the clock.
 const PACE_BYTES: u64 = 256 << 10;
 
-/// What a pass has read.
+/// The amount of data that a scrub pass has read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Scrubbed {
     pub rows: u64,
@@ -29,14 +30,14 @@ pub(crate) struct Scrubbed {
     pub index: u64,
 }
 
-/// Why a pass found no peace.
+/// Why a scrub pass ended early.
 #[derive(Debug)]
 pub(crate) enum ScrubFailure {
-    /// What is stored isn't what was written.
+    /// The stored data is corrupt.
     Damaged(String),
     /// The disk failed.
     Failed(StoreError),
-    /// It was told to stop.
+    /// The pass was cancelled.
     Stopped,
 }
 
@@ -55,7 +56,7 @@ impl<'p> Pace<'p> {
         Self { bytes_per_second, stop, bytes: 0, unpaid: 0, begin: Instant::now() }
     }
 
-    /// Counts what was read, and waits where that was too fast.
+    /// Counts bytes read, and waits to keep within the rate.
     fn read(&mut self, bytes: u64) -> Result<(), ScrubFailure> {
         self.bytes += bytes;
         self.unpaid += bytes;
@@ -121,7 +122,7 @@ impl Store {
     }
 
     fn scrub_log(&self, pace: &mut Pace<'_>, done: &mut Scrubbed) -> Result<(), ScrubFailure> {
-        for segment in self.inner.database.log.whole().map_err(failed)? {
+        for segment in self.core.database.log.whole().map_err(failed)? {
             let (entries, bytes) = segment.check().map_err(failed)?;
             done.log_entries += entries;
             pace.read(bytes)?;
@@ -130,7 +131,7 @@ impl Store {
     }
 
     fn scrub_meta(&self) -> Result<(), ScrubFailure> {
-        let database = &self.inner.database;
+        let database = &self.core.database;
         let column = database.column(META).map_err(failed)?;
         let mut rows = database.db.raw_iterator_cf(&column);
         rows.seek_to_first();
@@ -148,21 +149,22 @@ fn failed(error: StoreError) -> ScrubFailure {
 
 #[cfg(test)]
 impl Store {
-    /// Puts a row into the state that no command wrote; `honest` corrects the hash by it.
+    /// Puts a row into the state that no command wrote. With `honest`, the state hash includes the
+    /// row.
     pub(crate) fn plant_row(&self, key: &[u8], value: &[u8], honest: bool) {
         use super::layout::{key as meta_key, state_column};
         use super::view::full_key;
-        let inner = &self.inner;
-        let mut position = inner.view().position().clone();
+        let core = &self.core;
+        let mut position = core.view().position().clone();
         let mut batch = rocksdb::WriteBatch::default();
         let column = state_column(Space::Peer.family(), position.generation);
-        batch.put_cf(&inner.database.column(&column).unwrap(), full_key(Space::Peer, key), value);
+        batch.put_cf(&core.database.column(&column).unwrap(), full_key(Space::Peer, key), value);
         if honest {
             position.hash.add(Space::Peer, key, value);
             let hash = peat_gateway_state::codec::encode(&position.hash);
-            batch.put_cf(&inner.database.column(META).unwrap(), meta_key::STATE_HASH, hash);
+            batch.put_cf(&core.database.column(META).unwrap(), meta_key::STATE_HASH, hash);
         }
-        inner.database.write(batch, "plant a row").unwrap();
-        inner.publish(position).unwrap();
+        core.database.write(batch, "plant a row").unwrap();
+        core.publish(position).unwrap();
     }
 }

@@ -1,8 +1,8 @@
 //! How much space the data directory's file system has, and the ballast that is given up before it is gone.
 //!
-//! A full disk must not take away what a node needs to come back from it. So writes are refused early, and
-//! a file of no use holds some space back: when the disk fills up all the same, removing it leaves room
-//! for the log while the node drains.
+//! A node needs some free space to recover from a full disk. So writes are refused early, and a
+//! ballast file reserves space. If the disk fills up anyway, removing the ballast leaves room for
+//! the log while the node drains.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -17,16 +17,16 @@ use super::directory::Directory;
 pub struct Space {
     /// Bytes that this process may still use.
     pub free_bytes: u64,
-    /// Bytes in all.
+    /// The size of the file system.
     pub total_bytes: u64,
 }
 
-/// What free space means.
+/// The thresholds of free space at which a node acts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SpaceLimits {
     /// Below this many free bytes, writes are refused.
     pub low_bytes: u64,
-    /// From this many on, they are taken again.
+    /// Free bytes from which on writes are accepted again.
     pub clear_bytes: u64,
     /// Below this many, the ballast is given up.
     pub critical_bytes: u64,
@@ -41,19 +41,21 @@ impl SpaceLimits {
         let low_bytes = bytes_max.min(share.unwrap_or(u64::MAX));
         Self {
             low_bytes,
-            // Not at once again: what makes room frees it in steps.
+            // The alarm clears at a higher level, so that it doesn't flap while space is freed in
+            // steps.
             clear_bytes: low_bytes + low_bytes / 8,
             critical_bytes: low_bytes / 4,
-            // Giving it up must not look like space: a quarter and a half are below the limit.
+            // Freeing the ballast must not clear the alarm: a quarter and a half of the limit are
+            // still below the limit.
             ballast_bytes: ballast_max.min(low_bytes / 2),
         }
     }
 }
 
-/// Asks how much space there is.
+/// Measures the file system that holds `path`.
 ///
 /// # Errors
-/// What the system says.
+/// The call to `statvfs` failed.
 pub(crate) fn measure(path: &Path) -> io::Result<Space> {
     let found = rustix::fs::statvfs(path)?;
     Ok(Space {
@@ -85,7 +87,7 @@ impl Directory {
     /// Gives the ballast up; returns whether there was one.
     ///
     /// # Errors
-    /// What the system says.
+    /// The file exists and could not be deleted.
     pub(crate) fn drop_ballast(&self) -> io::Result<bool> {
         match fs::remove_file(self.ballast()) {
             Ok(()) => Ok(true),
@@ -94,7 +96,7 @@ impl Directory {
         }
     }
 
-    /// Before the database is opened: a disk that is full gives up the ballast, so that the node starts.
+    /// Deletes the ballast on a nearly full disk, so that the database can be opened.
     pub(super) fn make_room(&self) {
         let Ok(ballast) = fs::metadata(self.ballast()) else { return };
         let root = self.root();
@@ -105,15 +107,6 @@ impl Directory {
         }
     }
 }
-
-/// Whether a failure is a full disk, by its text: RocksDB gives no more.
-pub(super) fn is_full(failure: &str) -> bool {
-    failure.contains("No space left on device") || failure.contains("Disk quota exceeded")
-}
-
-/// What to do about a full disk.
-pub(super) const MAKE_ROOM: &str = "the disk is full: free some space and start the node again; nothing \
-                                    that was acknowledged is lost";
 
 #[cfg(test)]
 mod tests {

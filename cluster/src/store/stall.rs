@@ -1,4 +1,4 @@
-//! How long syncs take, and how long the one has taken that is under way.
+//! Times the flusher's syncs, for metrics and for the detection of a stalled disk.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -14,15 +14,16 @@ const BOUNDS_MICROSECONDS: [u64; 14] = [
 pub struct SyncTimes {
     /// Upper bound in seconds and how many took at most that long, cumulative; the last bound is infinite.
     pub buckets: Vec<(f64, u64)>,
-    /// Seconds of all together.
+    /// The total duration of all syncs.
     pub sum_seconds: f64,
 }
 
-/// Watches the flusher: one thread enters, any may ask.
+/// Times the flusher's work. Only the flusher's thread records; any thread may read.
 #[derive(Debug)]
 pub(crate) struct SyncWatch {
     start: Instant,
-    /// Milliseconds from `start`, plus one, at which the flusher began what it is at; 0 while it waits.
+    /// Milliseconds from `start`, plus one, at which the flusher began its current work; 0 while
+    /// idle.
     since: AtomicU64,
     counts: [AtomicU64; BOUNDS_MICROSECONDS.len() + 1],
     sum_microseconds: AtomicU64,
@@ -58,7 +59,7 @@ impl Drop for Working<'_> {
 }
 
 impl SyncWatch {
-    /// Notes that the flusher begins to work: whatever blocks it from here on counts.
+    /// Notes that the flusher begins to work. Any delay from here on counts towards a stall.
     pub(crate) fn enter(&self) -> Working<'_> {
         let now = self.start.elapsed().as_millis() as u64 + 1;
         let entered = self.since.compare_exchange(0, now, Ordering::AcqRel, Ordering::Acquire);
@@ -78,7 +79,7 @@ impl SyncWatch {
         result
     }
 
-    /// How long the flusher has been at what it does now; `None` while it waits for work.
+    /// Returns how long the flusher's current work has taken; `None` while the flusher is idle.
     pub(crate) fn under_way(&self) -> Option<Duration> {
         let since_ms = self.since.load(Ordering::Acquire).checked_sub(1)?;
         Some(self.start.elapsed().saturating_sub(Duration::from_millis(since_ms)))

@@ -1,11 +1,11 @@
 //! The steps of storage work by name, so that a crash test can end the process between any two.
 //!
-//! `step!(LogSynced);` marks the place right after a step. In the unit tests of this crate it counts,
-//! and kills the process where the test asked for that (see `tests::steps`); in every other build it
-//! is nothing at all, so no build that anybody runs can be made to fail by it.
+//! `step!(LogSynced);` marks the place right after a step. In this crate's unit tests the macro
+//! counts hits, and kills the process at the hit that a test chose (see `tests::steps`). In every
+//! other build the macro expands to nothing.
 
-/// Marks the place after a step: `step!(Name)`. With an expression, `step!(Name, half)`, a process
-/// that is to be killed here does that first: half of a step that one call makes whole.
+/// Marks the place after a step: `step!(Name)`. With `step!(Name, half)`, a process that is to be
+/// killed here first evaluates `half`, which imitates a partly finished call.
 macro_rules! step {
     ($name:ident) => {
         #[cfg(test)]
@@ -18,7 +18,7 @@ macro_rules! step {
 }
 pub(super) use step;
 
-/// Plants a fault that a test must find: does what it is given, where a test asked for that.
+/// Plants a fault that a test must find: runs the given block if the test asked for this fault.
 macro_rules! fault {
     ($name:ident, $doing:expr) => {
         #[cfg(test)]

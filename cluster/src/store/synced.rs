@@ -1,4 +1,4 @@
-//! What must be in the log after a crash.
+//! The synced mark, which records how much of the log must survive a crash.
 //!
 //! The end of the log may be torn, and is cut off then. For a voter that could be a broken
 //! promise: it told the leader that entries were on disk. So the flusher writes here, *after* each
@@ -6,12 +6,13 @@
 //! are gone, and the node refuses to vote.
 //!
 //! The mark is a lower bound. It is written without a sync of its own, so it survives the end of
-//! the process exactly, and a power cut up to [`SYNC_INTERVAL`]. Two slots are written in turn, so a
-//! torn write leaves the one before. Where the log is truncated, the mark is lowered and synced
-//! first: otherwise a power cut would leave a mark above a log that is rightly shorter.
+//! the process exactly, and a power cut up to [`SYNC_INTERVAL`]. Two slots are written in turn, so
+//! a torn write leaves the previous mark. Where the log is truncated, the mark is lowered and
+//! synced first: otherwise a power cut would leave a mark above a log that is rightly shorter.
 //!
-//! A vote is synced here and nowhere else before it is given: eight kilobytes that never move are
-//! quicker to sync than the log. The log gets it too, and is synced before the next mark that could tear.
+//! Before a vote is given, only this file is synced: eight kilobytes in place are quicker to sync
+//! than the log. The vote is also written to the log, which is synced before the next mark could
+//! tear.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -52,7 +53,7 @@ pub(super) struct SyncedFile {
 }
 
 impl SyncedFile {
-    /// Creates the file with an empty mark, durably but for its name.
+    /// Creates and syncs the file with an empty mark. The caller must sync the directory.
     pub(super) fn create(path: &Path) -> io::Result<Self> {
         let file =
             OpenOptions::new().create(true).truncate(true).read(true).write(true).open(path)?;
@@ -110,14 +111,15 @@ impl SyncedFile {
         Ok(())
     }
 
-    /// Makes the mark that was read survive a power cut. The process that wrote it may have ended before its sync, and
-    /// after a failed one the system takes bytes for written that the disk doesn't have.
+    /// Rewrites and syncs the mark that was read. The previous process may have ended before its
+    /// sync, and after a failed sync the kernel treats unwritten pages as clean.
     pub(super) fn settle(&mut self) -> io::Result<()> {
         self.record(self.mark)?;
         self.sync()
     }
 
-    /// Whether a sync is due, and if not, when it will be.
+    /// Returns the time left until the mark must be synced; `None` where the mark is synced
+    /// already.
     pub(super) fn due(&self) -> Option<Duration> {
         self.dirty_since.map(|since| SYNC_INTERVAL.saturating_sub(since.elapsed()))
     }
@@ -131,7 +133,7 @@ fn encode(counter: u64, mark: &SyncedMark) -> [u8; BODY_BYTES + CHECKSUM_BYTES] 
     bytes[12..20].copy_from_slice(&mark.log_end.to_be_bytes());
     bytes[20..28].copy_from_slice(&vote.term.to_be_bytes());
     bytes[28..36].copy_from_slice(&vote.node_id.to_be_bytes());
-    // 0: no vote yet, 1: a vote, 2: one that a quorum granted.
+    // 0: no vote yet, 1: a vote, 2: a vote that a quorum granted.
     bytes[36] = mark.vote.map_or(0, |vote| 1 + u8::from(vote.committed));
     let checksum = crc32c::crc32c(&bytes[..BODY_BYTES]);
     bytes[BODY_BYTES..].copy_from_slice(&checksum.to_be_bytes());

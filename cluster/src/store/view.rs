@@ -1,14 +1,15 @@
 //! A consistent view of the state at one applied index.
 //!
 //! After each applied batch the machine takes a RocksDB snapshot and publishes it as the newest
-//! view. Readers clone a pointer; they never wait for a writer, and no writer waits for them. A
-//! view keeps its generation's column families too, so an installed snapshot doesn't disturb it.
+//! view. Readers only clone a pointer, so readers and the writer never wait for each other. A view
+//! keeps its generation's column families too, so an installed snapshot doesn't disturb open views.
 
 use std::sync::Arc;
 
-use peat_gateway_state::Family;
+use peat_gateway_state::command::FIRST_VERSION;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::space::{ReadError, Reader, Space};
+use peat_gateway_state::{Family, query};
 use rocksdb::{BoundColumnFamily, ReadOptions, SnapshotWithThreadMode};
 use self_cell::self_cell;
 
@@ -27,7 +28,7 @@ struct Inner {
     rows: SnapshotCell,
 }
 
-/// What belongs to a view besides its rows.
+/// The metadata of a view, which `raft_meta` stores beside the rows.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Position {
     pub applied: Option<LogId>,
@@ -101,7 +102,7 @@ impl View {
         Ok(value.as_deref().map(see).is_some())
     }
 
-    /// Damage that a reader meets takes the node out of service, whatever the reader makes of it.
+    /// Damage takes the node out of service even if the reader ignores the error.
     fn failed(&self, space: Space, source: rocksdb::Error) -> ReadError {
         let doing = format!("read a {} row", space.name());
         self.inner.rows.borrow_owner().damage.note_if_corrupt(&doing, &source);
@@ -116,7 +117,7 @@ impl View {
     ) -> Result<(), StoreError> {
         let held = self.inner.rows.borrow_dependent();
         let mut options = ReadOptions::default();
-        // A pass over everything must not drive out what requests read.
+        // A full scan must not evict the cached blocks that requests use.
         options.fill_cache(false);
         let mut rows = held.snapshot.raw_iterator_cf_opt(held.family(family), options);
         rows.seek_to_first();
@@ -192,8 +193,15 @@ pub(super) fn full_key(space: Space, key: &[u8]) -> Vec<u8> {
     full
 }
 
-/// The same of a key that isn't needed any more: most have room for the byte in front.
+/// Puts the space's byte in front of an owned key, mostly without a new allocation.
 pub(super) fn into_full_key(space: Space, mut key: Vec<u8>) -> Vec<u8> {
     key.insert(0, space.byte());
     key
+}
+
+/// The cluster's version as of a view.
+pub(super) fn cluster_version(view: &View) -> Result<u16, StoreError> {
+    let settings = query::settings(view)
+        .map_err(|error| StoreError::Decode { what: "settings", reason: error.to_string() })?;
+    Ok(settings.map_or(FIRST_VERSION, |settings| settings.version))
 }

@@ -1,4 +1,5 @@
-//! Who a call is from and to: written into every call, checked before it counts.
+//! The sender and the addressee of a call: written into every call, and checked before the call is
+//! served.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -9,14 +10,14 @@ use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
 use crate::health::{AlarmCode, Health};
-use crate::node::identity::Identity;
+use crate::identity::Identity;
 
 const CLUSTER: &str = "peat-cluster-id";
 const FROM: &str = "peat-from";
 const TO: &str = "peat-to";
-/// In a refusal: the removed node that called.
+/// The metadata key under which a refusal names a caller that was removed.
 const REMOVED: &str = "peat-removed-node";
-/// In a refusal: the node that was reached in the place of another.
+/// The metadata key under which a refusal names the node that answered instead of the addressee.
 const REACHED: &str = "peat-reached-node";
 
 /// Ids of nodes that were removed and have left the membership: their calls are refused.
@@ -24,7 +25,7 @@ const REACHED: &str = "peat-reached-node";
 pub(crate) struct Retired(RwLock<BTreeSet<u64>>);
 
 impl Retired {
-    /// Takes the newest set.
+    /// Replaces the set of removed nodes.
     pub(crate) fn replace(&self, nodes: BTreeSet<u64>) {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = nodes;
     }
@@ -39,7 +40,7 @@ pub(crate) fn removed_node(status: &Status) -> Option<u64> {
     node_in(status, REMOVED)
 }
 
-/// The node that was reached in the place of the one that was meant.
+/// Returns the id of the node that answered instead of the addressed node.
 pub(crate) fn reached_node(status: &Status) -> Option<u64> {
     node_in(status, REACHED)
 }
@@ -67,15 +68,15 @@ pub(crate) fn removed_status(node: u64) -> Status {
     naming(status, REMOVED, node)
 }
 
-/// Between two notices of the same thing in the log: calls come many times a second.
+/// The least time between two equal log messages. Refused calls come many times a second.
 const NOTICE_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Says something now and then.
+/// Limits how often a message is logged.
 #[derive(Debug, Default)]
 pub(crate) struct Notice(Mutex<Option<Instant>>);
 
 impl Notice {
-    /// Whether to say it now.
+    /// Whether the notice may be logged now; true at most once in each interval.
     pub(crate) fn due(&self) -> bool {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let due = last.is_none_or(|last| last.elapsed() >= NOTICE_INTERVAL);
@@ -86,13 +87,14 @@ impl Notice {
     }
 }
 
-/// The cluster that refused a call because it is another than the caller's; `None` for every other
+/// Returns the other node's cluster id from a refusal of a foreign caller; `None` for every other
 /// failure.
 pub(crate) fn foreign_cluster(status: &Status) -> Option<&str> {
     status.metadata().get(CLUSTER).and_then(|value| value.to_str().ok())
 }
 
-/// Refuses a call from another cluster, and names this one where a program finds it.
+/// Refuses a call from another cluster, with this cluster's id in the metadata for
+/// [`foreign_cluster`].
 fn foreign(own: &str, theirs: &str) -> Status {
     let mut status = Status::failed_precondition(format!(
         "this node belongs to cluster {own}, the call is for cluster {theirs}"
@@ -120,7 +122,7 @@ pub(crate) fn address<T>(identity: &Identity, to: u64, message: T) -> Result<Req
     Ok(request)
 }
 
-/// The node that a call says it is from. Whether it may be believed is for [`Admission`].
+/// Returns the node id that a call claims. [`Admission`] decides whether the claim is believed.
 pub(crate) fn caller(metadata: &MetadataMap) -> Option<u64> {
     let text = metadata.get(FROM)?.to_str().ok()?;
     u64::from_str_radix(text, 16).ok()
@@ -191,12 +193,17 @@ impl Admission {
 
 impl Interceptor for Admission {
     fn call(&mut self, request: Request<()>) -> Result<Request<()>, Status> {
-        // What comes this way is Raft's: a node that is out of service neither votes nor follows.
+        // Only Raft's calls pass this interceptor, and a damaged node must neither vote nor follow.
         if let Some(reason) = self.health.detail(AlarmCode::Damaged) {
             return Err(Status::unavailable(format!("this node is out of service: {reason}")));
         }
         self.check(request.metadata()).map(|_| request)
     }
+}
+
+/// Returns the refusal of a node that is out of service.
+pub(crate) fn out_of_service(reason: &str) -> Status {
+    Status::unavailable(format!("this node is out of service: {reason}"))
 }
 
 #[cfg(test)]
@@ -207,7 +214,7 @@ mod tests {
 
     use super::{Admission, Notice, Retired, address, foreign_cluster, reached_node, removed_node};
     use crate::health::Health;
-    use crate::node::identity::Identity;
+    use crate::identity::Identity;
 
     #[test]
     fn call_for_this_node_of_this_cluster_is_admitted_and_no_other() {

@@ -1,12 +1,13 @@
-//! What is committed is told with the next entries, if some follow soon.
+//! Delays a new commit index briefly, so that the index can travel with the next entries.
 //!
 //! ```text
 //!  openraft:  entries 1-9 │ committed 9 │ entries 10-12 │ committed 12 │
 //!  sent:      entries 1-9 ──────────────► entries 10-12, committed 9 ──► (2 ms) committed 12
 //! ```
 //!
-//! Under writes that is half of all messages between the nodes, and each wakes half a dozen threads. Nobody waits
-//! for it but who reads on a follower: where one asks this leader, what it needs goes at once.
+//! Under writes that is half of all messages between the nodes, and each wakes half a dozen
+//! threads. Only reads on followers wait for such a message, so a commit that a read needs is sent
+//! at once.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -28,15 +29,16 @@ const HOLD: Duration = Duration::from_millis(2);
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
-/// What other nodes know to be committed, and need to know.
+/// The commit index that was sent to followers, and the index that their reads wait for.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Told(Arc<Positions>);
 
 #[derive(Debug, Default)]
 struct Positions {
-    /// The newest log index that this node has told another to be committed: what others may have applied.
+    /// The highest commit index sent to any follower, which bounds the index that followers can
+    /// have applied.
     told: AtomicU64,
-    /// Up to here it is told at once.
+    /// Commits up to this index are sent without delay.
     needed: AtomicU64,
     more_needed: Arc<Notify>,
 }
@@ -46,12 +48,12 @@ impl Told {
         self.0.told.load(Ordering::SeqCst)
     }
 
-    /// Notes what a request says, before it leaves.
+    /// Notes a request's commit index before the request is sent.
     pub(super) fn note(&self, request: &Append) {
         self.0.told.fetch_max(committed(request), Ordering::SeqCst);
     }
 
-    /// Has whatever is committed up to `index` told at once: another node waits for it.
+    /// Sends commits up to `index` without the usual delay, because a follower is waiting.
     pub(crate) fn need(&self, index: u64) {
         self.0.needed.fetch_max(index, Ordering::SeqCst);
         self.0.more_needed.notify_waiters();
@@ -66,12 +68,13 @@ fn committed(request: &Append) -> u64 {
     request.leader_commit.as_ref().map_or(0, |committed| committed.index)
 }
 
-/// Requests of one append stream, without those that the next one makes superfluous.
+/// The requests of one append stream, without empty appends that the next request makes
+/// superfluous.
 pub(super) struct WithEntries<S: Stream> {
     requests: Fuse<S>,
     told: Told,
     held: Option<Held>,
-    /// Armed once for many that are held: most are gone before it ends.
+    /// One timer serves many held requests, most of which are superseded before their deadline.
     timer: Pin<Box<Sleep>>,
 }
 
@@ -89,11 +92,12 @@ impl<S: Stream> WithEntries<S> {
 
     fn hold(&mut self, request: Append) {
         match &mut self.held {
-            // It waits no longer than the first one would have.
+            // The newer request keeps the deadline of the request that it replaces.
             Some(held) => held.request = request,
             None => {
                 let until = Instant::now() + HOLD;
-                // From here on nothing that is needed is missed.
+                // The subscription precedes the check in `poll_release`, so no call of `Told::need`
+                // is missed.
                 let needed = Box::pin(self.told.0.more_needed.clone().notified_owned());
                 self.held = Some(Held { request, until, needed });
                 if self.timer.is_elapsed() {
@@ -103,7 +107,7 @@ impl<S: Stream> WithEntries<S> {
         }
     }
 
-    /// Whether what is held goes now.
+    /// Resolves when the held request must be sent.
     fn poll_release(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let Some(held) = &mut self.held else { return Poll::Pending };
         while held.needed.as_mut().poll(context).is_ready() {
@@ -134,11 +138,11 @@ impl<S: Stream<Item = Append> + Unpin> Stream for WithEntries<S> {
             match this.requests.poll_next_unpin(context) {
                 Poll::Ready(Some(request)) if request.entries.is_empty() => this.hold(request),
                 Poll::Ready(Some(request)) => {
-                    // It says what is committed too, and no less.
+                    // This request carries a commit index at least as high as the held request's.
                     this.held = None;
                     return Poll::Ready(Some(request));
                 }
-                // openraft waits for the answer to what it asked last.
+                // openraft waits for the answer to its last request.
                 Poll::Ready(None) => {
                     return Poll::Ready(this.held.take().map(|held| held.request));
                 }
@@ -205,7 +209,7 @@ mod tests {
         let begun = Instant::now();
         let (next, ()) = tokio::join!(sent.next(), async { told.need(7) });
         assert_eq!((committed(&next.unwrap()), begun.elapsed()), (7, Duration::ZERO));
-        // It may be asked for before it comes, and what is newer still waits.
+        // An index may be needed before its request comes; newer requests still wait.
         told.need(8);
         requests.send(request(0, 8)).await.unwrap();
         assert_eq!((committed(&sent.next().await.unwrap()), begun.elapsed()), (8, Duration::ZERO));
@@ -216,7 +220,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_last_request_of_a_stream_is_never_held() {
-        // As openraft's, it may not be asked again once it has ended.
+        // Like openraft's stream, this one must not be polled after its end.
         let once =
             futures_util::stream::unfold(
                 Some(request(0, 5)),

@@ -12,11 +12,11 @@ use tokio_rustls::TlsStream;
 #[cfg(test)]
 pub(crate) use crate::simulation::net::{TcpListener, TcpStream, lookup_host};
 
-/// A connection.
+/// A connection between two nodes.
 pub(crate) enum PeerStream {
     /// On loopback, where there are no certificates.
     Plain(TcpStream),
-    /// Everywhere else.
+    /// Encrypted and authenticated by mutual TLS.
     Tls(Box<TlsStream<TcpStream>>),
 }
 

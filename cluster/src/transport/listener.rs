@@ -1,4 +1,5 @@
-//! The peer listener: binds early, serves late, and can be cut like a cable.
+//! The peer listener. Its port is bound before consensus starts, and all its connections are cut
+//! when the node stops.
 
 use std::future::Future;
 use std::io;
@@ -40,7 +41,7 @@ pub(crate) async fn bind(address: &str, tls: bool) -> Result<TcpListener, StartE
     TcpListener::bind(found.as_slice()).await.map_err(failed)
 }
 
-/// Connections as they come, handshakes done, until `cut` is cancelled.
+/// Streams the accepted connections after their TLS handshakes, until `cut` is cancelled.
 pub(crate) fn connections(
     listener: TcpListener,
     certificates: Option<Arc<PeerCertificates>>,
@@ -57,7 +58,7 @@ pub(crate) fn connections(
     ReceiverStream::new(waiting).map(Ok)
 }
 
-/// Accepts until nobody takes connections any more. A handshake never holds up another one.
+/// Accepts connections until the receiver is dropped. Handshakes run concurrently.
 async fn accept(
     listener: TcpListener,
     certificates: Option<Arc<PeerCertificates>>,
@@ -97,7 +98,7 @@ async fn accept(
     }
 }
 
-/// A connection that ends when the node does, whatever the other side and open streams think.
+/// A connection whose reads fail once the node stops, even while streams are open.
 pub(crate) struct PeerConnection {
     stream: PeerStream,
     from: SocketAddr,
@@ -108,7 +109,7 @@ impl Connected for PeerConnection {
     type ConnectInfo = TcpConnectInfo;
 
     fn connect_info(&self) -> Self::ConnectInfo {
-        // Of TLS, if there is any, tonic knows nothing: this is what its requests are asked for.
+        // tonic takes a request's `remote_addr` from this type. TLS is handled below tonic.
         TcpConnectInfo { local_addr: None, remote_addr: Some(self.from) }
     }
 }

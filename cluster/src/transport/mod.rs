@@ -5,24 +5,20 @@
 //!  forward ───┘             urgent   heartbeats, votes, transfer             │ admission: cluster id,
 //!  read ──────┘             log      append streams                         │ from, to
 //!                           snapshot snapshots                              ▼
-//!                           requests proposals, read index, status   raft_service, cluster_service
+//!                           requests proposals, read index, status     node::serve
 //! ```
 //!
 //! Each kind of traffic has a connection of its own, so that a heartbeat never waits behind a
-//! snapshot. Every call names the cluster and both nodes; a node of another cluster, or one that took
-//! over an address, is refused before its message counts for anything.
+//! snapshot. Every call names the cluster and both nodes; a node of another cluster, or a node that
+//! took over an address, is refused before its message counts for anything.
 
 pub(crate) mod admission;
-pub(crate) mod cluster_service;
 pub(crate) mod commits;
 pub(crate) mod connection;
 pub(crate) mod listener;
 pub(crate) mod network;
 pub(crate) mod peers;
 pub(crate) mod promises;
-pub(crate) mod proposals;
-pub(crate) mod questions;
-pub(crate) mod raft_service;
 pub(crate) mod snapshot;
 pub(crate) mod tls;
 pub(crate) mod token;

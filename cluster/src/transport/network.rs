@@ -1,4 +1,4 @@
-//! What openraft sends with: one client per node and kind of traffic.
+//! openraft's network: one client for each node and kind of traffic.
 
 use std::future::{Future, ready};
 use std::sync::Arc;
@@ -40,13 +40,13 @@ const REOPEN_PAUSE: Duration = Duration::from_millis(50);
 ///
 /// Longer than a slow disk needs; a dead connection is noticed sooner, by its keep-alive.
 const APPEND_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often an append stream checks that.
+/// How often an append stream checks for an overdue answer.
 const APPEND_ANSWER_CHECK: Duration = Duration::from_secs(1);
 
 type StreamAppendStream<'s> =
     BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
-/// Makes clients.
+/// Makes the clients through which openraft calls other nodes.
 pub(crate) struct Network {
     peers: Arc<Peers>,
     told: Told,
@@ -58,12 +58,12 @@ impl Network {
         Self { peers, told: Told::default(), promises: Promises::default() }
     }
 
-    /// What its clients will have told the other nodes.
+    /// Returns the shared record of the commit index that the clients send.
     pub(crate) fn told(&self) -> Told {
         self.told.clone()
     }
 
-    /// What the other nodes will have promised to its clients.
+    /// Returns the shared record of the votes and acknowledgements that the clients receive.
     pub(crate) fn promises(&self) -> Promises {
         self.promises.clone()
     }
@@ -95,8 +95,8 @@ pub(crate) struct PeerClient {
     told: Told,
     follower: Arc<Follower>,
     node_id: u64,
-    /// Where the node was when openraft made this client. It keeps the client while the node moves, so
-    /// each call looks for the newest address.
+    /// The node's address when this client was made. openraft keeps the client when the node moves,
+    /// so each call looks up the newest address.
     address: String,
     /// Heartbeats are streams of one message to openraft; they go as single calls, which are cheaper.
     heartbeats: bool,
@@ -200,8 +200,9 @@ impl NetStreamAppend<TypeConfig> for PeerClient {
     {
         Box::pin(async move {
             if !self.heartbeats {
-                // openraft pauses when it is asked for a request, which happens once the stream is open.
-                // A node that refuses connections would be tried without end.
+                // openraft backs off only when polled for a request, which needs an open stream.
+                // Without this pause, a node that refuses connections would be retried in a busy
+                // loop.
                 if self.refused {
                     tokio::time::sleep(REOPEN_PAUSE).await;
                 }
@@ -277,7 +278,7 @@ impl NetTransferLeader<TypeConfig> for PeerClient {
         if answer.accepted {
             return Ok(Ok(()));
         }
-        // openraft only logs it; the next election settles it either way.
+        // openraft only logs this error. The next election settles the leadership.
         Err(RPCError::Network(NetworkError::from_string(answer.reason)))
     }
 }
@@ -334,7 +335,8 @@ fn describe(peer: &Peer, status: &Status) -> String {
     format!("node {:016x}: {:?}: {}", peer.node_id(), status.code(), status.message())
 }
 
-/// Every failure makes openraft wait before it tries again: none is cured by haste.
+/// Reports any failure as unreachable, which makes openraft back off. An immediate retry would not
+/// help.
 fn unreachable(peer: &Peer, status: &Status) -> RPCError<TypeConfig> {
     peer.note_refusal(status);
     RPCError::Unreachable(Unreachable::from_string(describe(peer, status)))
@@ -349,7 +351,7 @@ mod tests {
     use openraft::network::{NetStreamAppend, RPCOption};
 
     use super::{Network, REOPEN_PAUSE};
-    use crate::node::identity::Identity;
+    use crate::identity::Identity;
     use crate::raft::Member;
     use crate::transport::peers::Peers;
 

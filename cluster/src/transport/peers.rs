@@ -14,13 +14,13 @@ use tonic::{Request, Status};
 use super::connection::{PeerStream, TcpStream};
 use super::tls::PeerCertificates;
 use super::{MESSAGE_BYTES_MAX, admission};
-use crate::node::identity::Identity;
+use crate::identity::Identity;
 
 /// How long a connection may take to open; then the call fails as unreachable.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A quiet connection is asked for a sign of life this often.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
-/// A connection that gives none for this long is closed, and its calls fail.
+/// A connection whose keep-alive ping is unanswered for this long is closed, and its calls fail.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// HTTP/2 window: bytes under way that the receiver hasn't taken yet.
 const WINDOW_BYTES: u32 = 4 << 20;
@@ -28,11 +28,11 @@ const WINDOW_BYTES: u32 = 4 << 20;
 /// A kind of traffic with a connection of its own.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Lane {
-    /// Heartbeats, votes and leadership transfer: small, and late is too late.
+    /// Heartbeats, votes and leadership transfers, which are small and must not be delayed.
     Urgent,
-    /// Append streams.
+    /// Append streams, which replicate the log.
     Log,
-    /// Snapshots.
+    /// Snapshot transfers, whose bulk must not delay other calls.
     Snapshot,
     /// Forwarded proposals, read index, status.
     Requests,
@@ -75,7 +75,7 @@ impl Peers {
         }
     }
 
-    /// The channels to a node at the newest address that anybody named; at `address` where nobody did.
+    /// Returns the channels to a node's newest known address, which defaults to `address`.
     ///
     /// A client that openraft holds for long finds the node by this after its address has changed.
     pub(crate) fn current(&self, node_id: u64, address: &str) -> Arc<Peer> {
@@ -88,7 +88,7 @@ impl Peers {
     /// A channel to an address whose node isn't known yet.
     ///
     /// # Errors
-    /// The address is no address.
+    /// The address is not a valid `host:port`.
     pub(crate) fn stranger(&self, address: &str) -> Result<ClusterClient<Channel>, String> {
         channel(address, self.certificates.clone()).map(cluster_client)
     }
@@ -109,7 +109,7 @@ impl Peer {
         self.node_id
     }
 
-    /// Says now and then where a node of another cluster answers in this one's place.
+    /// Logs a rate-limited warning if a node of another cluster answers at this peer's address.
     pub(crate) fn note_refusal(&self, status: &Status) {
         if let Some(theirs) = admission::foreign_cluster(status)
             && self.foreign.due()
@@ -128,10 +128,10 @@ impl Peer {
         }
     }
 
-    /// Addresses a message to this node.
+    /// Addresses a message to this peer.
     ///
     /// # Errors
-    /// The own node belongs to no cluster yet.
+    /// The local node belongs to no cluster yet.
     pub(crate) fn request<T>(&self, message: T) -> Result<Request<T>, Status> {
         admission::address(&self.identity, self.node_id, message)
     }
@@ -139,7 +139,7 @@ impl Peer {
     /// A client of the node's Raft service.
     ///
     /// # Errors
-    /// The member's address is no address.
+    /// The member's address is not a valid `host:port`.
     pub(crate) fn raft(&self, lane: Lane) -> Result<RaftClient<Channel>, Status> {
         Ok(RaftClient::new(self.channel(lane)?)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -149,15 +149,15 @@ impl Peer {
     /// A client of the node's Cluster service.
     ///
     /// # Errors
-    /// The member's address is no address.
+    /// The member's address is not a valid `host:port`.
     pub(crate) fn cluster(&self) -> Result<ClusterClient<Channel>, Status> {
         self.channel(Lane::Requests).map(cluster_client)
     }
 
-    /// Checks that somebody listens at the node's address.
+    /// Checks that the node's address accepts connections.
     ///
     /// # Errors
-    /// Nobody does.
+    /// The connection or its TLS handshake failed.
     pub(crate) async fn answers(&self) -> Result<(), Status> {
         let connected = connect(&self.address, self.certificates.clone()).await;
         connected.map(drop).map_err(|error| Status::unavailable(error.to_string()))
@@ -183,7 +183,7 @@ fn cluster_client(channel: Channel) -> ClusterClient<Channel> {
 /// A channel that resolves its address again at each connect, so that a node may move, and uses the
 /// certificates that are current then.
 fn channel(address: &str, certificates: Option<Arc<PeerCertificates>>) -> Result<Channel, String> {
-    // TLS, where there is any, is spoken below the channel, which therefore knows of none.
+    // The scheme is always `http`, because the connector handles TLS below the channel.
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| {
             format!("could not use the peer address '{address}': {error}; it must be host:port")
@@ -201,7 +201,8 @@ fn channel(address: &str, certificates: Option<Arc<PeerCertificates>>) -> Result
     Ok(endpoint.connect_with_connector_lazy(connector))
 }
 
-/// Connects to a node, whose certificate is for the name that led to the address, else for the address.
+/// Connects to a node. Its certificate must match the DNS name by which the node was discovered, or
+/// else the host of `address`.
 pub(super) async fn connect(
     address: &str,
     certificates: Option<Arc<PeerCertificates>>,

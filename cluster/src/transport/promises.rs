@@ -1,8 +1,9 @@
-//! What the other nodes have promised to this one: votes that they gave, and entries that they called durable.
+//! Tracks the other nodes' promises: their votes, and the entries that they acknowledged as
+//! durable.
 //!
-//! Consensus rests on it that nobody forgets a promise. A disk that is set back in time (an old copy of the data
-//! directory, a restored virtual machine) forgets, and everything on that disk says that all is well. So whoever was
-//! promised something remembers it for the node that promised.
+//! Consensus assumes that no node forgets a promise. A disk that is set back in time (an old copy
+//! of the data directory, a restored virtual machine) forgets, and nothing on that disk shows the
+//! loss. So the node that received a promise remembers it too.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,25 +14,8 @@ use peat_gateway_proto::stored as proto;
 use tonic::Status;
 
 use super::admission::Notice;
-use crate::raft::{LogId, TypeConfig, Vote};
+use crate::raft::{Promise, TypeConfig, Vote};
 use crate::wire::stored::{log_id_from_stored, log_id_to_stored};
-
-/// Where a node's disk stands, or stood when it promised something.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Promise {
-    /// The term of the node's vote.
-    pub(crate) term: u64,
-    /// The last entry of its log; `None` where only the vote is known.
-    pub(crate) acknowledged: Option<LogId>,
-}
-
-impl Promise {
-    /// Whether a node that stands at `now` has forgotten this promise. The log may be shorter in a later term: its
-    /// leader had entries removed that were never committed.
-    pub(crate) fn is_forgotten(&self, now: &Promise) -> bool {
-        now.term < self.term || now.term == self.term && now.acknowledged < self.acknowledged
-    }
-}
 
 /// The newest promise of each node, shared by all connections.
 #[derive(Clone, Default)]
@@ -40,12 +24,12 @@ pub(crate) struct Promises(Arc<Mutex<Known>>);
 #[derive(Default)]
 struct Known {
     of: BTreeMap<u64, Promise>,
-    /// Something is new since the last [`Promises::take_new`].
+    /// Whether a promise has changed since the last [`Promises::take_new`].
     is_new: bool,
 }
 
 impl Promises {
-    /// Takes what an earlier start of this node was promised.
+    /// Loads the promises that this node stored before its restart.
     pub(crate) fn load(&self, stored: Vec<proto::Promise>) {
         for promise in stored {
             let acknowledged = promise.acknowledged.as_ref().map(log_id_from_stored);
@@ -53,7 +37,7 @@ impl Promises {
         }
     }
 
-    /// Notes a promise; an older one than what is known changes nothing.
+    /// Notes a promise, unless a newer promise is known.
     pub(super) fn note(&self, node: u64, promise: Promise) {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let before = known.of.entry(node).or_default();
@@ -64,8 +48,8 @@ impl Promises {
         known.is_new = true;
     }
 
-    /// Notes that a node leads: it has given itself its vote.
-    pub(super) fn leads(&self, vote: &Vote) {
+    /// Notes that a node leads, and so has voted for itself.
+    pub(crate) fn leads(&self, vote: &Vote) {
         let promise = Promise { term: vote.leader_id.term, acknowledged: None };
         self.note(vote.leader_id.voted_for, promise);
     }
@@ -75,13 +59,13 @@ impl Promises {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).of.get(&node).copied()
     }
 
-    /// All promises.
+    /// Returns each node's newest promise, in the stored form.
     pub(crate) fn all(&self) -> Vec<proto::Promise> {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         known.of.iter().map(|(node, promise)| promise_to_stored(*node, promise)).collect()
     }
 
-    /// All promises, where one is new since they were taken last.
+    /// Returns all promises, if any has changed since the last call.
     pub(crate) fn take_new(&self) -> Option<Vec<proto::Promise>> {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_new = std::mem::take(&mut known.is_new);
@@ -99,7 +83,7 @@ pub(crate) fn promise_to_stored(node_id: u64, promise: &Promise) -> proto::Promi
     }
 }
 
-/// What one follower answers to this leader, held against what it said before.
+/// Checks one follower's answers against its earlier acknowledgements.
 pub(super) struct Follower {
     node_id: u64,
     /// The term of the last append that was sent.
@@ -123,11 +107,12 @@ impl Follower {
         self.promises.note(self.node_id, Promise { term, acknowledged: None });
     }
 
-    /// Notes what an answer promises.
+    /// Records the entries that an answer acknowledges, and checks a conflict against earlier
+    /// acknowledgements.
     ///
     /// # Errors
-    /// The follower lacks entries that it called durable in this term. Consensus must not hear of it: it takes that for
-    /// a fault of its own and ends.
+    /// The follower lacks entries that it called durable in this term. openraft must not see such
+    /// an answer, or it would end this node.
     pub(super) fn check(&self, answer: &StreamAppendResult<TypeConfig>) -> Result<(), Status> {
         let term = self.term.load(Ordering::Relaxed);
         match answer {
@@ -199,7 +184,7 @@ mod tests {
         let next = Promises::default();
         next.load(taken);
         assert_eq!(next.of(7), promises.of(7));
-        // Who gives its vote in a new term may have to remove entries of the old one.
+        // A node that votes in a new term may have to remove entries of the old one.
         promises.note(7, promise(3, None));
         assert_eq!(promises.of(7), Some(promise(3, None)));
     }

@@ -1,7 +1,8 @@
 //! Snapshots between nodes: a start message, then the file in chunks.
 //!
-//! The receiver writes the file beside its own, checks all of it, loads its rows beside the state, and only then gives
-//! it to consensus. A transfer that breaks off leaves nothing behind and begins anew.
+//! The receiver writes a temporary file, verifies the file, and loads the rows beside the state.
+//! Only then does consensus get the snapshot. A transfer that breaks off leaves nothing behind and
+//! begins anew.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,14 +28,16 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// Sends a snapshot and waits until it is installed there, for as long as the other node's disk needs.
 ///
 /// # Errors
-/// The node can't be reached or refused it, the file can't be read, or none of it was taken for `stall`.
+/// The node can't be reached or refused the snapshot, the file can't be read, or the transfer made
+/// no progress for `stall`.
 pub(crate) async fn send(
     peer: &Peer,
     vote: &Vote,
     snapshot: SnapshotOf<TypeConfig, SnapshotData>,
     stall: Duration,
 ) -> Result<SnapshotResponse<TypeConfig>, Status> {
-    // A node that is gone would cost a file of the whole state at each try, and the log would be kept for it.
+    // Connect first. Otherwise each retry for a node that is down would write the whole state to a
+    // file and delay the log's purge.
     peer.answers().await?;
     let _kept_log = snapshot.snapshot.keep_log();
     let file = snapshot.snapshot.into_file().await;
@@ -60,7 +63,8 @@ pub(crate) async fn send(
             Ok(answer) => break answer.map(Response::into_inner)?,
             Err(_) => {
                 let now_bytes = sent_bytes.load(Ordering::Relaxed);
-                // A node that has all of it checks and loads it; if it is gone, the connection's keep-alive ends this.
+                // A receiver that has all bytes is busy loading them. If the receiver dies, the
+                // connection's keep-alive ends the wait.
                 if now_bytes == seen_bytes && now_bytes < all_bytes {
                     return Err(Status::deadline_exceeded("a snapshot transfer has stalled"));
                 }
@@ -72,7 +76,8 @@ pub(crate) async fn send(
     vote.map(SnapshotResponse::new).map_err(|error| Status::internal(error.to_string()))
 }
 
-/// The file in chunks. A file that can't be read ends them early; the receiver then refuses it.
+/// Streams the file in chunks. A read error ends the stream early, and the receiver refuses the
+/// short file.
 fn chunks(
     file: SnapshotFile,
     sent_bytes: Arc<AtomicU64>,
@@ -99,7 +104,7 @@ fn chunks(
 /// Receives a snapshot and gives it to consensus.
 ///
 /// # Errors
-/// It is damaged, incomplete or not of this cluster: the state is as before.
+/// The snapshot is damaged, incomplete or not of this cluster: the state is as before.
 pub(crate) async fn receive(
     raft: &openraft::Raft<TypeConfig, Machine>,
     store: &Store,

@@ -5,8 +5,9 @@
 //!                └── refused: the ones in use stay                          (accepted or opened)
 //! ```
 //!
-//! A node presents one certificate as a server and as a client, and believes who the authorities in the
-//! file have signed. Connections that are open stay open: their handshake is over.
+//! A node presents one certificate as a server and as a client, and trusts the certificates that
+//! the file's authorities have signed. Connections that are open stay open: their handshake is
+//! over.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,20 +31,22 @@ use crate::pem::{certificates, key_owner_first, private_key, read, validity};
 
 /// How long a peer may take for its TLS handshake; then the connection is closed.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
-/// What peers speak inside TLS: HTTP/2, as gRPC.
+/// The ALPN id of HTTP/2, which gRPC needs.
 const PROTOCOL: &[u8] = b"h2";
 
 /// The certificates in use.
 pub(crate) struct PeerCertificates {
     files: PeerTls,
-    /// The host under which the others reach this node; its certificate must be for it.
+    /// The host under which other nodes reach this node. The node's certificate must name this
+    /// host.
     own_host: Option<ServerName<'static>>,
     current: RwLock<Arc<Loaded>>,
-    /// Names that led to addresses, both `host:port`: a node that is found by a name has a certificate for it.
+    /// Maps each discovered address to its DNS name, both as `host:port`. A discovered node's
+    /// certificate may carry only the name.
     names: Mutex<BTreeMap<String, String>>,
 }
 
-/// One reading of the files.
+/// The TLS configurations built from one version of the files.
 struct Loaded {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
@@ -52,10 +55,12 @@ struct Loaded {
     content: Hash,
 }
 
-/// Reads the files as the start of a node does, and uses nothing. Blocks on the disk.
+/// Validates the peer certificate files without starting a node. `own_address` is the `host:port`
+/// at which other nodes reach this node. Blocks on the disk.
 ///
 /// # Errors
-/// A node would refuse to start with them.
+/// A file can't be read or parsed, or the key doesn't match the certificate. A node would refuse to
+/// start.
 pub fn check(files: &PeerTls, own_address: &str) -> Result<(), String> {
     PeerCertificates::load(files, own_address).map(drop)
 }
@@ -82,7 +87,8 @@ impl PeerCertificates {
     /// Reads the files again; `false` where they are the same. Blocks on the disk.
     ///
     /// # Errors
-    /// They can't be used, or other nodes would refuse them. The ones in use stay.
+    /// The new certificates can't be used, or other nodes would refuse them. The old certificates
+    /// stay in use.
     pub(crate) fn reload(&self) -> Result<bool, String> {
         let contents = Contents::read(&self.files)?;
         if contents.hash() == self.current().content {
@@ -94,7 +100,7 @@ impl PeerCertificates {
         Ok(true)
     }
 
-    /// Notes by which names nodes were found that aren't known yet, instead of those that were noted before.
+    /// Replaces the table of DNS names by which not yet known nodes were found.
     pub(crate) fn found_by(&self, names: BTreeMap<String, String>) {
         *self.names.lock().unwrap_or_else(PoisonError::into_inner) = names;
     }
@@ -109,7 +115,8 @@ impl PeerCertificates {
         self.current().expires
     }
 
-    /// Lets a peer in that an authority has signed.
+    /// Runs the server's side of the handshake. The peer must present a certificate from a trusted
+    /// authority.
     ///
     /// # Errors
     /// The handshake failed or took too long.
@@ -174,7 +181,8 @@ impl Contents {
         hasher.finalize()
     }
 
-    /// Makes both sides' configurations, and what checks them as another node would.
+    /// Builds the client and server configurations, and a checker that verifies certificates as a
+    /// peer would.
     fn load(&self, files: &PeerTls) -> Result<(Loaded, Checker), String> {
         let wrong =
             |path: &Path, reason: &dyn std::fmt::Display| format!("{}: {reason}", path.display());

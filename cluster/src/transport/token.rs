@@ -7,12 +7,12 @@ use blake3::Hash;
 /// Binds the derived key to this use; never changes.
 const KEY_CONTEXT: &str = "peat-gateway 2026-11 cluster token";
 
-/// A key derived from the cluster token. Clones share it: a replacement counts for all of them.
+/// A key derived from the cluster token. A replacement affects all clones.
 #[derive(Clone)]
 pub(crate) struct TokenKey(Arc<RwLock<[u8; 32]>>);
 
 impl TokenKey {
-    /// Derives the key; all tokens are good, the empty one too, if all nodes have the same.
+    /// Derives the key. Any token works, even an empty one, provided that all nodes share it.
     pub(crate) fn new(token: &str) -> Self {
         Self(Arc::new(RwLock::new(derive(token))))
     }
@@ -24,17 +24,17 @@ impl TokenKey {
         std::mem::replace(&mut *key, new) != new
     }
 
-    /// Proves a question: "who are you?".
+    /// Authenticates a request for a node's identity.
     pub(crate) fn identify(&self, challenge: &[u8]) -> Hash {
         self.proof(b"identify", &[challenge])
     }
 
-    /// Proves the answer to that question.
+    /// Authenticates the answer to a request for a node's identity.
     pub(crate) fn identified(&self, challenge: &[u8], node_id: u64) -> Hash {
         self.proof(b"identified", &[challenge, &node_id.to_be_bytes()])
     }
 
-    /// Proves a request to join a cluster.
+    /// Authenticates a request that a node store a cluster id.
     pub(crate) fn adopt(&self, cluster_id: &[u8], node_id: u64) -> Hash {
         self.proof(b"adopt", &[cluster_id, &node_id.to_be_bytes()])
     }

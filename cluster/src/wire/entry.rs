@@ -42,18 +42,18 @@ pub(crate) enum InvalidEntry {
     /// The bytes end too early.
     #[error("a log entry has at least {needed} bytes, not {found}")]
     Short {
-        /// How many there are.
+        /// The number of bytes given.
         found: usize,
-        /// How many are needed.
+        /// The least number of bytes needed.
         needed: usize,
     },
     /// The checksum doesn't match: the bytes are damaged.
     #[error("the log entry's checksum is wrong: the bytes are damaged")]
     Checksum,
-    /// A newer version wrote it.
+    /// The entry has a format version that only a newer build writes.
     #[error("could not read version {0} of a log entry: a newer version of peat-gateway wrote it")]
     Version(u8),
-    /// A newer version wrote it.
+    /// The entry is of a kind that only a newer build writes.
     #[error("could not read kind {0} of a log entry: a newer version of peat-gateway wrote it")]
     Kind(u8),
     /// The payload is not what its kind says.
@@ -80,7 +80,7 @@ pub(crate) fn encode(entry: &Entry) -> Bytes {
     bytes.into()
 }
 
-/// Encodes an entry behind what is in a buffer.
+/// Appends an encoded entry to a buffer.
 pub(crate) fn encode_to(entry: &Entry, bytes: &mut Vec<u8>) {
     let begin = bytes.len();
     bytes.put_u8(VERSION);
@@ -233,7 +233,7 @@ mod tests {
             }
             let checksum = crc32c::crc32c(&body);
             body.extend_from_slice(&checksum.to_be_bytes());
-            // Either answer is right; what counts is that there is one.
+            // Decoding may succeed or fail, but must not panic.
             if let Ok(entry) = decode(&body.into()) {
                 assert_eq!(decode(&encode(&entry)).unwrap(), entry);
             }

@@ -7,3 +7,4 @@
 pub(crate) mod entry;
 pub(crate) mod rpc;
 pub(crate) mod stored;
+pub(crate) mod versions;

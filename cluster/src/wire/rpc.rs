@@ -71,7 +71,7 @@ pub(crate) fn append_result_to_wire(
 /// Decodes the answer to an append.
 ///
 /// # Errors
-/// It says nothing that this build knows.
+/// The response has no result that this build knows.
 pub(crate) fn append_result_from_wire(
     response: &proto::AppendResponse,
 ) -> Result<StreamAppendResult<TypeConfig>, InvalidMessage> {
@@ -133,7 +133,7 @@ pub(crate) fn vote_response_from_wire(
     Ok(VoteResponse::new(vote, last_log, response.granted))
 }
 
-/// Encodes a leader's word that another node shall lead.
+/// Encodes a request to transfer leadership.
 pub(crate) fn transfer_to_wire(
     request: &TransferLeaderRequest<TypeConfig>,
 ) -> proto::TransferLeaderRequest {
@@ -144,7 +144,7 @@ pub(crate) fn transfer_to_wire(
     }
 }
 
-/// Decodes a leader's word that another node shall lead.
+/// Decodes a request to transfer leadership.
 ///
 /// # Errors
 /// The leader's vote is missing.
@@ -159,7 +159,7 @@ pub(crate) fn transfer_from_wire(
 /// Decodes a vote that every message of its kind has.
 ///
 /// # Errors
-/// It is missing.
+/// The message has no vote.
 pub(crate) fn required_vote(vote: Option<&StoredVote>) -> Result<Vote, InvalidMessage> {
     vote.map(vote_from_stored).ok_or_else(|| missing("the vote"))
 }

@@ -30,7 +30,7 @@ pub(crate) fn log_id_to_stored(id: &LogId) -> proto::LogId {
     proto::LogId { term: id.leader_id.term, index: id.index }
 }
 
-/// Decodes a log position; every message is one.
+/// Decodes a log position. Every message is valid.
 pub(crate) fn log_id_from_stored(id: &proto::LogId) -> LogId {
     log_id(id.term, id.index)
 }
@@ -44,7 +44,7 @@ pub(crate) fn vote_to_stored(vote: &Vote) -> proto::Vote {
     }
 }
 
-/// Decodes a vote; every message is one.
+/// Decodes a vote. Every message is valid.
 pub(crate) fn vote_from_stored(vote: &proto::Vote) -> Vote {
     Vote {
         leader_id: LeaderId { term: vote.term, voted_for: vote.node_id },

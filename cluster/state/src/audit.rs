@@ -5,18 +5,18 @@
 //!                                hash     = SHA-256(previous ‖ CBOR of the entry's other fields)
 //! ```
 //!
-//! Nobody can change, remove or insert an entry without changing all hashes after it;
-//! [`crate::query::verify_audit`] walks a chain, and an exported head proves all before it.
+//! Changing, removing or inserting an entry changes all later hashes.
+//! [`crate::query::verify_audit`] walks a chain, and an exported head proves all earlier entries.
 
 use minicbor::Encode;
 
 use crate::codec;
 use crate::command::Actor;
 use crate::hash::sha256;
-use crate::ids::Hash32;
-use crate::record::{AuditAction, AuditEntry};
+use crate::ids::{Hash32, OrgId};
+use crate::record::{AuditAction, AuditDetail, AuditEntry, SinkKind};
 
-/// What an entry's hash covers, apart from the previous hash: the same fields under the same numbers.
+/// What an entry's hash covers, apart from the previous hash.
 #[derive(Encode)]
 struct Covered<'e> {
     #[n(0)]
@@ -35,6 +35,9 @@ struct Covered<'e> {
     result: &'e str,
     #[n(7)]
     count: u32,
+    /// An absent last field is not encoded, so entries without details keep their hashes.
+    #[n(8)]
+    details: Option<&'e [AuditDetail]>,
 }
 
 /// Returns the hash that an entry must carry; its own `hash` field isn't looked at.
@@ -48,6 +51,35 @@ pub fn entry_hash(entry: &AuditEntry) -> Hash32 {
         target: &entry.target,
         result: &entry.result,
         count: entry.count,
+        details: entry.details.as_deref(),
     });
     sha256([&entry.previous.0, &covered[..]])
+}
+
+/// The name of the cluster's chain. No organisation can have this id.
+pub const CLUSTER_CHAIN: &str = "cluster";
+
+/// Returns the name under which a chain is exported and signed.
+pub fn chain_name(chain: Option<&OrgId>) -> &str {
+    chain.map_or(CLUSTER_CHAIN, OrgId::as_str)
+}
+
+/// Returns the target of entries that are about a chain itself.
+pub fn chain_target(chain: Option<&OrgId>) -> String {
+    format!("audit/{}", chain_name(chain))
+}
+
+/// Returns how an entry names the destination of a sink. The queries of URLs are left out: some endpoints take their key
+/// there, and entries are never deleted.
+pub fn destination(kind: &SinkKind) -> String {
+    let without_query = |text: &str| text.split('?').next().unwrap_or_default().to_owned();
+    let settings = match kind {
+        SinkKind::File { name } => name.clone(),
+        SinkKind::Webhook { url } => without_query(url),
+        SinkKind::Nats { url, subject_prefix } => format!("{subject_prefix} {url}"),
+        SinkKind::Described { settings, .. } => {
+            settings.split('"').map(without_query).collect::<Vec<_>>().join("\"")
+        }
+    };
+    format!("{} {}", kind.name(), settings.trim_end())
 }

@@ -1,14 +1,15 @@
 //! How records and keys become bytes.
 //!
 //! Records are CBOR arrays with fields in a fixed order (`minicbor` derive): the same value always
-//! gives the same bytes, a field is only ever appended, and a reader skips what it doesn't know.
-//! ADR 0002 says why not protobuf. Keys are built by [`Key`].
+//! gives the same bytes, a field is only ever appended, and a reader skips unknown fields. ADR 0002
+//! says why not protobuf. Keys are built by [`Key`].
 
 use std::cell::Cell;
 
 use minicbor::{Decode, Encode};
 
-/// Up to here, bytes are copied out of the thread's buffer; longer ones leave with it.
+/// An encoding up to this size is copied out of the thread's buffer. A longer encoding takes the
+/// buffer itself.
 const COPIED_BYTES_MAX: usize = 4 << 10;
 
 thread_local! {
@@ -50,7 +51,8 @@ pub fn decode<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, String> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Key(Vec<u8>);
 
-/// A text's end and a number, which is what most often follows one, and the byte that the store puts in front.
+/// Spare capacity for a text's terminator, the number that usually follows, and the store's prefix
+/// byte.
 const ROOM_AFTER_TEXT: usize = 11;
 
 impl Key {
@@ -133,6 +135,13 @@ pub fn take_text(key: &[u8]) -> Option<(String, &[u8])> {
             }
         }
     }
+}
+
+/// Returns the first `count` text components of a key, or the whole key where it has fewer.
+pub fn leading_texts(key: &[u8], count: usize) -> &[u8] {
+    let ends = key.windows(2).enumerate().filter(|(_, pair)| *pair == [0x00, 0x01]);
+    let end = std::iter::once(0).chain(ends.map(|(at, _)| at + 2)).nth(count);
+    end.and_then(|end| key.get(..end)).unwrap_or(key)
 }
 
 /// Returns the smallest key above every key that begins with `prefix`; empty means "no end".

@@ -1,8 +1,9 @@
 //! The state hash: an order-independent sum per key space.
 //!
 //! A row adds BLAKE3(key length ‖ key ‖ value) as a 256-bit number modulo 2²⁵⁶, where `key` is the
-//! full stored key; a removed row subtracts it. Equal rows give equal sums whatever the order and
-//! batching of the writes, so `apply` keeps the sums up to date and a scrub can recompute them.
+//! full stored key; removing the row subtracts that number. Equal rows give equal sums whatever the
+//! order and batching of the writes, so `apply` keeps the sums up to date and a scrub can recompute
+//! them.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +15,8 @@ use crate::space::Space;
 
 /// The spaces that count in the digest also without rows. Nothing is ever added here.
 ///
-/// Any other one counts once it has rows, so that builds which know it and builds which don't have the same hash of the
-/// same state while both are there.
+/// Any other space counts only once it has rows, so that old and new builds hash the same state
+/// alike during an upgrade.
 const ALWAYS_COUNTED: [u8; 21] = [
     0x01, 0x10, 0x11, 0x12, 0x13, 0x14, 0x15, 0x20, 0x21, 0x22, 0x30, 0x31, 0x40, 0x41, 0x50, 0x60,
     0x61, 0x62, 0x63, 0x64, 0x65,

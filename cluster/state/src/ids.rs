@@ -183,6 +183,50 @@ impl DocumentKey {
     }
 }
 
+/// The id of an identity provider, a role binding, an API token or a session, with the organisation that owns the record.
+///
+/// Written `acme:login`, or `login` for the platform's. The owner is part of the id, so a request is authorised before
+/// anything is looked up, and no answer tells which ids another organisation has.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+pub struct ScopedId {
+    /// The owner; `None` is the platform.
+    #[n(0)]
+    pub org: Option<OrgId>,
+    /// The id among the owner's records; same rules as [`OrgId`].
+    #[n(1)]
+    pub id: String,
+}
+
+impl ScopedId {
+    /// Checks an id and puts its owner in front.
+    ///
+    /// # Errors
+    /// Says which rule the id breaks.
+    pub fn new(org: Option<OrgId>, id: &str) -> Result<Self, InvalidId> {
+        check_name("the id", id).map(|()| Self { org, id: id.to_owned() })
+    }
+
+    /// Reads `ORG:ID` or `ID`.
+    ///
+    /// # Errors
+    /// Says which rule the text breaks.
+    pub fn parse(text: &str) -> Result<Self, InvalidId> {
+        match text.split_once(':') {
+            Some((org, id)) => Self::new(Some(OrgId::parse(org)?), id),
+            None => Self::new(None, text),
+        }
+    }
+}
+
+impl fmt::Display for ScopedId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.org {
+            Some(org) => write!(f, "{org}:{}", self.id),
+            None => f.write_str(&self.id),
+        }
+    }
+}
+
 /// A node's id: random, minted once per data directory, never used again for another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
@@ -196,7 +240,7 @@ impl fmt::Display for NodeId {
 
 /// The epoch of a leader: the log index of the `ClaimEpoch` entry that it committed first.
 ///
-/// Every command of leader work carries it; [`crate::apply()`] refuses an older one.
+/// Every command of leader work carries an epoch; [`crate::apply()`] refuses an outdated epoch.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode, Serialize,
 )]
@@ -239,7 +283,7 @@ bytes_32! {
 }
 
 impl PublicKey {
-    /// Reads what its `Display` shows; `None` if it is none.
+    /// Parses the 64 hex digits that `Display` writes; `None` for any other text.
     pub fn from_hex(text: &str) -> Option<Self> {
         let mut key = [0; 32];
         if text.len() != 2 * key.len() || !text.is_ascii() {

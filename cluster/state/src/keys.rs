@@ -9,9 +9,9 @@
 
 use crate::codec::{Key, take_text};
 use crate::ids::{
-    AppId, DocumentKey, Hash32, MeshNodeId, NodeId, OrgId, PublicKey, SinkId, TokenId,
+    AppId, DocumentKey, Hash32, MeshNodeId, NodeId, OrgId, PublicKey, ScopedId, SinkId, TokenId,
 };
-use crate::record::{ClusterKey, Due};
+use crate::record::{AuditMark, ClusterKey, Due, Grantee, RoleBinding};
 
 /// A half-open range of keys of one space: `start <= key < end`.
 pub type KeyRange = (Vec<u8>, Vec<u8>);
@@ -61,6 +61,31 @@ pub fn formation_of(key: &[u8]) -> Option<(OrgId, AppId)> {
     Some((OrgId::from_trusted(org), AppId::from_trusted(app)))
 }
 
+/// Returns the key of a provider and its secret, a role binding, an API token, a session or an approval.
+pub fn scoped(id: &ScopedId) -> Vec<u8> {
+    of_scoped(id).into_bytes()
+}
+
+/// Returns the range of an owner's records whose ids begin with `prefix`. The owner `None` is the platform.
+pub fn scoped_range(owner: Option<&OrgId>, prefix: &str) -> KeyRange {
+    of_owner(owner).fixed(prefix.as_bytes()).range()
+}
+
+/// Returns the key under which a binding is found by its grantee.
+pub fn grantee_role(binding: &RoleBinding) -> Vec<u8> {
+    of_grantee(&binding.grantee).text(&binding.id().to_string()).into_bytes()
+}
+
+/// Returns the range of a grantee's bindings.
+pub fn grantee_range(grantee: &Grantee) -> KeyRange {
+    of_grantee(grantee).range()
+}
+
+/// Returns the range of the bindings of all people and groups of a provider.
+pub fn grantees_range(provider: &ScopedId) -> KeyRange {
+    of_scoped(provider).range()
+}
+
 /// Returns the key of a mesh id.
 pub fn mesh_id(mesh_id: &str) -> Vec<u8> {
     mesh_id.as_bytes().to_vec()
@@ -91,7 +116,7 @@ pub fn certificate(org: &OrgId, app: &AppId, node: &MeshNodeId) -> Vec<u8> {
     of_formation(org, app).text(node.as_str()).into_bytes()
 }
 
-/// Returns the key of what is known of a subject's key: its node id, its revocation, its request.
+/// Returns the key of the rows about a device's public key: node id, revocation and request.
 pub fn subject(org: &OrgId, app: &AppId, subject: &PublicKey) -> Vec<u8> {
     of_formation(org, app).fixed(&subject.0).into_bytes()
 }
@@ -150,7 +175,8 @@ pub fn enrollment_due_range(org: &OrgId, app: &AppId, due: Due, from: u64, until
     (after(from), after(until))
 }
 
-/// Splits a key of [`crate::Space::EnrollmentDue`] into the time and what it is about; `None` if it is none.
+/// Splits a key of [`crate::Space::EnrollmentDue`] into the time and the subject; `None` for a
+/// malformed key.
 pub fn due_of(key: &[u8]) -> Option<(u64, String)> {
     let (_org, rest) = take_text(key)?;
     let (_app, rest) = take_text(rest)?;
@@ -186,7 +212,7 @@ pub fn idempotency_expiry(expires_at: u64, principal: &str, key: &str) -> Vec<u8
 
 /// Splits a key of [`crate::Space::IdempotencyExpiry`] into the time and the kept answer's key.
 ///
-/// `None` if it is none.
+/// `None` if the key is too short to hold a time.
 pub fn idempotency_of_expiry(key: &[u8]) -> Option<(u64, &[u8])> {
     let (time, answer) = key.split_first_chunk::<8>()?;
     Some((u64::from_be_bytes(*time), answer))
@@ -202,12 +228,46 @@ pub fn audit(chain: Option<&OrgId>, number: u64) -> Vec<u8> {
     of_chain(chain).number(number).into_bytes()
 }
 
+/// The record id to which the sealed secrets of the audit log are bound.
+pub const AUDIT_SECRET: &str = "audit";
+/// The component after the owner in the keys of [`AuditMark::Forwarded`].
+const FORWARDED: &str = "forwarded";
+
+/// Returns the key of a forwarding's credentials, and of the cluster's key for checkpoints.
+pub fn audit_secret(owner: Option<&OrgId>) -> Vec<u8> {
+    of_chain(owner).text(AUDIT_SECRET).into_bytes()
+}
+
+/// Returns the key of a mark.
+pub fn audit_mark(owner: Option<&OrgId>, mark: AuditMark<'_>) -> Vec<u8> {
+    let key = of_chain(owner);
+    match mark {
+        AuditMark::Checkpoint => key.text("checkpoint"),
+        AuditMark::Policy(app) => key.text("policy").text(app.as_str()),
+        AuditMark::Admission(app, node) => {
+            key.text("device").text(app.as_str()).text(node.as_str())
+        }
+        AuditMark::Forwarded(chain) => key.text(FORWARDED).fixed(&audit_head(chain)),
+    }
+    .into_bytes()
+}
+
+/// Returns the range of a forwarding's positions.
+pub fn forwarded_range(owner: Option<&OrgId>) -> KeyRange {
+    of_chain(owner).text(FORWARDED).range()
+}
+
+/// Returns the key of a job.
+pub fn job(owner: Option<&OrgId>, index: u64) -> Vec<u8> {
+    of_chain(owner).number(index).into_bytes()
+}
+
 /// Returns the key of the journal row whose last event has this sequence.
 pub fn journal(org: &OrgId, last_sequence: u64) -> Vec<u8> {
     of_organization(org).number(last_sequence).into_bytes()
 }
 
-/// Returns the last sequence of a journal row from its key; `None` if it is none.
+/// Returns the last sequence of a journal row from its key; `None` for any other key.
 pub fn journal_last_sequence(key: &[u8]) -> Option<u64> {
     key.split_last_chunk::<8>().map(|(_, last)| u64::from_be_bytes(*last))
 }
@@ -299,6 +359,18 @@ pub fn after(range: KeyRange, last: &[u8]) -> KeyRange {
     let mut start = last.to_vec();
     start.push(0);
     (start.max(range.0), range.1)
+}
+
+fn of_owner(owner: Option<&OrgId>) -> Key {
+    Key::new().text(owner.map_or("", OrgId::as_str))
+}
+
+fn of_scoped(id: &ScopedId) -> Key {
+    of_owner(id.org.as_ref()).text(&id.id)
+}
+
+fn of_grantee(grantee: &Grantee) -> Key {
+    of_scoped(&grantee.provider).fixed(&[grantee.is_group.into()]).text(&grantee.name)
 }
 
 fn of_organization(org: &OrgId) -> Key {

@@ -15,12 +15,12 @@
 //! * [`ids`]: a type per identifier, with the rules for what users may choose.
 //! * [`space`]: the one table of key spaces, and the [`space::Reader`] that the store implements.
 //! * [`keys`]: how a row's key is built; the only place that does.
-//! * [`record`]: what is stored under those keys.
+//! * [`record`]: the stored values.
 //! * [`command`]: what may be asked of the state: a closed set.
 //! * [`outcome`]: what the state answers: done with a result, or refused with a reason.
 //! * [`mod@apply`]: the one function that decides.
 //! * [`audit`]: how entries of the audit log are chained.
-//! * [`query`]: typed reads, used by `apply` and by everyone who reads a view.
+//! * [`query`]: typed reads, used by `apply` and by all readers of a view.
 #![forbid(unsafe_code)]
 
 pub mod apply;
@@ -44,4 +44,4 @@ pub use space::{Family, ReadError, Reader, Space};
 ///
 /// A command newer than the cluster's version is never proposed, and that is never above the lowest
 /// member's; a data directory of a newer cluster is refused at start. [`command::version`] says more.
-pub const VERSION: u16 = 6;
+pub const VERSION: u16 = 7;

@@ -4,7 +4,8 @@ use minicbor::{Decode, Encode};
 
 use crate::ids::Epoch;
 use crate::record::{
-    Certificate, EnrollmentRequest, EnrollmentToken, Formation, KeyRewrap, Organization, Sink,
+    AdmissionRule, ApiToken, Approval, Certificate, EnrollmentRequest, EnrollmentToken, Formation,
+    KeyRewrap, Organization, Provider, RoleBinding, Sink,
 };
 
 /// The answer to a command.
@@ -33,22 +34,24 @@ pub enum Outcome {
         #[n(2)]
         known: u32,
     },
-    /// Nothing happened.
+    /// The command was refused and had no effect.
     #[n(6)]
     Refused(#[n(0)] Refusal),
     #[n(7)]
     Certificate(#[n(0)] Box<Certificate>),
     #[n(8)]
     Token(#[n(0)] Box<EnrollmentToken>),
+    #[n(35)]
+    Rule(#[n(0)] Box<AdmissionRule>),
     #[n(9)]
     EnrollmentRequest(#[n(0)] Box<EnrollmentRequest>),
-    /// A certificate was revoked, and others with it.
+    /// A certificate was revoked, possibly with the certificates that its key signed.
     #[n(11)]
     Revoked {
         /// `None` where another key has the node id by now, or it was forgotten.
         #[n(0)]
         certificate: Option<Box<Certificate>>,
-        /// How many others.
+        /// How many further certificates the ejection revoked.
         #[n(1)]
         others: u32,
     },
@@ -58,9 +61,17 @@ pub enum Outcome {
     /// Re-wrapping has begun.
     #[n(10)]
     Rewrap(#[n(0)] KeyRewrap),
+    #[n(20)]
+    Provider(#[n(0)] Box<Provider>),
+    #[n(21)]
+    RoleBinding(#[n(0)] Box<RoleBinding>),
+    #[n(22)]
+    ApiToken(#[n(0)] Box<ApiToken>),
+    #[n(23)]
+    Approval(#[n(0)] Box<Approval>),
 }
 
-/// Why nothing happened.
+/// The reason why a command had no effect.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Refusal {
     /// Maps to HTTP and gRPC status.
@@ -74,17 +85,17 @@ pub struct Refusal {
     pub detail: String,
 }
 
-/// Kinds of refusal.
+/// The classes of refusal, by which a caller decides what to do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum RefusalKind {
     /// The request can never succeed as it is.
     #[n(0)]
     Invalid,
-    /// What it names doesn't exist.
+    /// Something that the command names doesn't exist.
     #[n(1)]
     NotFound,
-    /// It contradicts what is there.
+    /// The command contradicts the current state.
     #[n(2)]
     Conflict,
     /// `If-Match` named another revision.
@@ -93,7 +104,7 @@ pub enum RefusalKind {
     /// A quota or limit is reached.
     #[n(4)]
     TooMany,
-    /// The proposer isn't the leader that it believed to be.
+    /// The proposer's term or epoch is outdated.
     #[n(5)]
     Fenced,
     /// Not now: the cluster isn't initialised, or the journal is full.
@@ -128,13 +139,15 @@ pub mod code {
     codes! {
         /// The id is in use.
         ALREADY_EXISTS = "already_exists";
+        /// The act takes a second person's consent.
+        APPROVAL_REQUIRED = "approval_required";
         /// The certificate's time is over.
         CERTIFICATE_EXPIRED = "certificate_expired";
         /// The certificate is revoked.
         CERTIFICATE_REVOKED = "certificate_revoked";
-        /// Who signed a certificate has a clock that is ahead of the cluster's.
+        /// The clock of a certificate's signer is ahead of the cluster's.
         CLOCK_AHEAD = "clock_ahead";
-        /// The sink has as many dead letters as it may.
+        /// The sink has reached its limit of dead letters.
         DEAD_LETTERS_FULL = "dead_letters_full";
         /// The document has a tombstone.
         DOCUMENT_DELETED = "document_deleted";
@@ -142,7 +155,7 @@ pub mod code {
         DOCUMENT_NOT_FOUND = "document_not_found";
         /// The formation holds as many documents as its organisation allows.
         DOCUMENT_QUOTA_EXCEEDED = "document_quota_exceeded";
-        /// The organisation has had as many enrolments in the last hour as it may.
+        /// The organisation has reached its hourly limit of enrolments.
         ENROLLMENT_QUOTA_EXCEEDED = "enrollment_quota_exceeded";
         /// Leader work names a formation that doesn't exist.
         FORMATION_NOT_FOUND = "formation_not_found";
@@ -152,7 +165,7 @@ pub mod code {
         IDEMPOTENCY_KEY_REUSED = "idempotency_key_reused";
         /// The formation's id breaks the rules of [`crate::ids::AppId`].
         INVALID_APP_ID = "invalid_app_id";
-        /// The certificate isn't one that may be stored.
+        /// The certificate breaks a rule for stored certificates.
         INVALID_CERTIFICATE = "invalid_certificate";
         /// The display name is empty or too long.
         INVALID_DISPLAY_NAME = "invalid_display_name";
@@ -160,6 +173,8 @@ pub mod code {
         INVALID_DOCUMENT_KEY = "invalid_document_key";
         /// The sink's filter has too many or malformed entries.
         INVALID_FILTER = "invalid_filter";
+        /// The role can't be given in this place, or to this name.
+        INVALID_GRANT = "invalid_grant";
         /// The idempotency key is empty or too long.
         INVALID_IDEMPOTENCY_KEY = "invalid_idempotency_key";
         /// The mesh id isn't 8 upper-case hex characters.
@@ -176,6 +191,8 @@ pub mod code {
         INVALID_POSITION = "invalid_position";
         /// The reason is too long, or missing where one is needed.
         INVALID_REASON = "invalid_reason";
+        /// An admission rule breaks a bound.
+        INVALID_RULE = "invalid_rule";
         /// A saved form is empty.
         INVALID_SAVED_FORM = "invalid_saved_form";
         /// A setting is out of its range.
@@ -184,13 +201,13 @@ pub mod code {
         INVALID_SINK_ID = "invalid_sink_id";
         /// The sink's destination is malformed.
         INVALID_SINK_TYPE = "invalid_sink_type";
-        /// Staged parts together are too large, have another hash, or aren't what they should be.
+        /// Staged parts together are too large, have another hash, or have invalid content.
         INVALID_STAGED_BYTES = "invalid_staged_bytes";
         /// There are too many static peers, or one is empty or too long.
         INVALID_STATIC_PEERS = "invalid_static_peers";
         /// The token's label, uses, time or permissions are out of range.
         INVALID_TOKEN = "invalid_token";
-        /// Who signed the certificate may not enrol others.
+        /// The certificate's signer may not enrol other nodes.
         ISSUER_REFUSED = "issuer_refused";
         /// The organisation's journal has no room; the mesh waits.
         JOURNAL_FULL = "journal_full";
@@ -202,7 +219,7 @@ pub mod code {
         KEY_TAKEN = "key_taken";
         /// Another formation has the mesh id.
         MESH_ID_TAKEN = "mesh_id_taken";
-        /// A change builds on one that isn't committed.
+        /// A change depends on a change that isn't committed.
         MISSING_ANCESTOR = "missing_ancestor";
         /// A staged part isn't there; it must be staged again.
         MISSING_PART = "missing_part";
@@ -216,16 +233,22 @@ pub mod code {
         NOT_INITIALIZED = "not_initialized";
         /// The organisation in which to act doesn't exist.
         ORGANIZATION_NOT_FOUND = "organization_not_found";
+        /// The requester can't be the second person.
+        OWN_REQUEST = "own_request";
         /// The formation's policy doesn't admit on these grounds.
         POLICY_FORBIDS = "policy_forbids";
-        /// The revision isn't the one that the client saw.
+        /// The record's revision differs from the revision that the client named.
         PRECONDITION_FAILED = "precondition_failed";
-        /// The organisation holds as many as it may.
+        /// A provider's proof was used before, or its time is over.
+        PROOF_USED = "proof_used";
+        /// The organisation has reached one of its quotas.
         QUOTA_EXCEEDED = "quota_exceeded";
         /// A sealed secret isn't bound to the next record version.
         RECORD_VERSION_CONFLICT = "record_version_conflict";
         /// No request of this key waits for an operator.
         REQUEST_NOT_FOUND = "request_not_found";
+        /// The provider or the admission rules changed after a device's proof was judged.
+        RULES_CHANGED = "rules_changed";
         /// A sink can't become one of another kind.
         SINK_TYPE_IMMUTABLE = "sink_type_immutable";
         /// The saved form covers nothing new, or more than is committed.

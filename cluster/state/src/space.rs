@@ -72,8 +72,9 @@ spaces! {
     RemovedNode = 0x02 in Records, "removed_node";
     /// key: `org`; value: [`crate::record::OrganizationRow`].
     Organization = 0x10 in Records, "organization";
-    /// key: `org`; value: [`crate::record::OrganizationCounters`]: what quotas and positions are checked against.
-    /// Outlives the organisation, so that one created again under the same id never reuses a sequence.
+    /// key: `org`; value: [`crate::record::OrganizationCounters`]: what quotas and positions are
+    /// checked against. Outlives the organisation, so that an organisation created again under the
+    /// same id never reuses a sequence.
     OrganizationCounters = 0x11 in Records, "organization_counters";
     /// key: `org app`; value: [`crate::record::Formation`].
     Formation = 0x12 in Records, "formation";
@@ -97,7 +98,8 @@ spaces! {
     FormationToken = 0x1b in Records, "formation_token";
     /// key: `org app` + subject key (32 bytes); value: [`crate::record::EnrollmentRequest`].
     EnrollmentRequest = 0x1c in Records, "enrollment_request";
-    /// key: `org app` + be32 [`crate::record::Due`] + be64 time in ms + what it is about; value: empty. What time brings.
+    /// key: `org app` + be32 [`crate::record::Due`] + be64 time in ms + node id or public key;
+    /// value: empty. Schedules expiries and removals.
     EnrollmentDue = 0x1d in Records, "enrollment_due";
     /// key: `org app`; value: [`crate::record::EnrollmentCounters`]: what a formation's limits are checked against.
     EnrollmentCounters = 0x1e in Records, "enrollment_counters";
@@ -121,18 +123,54 @@ spaces! {
     EnrollmentSource = 0x29 in Records, "enrollment_source";
     /// key: `org app node`; value: the key (32 bytes) that was revoked last under this node id. Ends with the formation only.
     RevokedNode = 0x2a in Records, "revoked_node";
-    /// key: be16 [`crate::record::Formation::mesh_slot`]; value: [`crate::record::MeshIdOwner`]: whose it is.
+    /// key: be16 [`crate::record::Formation::mesh_slot`]; value: [`crate::record::MeshIdOwner`],
+    /// the slot's formation.
     MeshSlot = 0x2b in Records, "mesh_slot";
-    /// key: `org` in small letters; value: the organisation's id as it is written. Of those created since version 6.
+    /// key: `org` in small letters; value: the organisation's id as it is written. Only for
+    /// organisations created since version 6.
     OrganizationName = 0x2c in Records, "organization_name";
     /// key: `principal key`; value: [`crate::record::IdempotencyRecord`].
     Idempotency = 0x30 in Records, "idempotency";
     /// key: be64 expiry time in ms + `principal key`; value: empty. Finds what to forget in O(1).
     IdempotencyExpiry = 0x31 in Records, "idempotency_expiry";
+    /// key: `owner id`; value: [`crate::record::Provider`]. The owner is `org`, or the empty component for the platform.
+    Provider = 0x32 in Records, "provider";
+    /// key: `owner id`; value: [`crate::record::SealedSecret`]: the provider's secret.
+    ProviderSecret = 0x33 in Records, "provider_secret";
+    /// key: `owner id`; value: [`crate::record::RoleBinding`].
+    RoleBinding = 0x34 in Records, "role_binding";
+    /// key: the provider's `owner id` + 1 for a group or 0 + `name binding`; value: the same binding, found by its grantee.
+    GranteeRole = 0x35 in Records, "grantee_role";
+    /// key: `owner id`; value: [`crate::record::ApiToken`].
+    ApiToken = 0x36 in Records, "api_token";
+    /// key: `owner id`; value: [`crate::record::Session`].
+    Session = 0x37 in Records, "session";
+    /// key: `org`; value: empty. Organisations in which dangerous acts take two people.
+    TwoPersonRule = 0x38 in Records, "two_person_rule";
+    /// key: `org id`; value: [`crate::record::Approval`].
+    Approval = 0x39 in Records, "approval";
+    /// key: a proof's hash in hexadecimal; value: empty. Proofs of providers that were used and have not ended yet.
+    UsedProof = 0x3a in Records, "used_proof";
+    /// key: be64 time in ms + a space's byte + a key there; value: empty. Rows to forget. The key 0 holds the time reached.
+    Expiry = 0x3b in Records, "expiry";
+    /// key: `org` + rule id; value: [`crate::record::AdmissionRule`].
+    AdmissionRule = 0x3c in Records, "admission_rule";
+    /// key: `org`; value: the log index of the last change to any of the organisation's admission rules.
+    RulesRevision = 0x3d in Records, "rules_revision";
     /// key: chain (`org`, or the empty component for the cluster's chain) + be64 number; value: [`crate::record::AuditEntry`].
     Audit = 0x40 in Records, "audit";
-    /// key: chain; value: [`crate::record::AuditHead`], unless it stands behind its organisation.
+    /// key: chain; value: [`crate::record::AuditHead`], for a chain whose head isn't in an organisation's row.
     AuditHead = 0x41 in Records, "audit_head";
+    /// key: the cluster's chain + `audit`; value: [`crate::record::SealedSecret`]: the key that signs checkpoints.
+    AuditKey = 0x42 in Records, "audit_key";
+    /// key: chain + [`crate::record::AuditMark`]; value: the number of an audit entry.
+    AuditMark = 0x43 in Records, "audit_mark";
+    /// key: chain; value: [`crate::record::Forwarding`].
+    Forwarding = 0x44 in Records, "forwarding";
+    /// key: chain + `audit`; value: [`crate::record::SealedSecret`]: the forwarding's credentials.
+    ForwardingCredentials = 0x45 in Records, "forwarding_credentials";
+    /// key: owner (written as a chain is) + be64 log index; value: [`crate::record::Job`].
+    Job = 0x46 in Records, "job";
     /// key: `org` + be64 last sequence of the row; value: [`crate::record::JournalRow`].
     Journal = 0x50 in Journal, "journal";
     /// key: `org app document`; value: [`crate::record::Document`].
@@ -141,11 +179,13 @@ spaces! {
     DocumentChange = 0x61 in Documents, "document_change";
     /// key: `org app document` + be32 part; value: up to 1 MiB of the document's saved form.
     DocumentBase = 0x62 in Documents, "document_base";
-    /// key: `org app document` + 32-byte change hash; value: be64 document sequence. Outlives the journal.
+    /// key: `org app document` + 32-byte change hash; value: be64 document sequence, then a [`crate::record::Arrival`] if known.
+    /// Outlives the journal.
     ChangeIndex = 0x63 in Documents, "change_index";
     /// key: `org app` + event id (32 bytes); value: empty. Snapshots and tombstones, whose identity is no change hash.
     EventIndex = 0x64 in Documents, "event_index";
-    /// key: `org app document` + 32-byte staging id + be32 part; value: one part of what is too large for one command, until it is used.
+    /// key: `org app document` + 32-byte staging id + be32 part; value: one part of a payload too
+    /// large for one command, kept until used.
     ChangePart = 0x65 in Documents, "change_part";
 }
 
@@ -153,7 +193,13 @@ spaces! {
 ///
 /// Re-wrapping goes through these: a sealed secret that stands in another space would be lost when its old
 /// key is taken away. Their keys begin with `org` and the id of the record that the secret belongs to.
-pub const SEALED: &[Space] = &[Space::Genesis, Space::SinkCredentials];
+pub const SEALED: &[Space] = &[
+    Space::Genesis,
+    Space::SinkCredentials,
+    Space::ProviderSecret,
+    Space::AuditKey,
+    Space::ForwardingCredentials,
+];
 
 /// A row could not be read: the store is damaged or gone. Applying stops; the node ends.
 #[derive(Debug, Error)]

@@ -1,4 +1,4 @@
-//! Who may be part of a cluster: tokens, certificates, other clusters.
+//! Which nodes may be part of a cluster: tokens, certificates, other clusters.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -52,11 +52,11 @@ async fn nodes_with_certificates_form_a_cluster_and_others_are_refused() {
     }
     cluster.wait_agreement().await;
 
-    // One without a certificate, and one with a stranger's, each begin a bootstrap with a member.
+    // A node without a certificate, then a node with a stranger's, tries to bootstrap with a member.
     let stranger = Authority::new();
     for peer_tls in [None, Some(stranger.node("stranger"))] {
         let directory = TempDir::new().unwrap();
-        // It sorts first, so that this node begins.
+        // This address sorts first, so that this node begins.
         let own = "127.0.0.0:1".to_owned();
         let peers = [own.clone(), cluster.configs[0].peer_address.clone()];
         let mut config = config(directory.path(), &own, &peers);
@@ -129,7 +129,7 @@ async fn initiator_that_lost_its_disk_makes_no_second_cluster() {
     wait("it is ready as a member of the same cluster", || handle.ready()).await;
     assert_eq!(handle.cluster_id(), id);
     assert_ne!(handle.node_id(), old);
-    // It has no vote: only an operator gives it the lost one's.
+    // The node has no vote until an operator lets it replace the lost member.
     assert!(!handle.local_status().voter);
 }
 

@@ -23,7 +23,7 @@ fn operator() -> Operator {
     Operator { user: "tester".into(), host: "here".into() }
 }
 
-/// Saves what a node has into a file.
+/// Saves a snapshot of a node's state into a file.
 fn save(handle: &Handle, path: &Path) -> Vec<u8> {
     let mut bytes = Vec::new();
     handle.write_snapshot(&handle.local_view(), &mut bytes).unwrap();
@@ -91,7 +91,7 @@ async fn a_streamed_snapshot_is_what_the_node_had_and_says_so() {
     assert_eq!(rows, inspection.rows);
     let organizations = inspection.spaces.iter().find(|space| space.space == "organization");
     assert_eq!(organizations.unwrap().rows, 10);
-    // A reader that goes away is told by an error, and a later snapshot is whole again.
+    // A destination that stops taking bytes causes an error, and a later snapshot is whole again.
     let handle = cluster.handle(0);
     let refused = handle.write_snapshot(&handle.local_view(), &mut Full(1 << 10));
     assert!(matches!(refused, Err(SnapshotError::Failed(_))), "{refused:?}");
@@ -99,7 +99,7 @@ async fn a_streamed_snapshot_is_what_the_node_had_and_says_so() {
     assert!(inspect(&file, &mut |_| {}).is_ok());
 }
 
-/// Takes so many bytes.
+/// A writer that is full after the given number of bytes.
 struct Full(usize);
 
 impl std::io::Write for Full {
@@ -118,7 +118,7 @@ impl std::io::Write for Full {
 async fn a_restored_node_leads_a_new_cluster_with_all_data_and_higher_numbers() {
     let (cluster, folder, file, inspection) = saved().await;
     let old_epoch = leads(&cluster.handle(cluster.leader().await)).await;
-    // What comes after the snapshot is not in it.
+    // This write comes after the snapshot, so the restored cluster must lack it.
     write(&cluster.handle(0), "later").await.unwrap();
     let data_dir = folder.path().join("new");
     let new = restored(&file, &data_dir);
@@ -151,7 +151,7 @@ async fn a_restored_node_leads_a_new_cluster_with_all_data_and_higher_numbers() 
         let written = write(&handle, &format!("new-{round}")).await.unwrap();
         assert!(written.index > new.index);
         drop(view);
-        // What the membership says is what a node that joins would be told.
+        // The stored membership must be right too, because joining nodes receive it.
         let again = folder.path().join("again.snapshot");
         save(&handle, &again);
         let member = inspect(&again, &mut |_| {}).unwrap().members.remove(0);
@@ -226,7 +226,7 @@ async fn damaged_cut_foreign_and_newer_files_are_refused_and_nothing_is_made() {
     assert!(refused(missing).contains("none"));
 }
 
-/// CRC-32C, bit by bit: written apart from what the store uses.
+/// Computes CRC-32C bit by bit, independently of the store's implementation.
 fn crc32c(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(u32::MAX, |mut crc, byte| {
         crc ^= u32::from(*byte);
@@ -308,7 +308,7 @@ async fn the_last_node_is_recovered_and_its_old_data_never_runs_again() {
     drop((view, handle));
     node.stop().await;
 
-    // Neither as a node nor as a source.
+    // The retired directory can neither be started nor recovered from.
     let address = free_addresses(1).remove(0);
     let error = Node::start(config(&retired, &address, &[])).await.err().unwrap().to_string();
     assert!(error.contains("must never run again"), "{error}");
@@ -327,7 +327,7 @@ async fn entries_of_unknown_fate_are_listed_and_kept_only_on_demand() {
     for place in &others {
         cluster.stop(*place).await;
     }
-    // Without a quorum nothing is acknowledged any more; what is logged here may still be kept.
+    // Without a quorum the write isn't acknowledged, but may still reach the leader's log.
     let handle = cluster.handle(leader);
     let unknown = crate::support::create("unknown");
     assert!(handle.propose(&unknown, Duration::from_secs(1)).await.is_err());
@@ -357,6 +357,9 @@ async fn a_disk_that_cannot_be_read_is_recovered_from_a_snapshot() {
     }
     let data_dir = cluster.configs[1].data_dir.clone();
     wait("the directory is free", || survey(&data_dir, false)).await;
+    fs::write(data_dir.join("OUT-OF-SERVICE"), "its state has diverged").unwrap();
+    let error = survey(&data_dir, false).unwrap_err().to_string();
+    assert!(error.contains("took itself out of service"), "{error}");
     let current = data_dir.join("db/CURRENT");
     fs::OpenOptions::new().write(true).open(&current).unwrap().write_all_at(b"X", 0).unwrap();
     let error = survey(&data_dir, false).unwrap_err().to_string();

@@ -7,7 +7,7 @@ use crate::support::{
     write,
 };
 use peat_gateway_cluster::membership::code;
-use peat_gateway_cluster::{Consistency, MembershipOrder, Node, Role, StartError};
+use peat_gateway_cluster::{Consistency, Leadership, MembershipOrder, Node, Role, StartError};
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::record::AuditAction;
 
@@ -29,7 +29,7 @@ async fn cluster_of_one_grows_to_three_by_nodes_that_join() {
     write(&cluster.handle(0), "before").await.unwrap();
     let second = cluster.join(&[0]).await;
     cluster.wait_members(2, 0).await;
-    // The third asks a follower, which passes it on.
+    // The third node asks a follower, which forwards the request.
     let third = cluster.join(&[second]).await;
     cluster.wait_members(3, 0).await;
     for place in [0, second, third] {
@@ -75,7 +75,7 @@ async fn learner_only_gets_the_log_and_no_vote_until_it_is_promoted() {
     let view =
         handle.read(crate::support::at_least(committed.applied_index), TIMEOUT).await.unwrap();
     assert!(has(&view, "forwarded"));
-    // Longer than it takes to promote one that may be.
+    // Longer than the promotion of an ordinary learner takes.
     tokio::time::sleep(Duration::from_millis(1500)).await;
     cluster.wait_members(1, 1).await;
     let node = cluster.handle(learner).node_id();
@@ -152,6 +152,7 @@ async fn removed_node_ends_and_its_directory_is_never_used_again() {
     let refused = restart_refused(&cluster, gone).await;
     assert!(refused.contains("cluster join"), "{refused}");
     cluster.wait_members(2, 0).await;
+    cluster.wait_agreement().await;
     let view = cluster.handle(through).membership();
     assert_eq!(view.removed.iter().map(|gone| gone.node).collect::<Vec<_>>(), [node]);
     assert_eq!(refusal_code(cluster.order(through, remove(node)).await), "node_removed");
@@ -203,10 +204,12 @@ async fn removal_that_would_break_the_quorum_is_refused() {
     let node = cluster.handle(up).node_id();
     let down_id = cluster.handle(down).node_id();
     cluster.kill(down);
+    // Until its tasks have ended, the killed node could still answer the check of the quorum.
+    closed(&cluster.configs[down].data_dir).await;
     assert_eq!(refusal_code(cluster.order(up, remove(node)).await), code::WOULD_LOSE_QUORUM);
     let unreasoned = MembershipOrder::Remove { node, forced: Some("  ".into()) };
     assert_eq!(refusal_code(cluster.order(up, unreasoned).await), code::INVALID_REASON);
-    // The one that is down can go: two of two answer.
+    // The stopped node can be removed, because both remaining voters answer.
     cluster.order(up, remove(down_id)).await.unwrap();
     cluster.wait_members(2, 0).await;
     let last = Cluster::of_one().await;
@@ -238,6 +241,12 @@ async fn leadership_goes_where_an_operator_sends_it() {
     let through = (leader + 2) % 3;
     let done = cluster.order(through, MembershipOrder::Transfer { to: Some(node) }).await.unwrap();
     assert_eq!(done.node, node);
+    let former = cluster.handle(leader).leadership();
+    wait("the former leader follows", || match *former.borrow() {
+        Leadership::Follower => Ok(()),
+        leading => Err(leading),
+    })
+    .await;
     assert_eq!(cluster.leader().await, to);
     write(&cluster.handle(leader), "after").await.unwrap();
     let entries = audit(&cluster.handle(to));
@@ -257,7 +266,7 @@ async fn node_that_lost_its_disk_joins_as_a_learner_and_takes_its_old_place_in_o
     let other = (lost + 1) % 3;
     let problem = wait_problem(&cluster, other, old).await;
     assert!(problem.contains(&format!("--replaces {old}")), "{problem}");
-    // It isn't promoted by itself: the lost one's vote would count on.
+    // The new node isn't promoted by itself, because the lost member would still count as a voter.
     tokio::time::sleep(Duration::from_millis(1500)).await;
     let members = cluster.handle(other).members(TIMEOUT).await;
     assert!(members.iter().any(|member| member.node_id == new && !member.voter), "{members:?}");
@@ -272,6 +281,7 @@ async fn node_that_lost_its_disk_joins_as_a_learner_and_takes_its_old_place_in_o
     assert!(members.iter().all(|member| member.node_id != old));
     let view = cluster.handle(lost).read(Consistency::default(), TIMEOUT).await.unwrap();
     assert!(has(&view, "meanwhile"));
+    cluster.wait_agreement().await;
     assert_eq!(cluster.handle(other).membership().removed[0].node, old);
 }
 

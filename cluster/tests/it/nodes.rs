@@ -113,7 +113,8 @@ async fn others_go_on_when_the_leader_is_gone_and_it_catches_up_later() {
     }
 }
 
-/// Writes until it is known to be done; an unknown outcome may have been done.
+/// Repeats a write until it is known to be done; an attempt of unknown outcome may already have
+/// succeeded.
 async fn wait_write(handle: &peat_gateway_cluster::Handle, name: &str) {
     let end = std::time::Instant::now() + crate::support::PATIENCE;
     loop {

@@ -15,7 +15,7 @@ struct Prepared {
     copy: PathBuf,
 }
 
-/// Writes while only the leader and the follower run whose disk is to be set back.
+/// Copies a follower's disk, then writes while only the leader and that follower run.
 async fn prepared() -> Prepared {
     let mut cluster = Cluster::of_three().await;
     let leader = cluster.leader().await;
@@ -74,7 +74,7 @@ async fn a_node_whose_disk_was_set_back_takes_itself_out_and_harms_nobody() {
     prepared.put_back().await;
     prepared.cluster.start(prepared.set_back).await;
     prepared.wait_out_of_service().await;
-    // The leader is what it was, and the third node has everything once it is back.
+    // The leader is unchanged, and the third node catches up after its return.
     let leading = prepared.cluster.handle(prepared.leader);
     prepared.cluster.start(prepared.away).await;
     wait("the third node is ready", || prepared.cluster.handle(prepared.away).ready()).await;
@@ -82,15 +82,18 @@ async fn a_node_whose_disk_was_set_back_takes_itself_out_and_harms_nobody() {
     assert_eq!(leading.local_status().role, Role::Leader);
     write(&leading, "later").await.unwrap();
 
-    // As the message says: removed, emptied, taken in again.
+    // Restart before the removal: a node that has heard of its removal is refused for that instead.
     let node = prepared.cluster.handle(prepared.set_back).node_id();
-    let remove = MembershipOrder::Remove { node, forced: None };
-    prepared.cluster.order(prepared.leader, remove).await.unwrap();
     prepared.cluster.stop(prepared.set_back).await;
+    closed(&prepared.cluster.configs[prepared.set_back].data_dir).await;
     let started =
         peat_gateway_cluster::Node::start(prepared.cluster.configs[prepared.set_back].clone());
     let refused = started.await.err().unwrap().to_string();
     assert!(refused.contains("set back in time"), "{refused}");
+
+    // Follow the alarm's advice: remove the node, and join with an empty directory.
+    let remove = MembershipOrder::Remove { node, forced: None };
+    prepared.cluster.order(prepared.leader, remove).await.unwrap();
     prepared.cluster.join(&[prepared.leader]).await;
     prepared.cluster.wait_members(3, 0).await;
 }
@@ -99,8 +102,9 @@ async fn a_node_whose_disk_was_set_back_takes_itself_out_and_harms_nobody() {
 async fn a_copied_disk_elects_nobody_before_all_members_have_confirmed_it() {
     let mut prepared = prepared().await;
     prepared.put_back().await;
-    // Only the leader knows of the last writes, and it goes before the others come.
+    // Only the leader knows of the last writes, and is killed before the other nodes return.
     prepared.cluster.kill(prepared.leader);
+    closed(&prepared.cluster.configs[prepared.leader].data_dir).await;
     prepared.cluster.start(prepared.set_back).await;
     prepared.cluster.start(prepared.away).await;
     let waits = wait("the copy waits for the third node", || {

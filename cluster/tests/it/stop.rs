@@ -15,8 +15,9 @@ use peat_gateway_cluster::Handle;
 /// Proposers per node.
 const PROPOSERS: usize = 16;
 
-/// Three nodes that miss a leader later than usual. A disk that stands still for a second, as after a build, is no part of
-/// what is shown here: a node that can't write down who leads can't tell what became of a proposal.
+/// Starts three nodes with a long election timeout. A disk that stalls for a second, as after a
+/// build, must not cause an election here: a node that can't store its vote can't report a
+/// proposal's outcome.
 async fn patient_cluster() -> Cluster {
     Cluster::of_three_with(|config| {
         config.timing.election_timeout_min = Duration::from_secs(3);
@@ -47,7 +48,8 @@ impl Proposers {
                     let mut created = Vec::new();
                     while running.load(Ordering::SeqCst) {
                         let name = format!("{name}-{}", created.len());
-                        // Not even "nothing happened": the node waits for the next leader by itself.
+                        // No error is allowed, not even `Unavailable`: the node waits for the next
+                        // leader by itself.
                         write(&handle, &name).await.unwrap();
                         done.fetch_add(1, Ordering::SeqCst);
                         created.push(name);

@@ -1,4 +1,4 @@
-//! The version gate between real nodes: what waits for an upgrade, and how it is finished.
+//! The version gate between real nodes: commands that wait for an upgrade, and the upgrade's end.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -30,6 +30,7 @@ async fn remember(handle: &Handle) -> Result<Outcome, ProposeError> {
         last_seen: 1,
         dialect: Some(PeerDialect::Unversioned),
         documents_behind: None,
+        link: None,
     };
     let (org_id, app_id) = (acme(), AppId::from_trusted("alpha"));
     let command = RememberPeers { fence, org_id, app_id, peers: vec![peer] };
@@ -84,11 +85,11 @@ async fn command_of_a_new_version_is_proposed_only_after_an_operator_has_finishe
         };
         assert!(held_back.contains("cluster upgrade"), "{held_back}");
         assert_eq!(handle.local_status().last_log_index, before, "it was proposed");
-        // What the cluster knows goes on.
+        // Commands of the cluster's current version still work.
         write(&handle, &format!("org{place}")).await.unwrap();
     }
 
-    // A member that is down holds it back, and is named.
+    // A member that is down holds the upgrade back, and the refusal names that member.
     let follower = cluster.follower().await;
     let name = cluster.configs[follower].name.clone();
     let leader = cluster.handle(cluster.leader().await);
@@ -102,19 +103,20 @@ async fn command_of_a_new_version_is_proposed_only_after_an_operator_has_finishe
     cluster.start(follower).await;
     cluster.wait_ready().await;
 
-    // Asked of a follower, done by the leader.
+    // A follower forwards the request to the leader.
     let follower = cluster.handle(cluster.follower().await);
     let raised = loop {
         match follower.raise_version(actor(), Vec::new(), TIMEOUT).await {
             Ok(raised) => break raised,
-            // It has just come back, and counts as down until it answers.
+            // A member has just come back, and counts as down until it answers.
             Err(RaiseError::HeldBack(_)) => tokio::time::sleep(Duration::from_millis(50)).await,
             Err(error) => panic!("{error}"),
         }
     };
     assert_eq!((raised.from, raised.to), (FIRST_VERSION, VERSION));
     for handle in cluster.running() {
-        // A node that hasn't applied it yet asks first. Only the leader may do it then; there is no such formation.
+        // A node that hasn't applied the raise yet asks first. The command passes the gate, and
+        // then fails for the missing formation or because the node doesn't lead.
         match remember(&handle).await {
             Ok(Outcome::Refused(refusal)) => assert_eq!(refusal.code, code::FORMATION_NOT_FOUND),
             Err(ProposeError::NotLeader) => {}
@@ -159,7 +161,7 @@ async fn upgrade_is_finished_without_an_operator_once_every_member_agrees() {
     let automatic_in = upgrade.automatic_in.expect("it is automatic");
     assert!(automatic_in > Duration::from_secs(3000), "the last one counts: {automatic_in:?}");
     assert_eq!(leader.cluster_version(), FIRST_VERSION);
-    // A handle keeps its node's data directory open, and the leader may be the one that stops.
+    // A handle keeps its node's data directory open, and the leader may be the node that stops.
     drop(leader);
 
     cluster.configs[2].timing.upgrade_delay = Duration::ZERO;
@@ -188,7 +190,7 @@ async fn upgrade_leaves_out_a_lost_member_by_its_id_and_nobody_who_answers() {
     assert!(reason.contains(&format!("--without {lost_id}")), "{reason}");
     let raised = leader.raise_version(actor(), vec![lost_id], TIMEOUT).await.unwrap();
     assert_eq!((raised.from, raised.to), (FIRST_VERSION, VERSION));
-    // It wasn't lost after all, and its build knows the version.
+    // The member wasn't lost after all, and its build knows the version.
     cluster.start(lost).await;
     cluster.wait_ready().await;
     cluster.wait_agreement().await;

@@ -1,7 +1,8 @@
-//! What belongs to a tenant goes with it, at once.
+//! Checks that a tenant and all of its records are deleted atomically.
 //!
-//! A tenant's name is used once, so whatever of it is gone is gone for ever. Its deletion is one command:
-//! nobody may see the tenant without its sinks or formations, or one of them without the tenant.
+//! A tenant's name is used once, so a deleted record never returns. The deletion is one command: no
+//! reader may see the tenant without its sinks or formations, or a sink or formation without the
+//! tenant.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +14,9 @@ use crate::history::{EntitySeen, Operation, Outcome, What};
 struct Tenant<'h> {
     /// Entities and the index at which each was made.
     made: BTreeMap<&'h str, u64>,
-    /// Indexes at which something was seen to be there, with the end of the look and the event.
+    /// Indexes at which the record was seen to be there, with the end of the look and the event.
     present: Vec<Look<'h>>,
-    /// Looks that found something missing that had been made before they began.
+    /// Reads that missed a record created before the read began.
     missing: Vec<Look<'h>>,
     deleted: Option<(u64, u64)>,
 }

@@ -8,7 +8,7 @@ use super::Finding;
 use super::cbor::Array;
 use crate::history::{AuditEntry, AuditPage, Event, Operation, Outcome, What};
 
-/// The numbers that entries' actions have in what is hashed.
+/// The number by which each action enters an entry's hash.
 const ACTIONS: [(&str, u64); 34] = [
     ("initialize_cluster", 0),
     ("claim_epoch", 1),
@@ -71,9 +71,15 @@ pub(super) fn check(events: &[Event], operations: &[Operation<'_>]) -> Finding {
     finding.needs_something()
 }
 
-/// Two nodes have the same entries.
+/// Checks that two nodes have the same audit entries.
 fn same(left: &AuditPage, right: &AuditPage, events: &[u64], finding: &mut Finding) {
-    let differs = left.entries.iter().zip(&right.entries).find(|(left, right)| left != right);
+    // Nodes of an older build show no number of the action.
+    let shown_by_all = |entry: &AuditEntry| AuditEntry { action_number: None, ..entry.clone() };
+    let differs = left
+        .entries
+        .iter()
+        .zip(&right.entries)
+        .find(|(left, right)| shown_by_all(left) != shown_by_all(right));
     if let Some((entry, _)) = differs {
         let says = format!(
             "{} and {} differ in entry {} of chain {:?}",
@@ -114,27 +120,38 @@ fn chain(page: &AuditPage, event: u64, finding: &mut Finding) {
 
 /// SHA-256 of the previous hash and the CBOR of all other fields; `None` for an unknown action.
 fn hash(entry: &AuditEntry) -> Option<String> {
-    let (_, action) = ACTIONS.iter().find(|(name, _)| *name == entry.action)?;
-    let actor = Array::of(3)
-        .text(&entry.actor.principal)
-        .text(&entry.actor.source)
-        .text(&entry.actor.request_id);
-    let covered = Array::of(8)
+    let known = ACTIONS.iter().find(|(name, _)| *name == entry.action);
+    let action = known.map(|(_, number)| *number).or(entry.action_number)?;
+    let texts = |texts: Vec<&String>| {
+        texts.iter().fold(Array::of(texts.len() as u64), |array, text| array.text(text))
+    };
+    let who = &entry.actor;
+    let actor = texts(
+        [&who.principal, &who.source, &who.request_id].into_iter().chain(&who.method).collect(),
+    );
+    let mut covered = Array::of(8 + u64::from(!entry.details.is_empty()))
         .number(entry.number)
         .number(entry.timestamp_ms)
         .number(entry.index)
         .array(actor)
-        .number(*action)
+        .number(action)
         .text(&entry.target)
         .text(&entry.result)
         .number(entry.count.into());
+    if !entry.details.is_empty() {
+        let details = entry.details.iter().map(|detail| {
+            texts(["name", "value", "before"].iter().filter_map(|part| detail.get(*part)).collect())
+        });
+        covered = covered.array(details.fold(Array::of(entry.details.len() as u64), Array::array));
+    }
     let mut hasher = Sha256::new();
     hasher.update(hex::decode(&entry.previous).ok()?);
     hasher.update(covered.bytes());
     Some(hex::encode(hasher.finalize()))
 }
 
-/// Whoever was told that something happened finds it exactly once, at the index that the answer named.
+/// Checks that each acknowledged mutation has exactly one entry, at the index that its answer
+/// named.
 fn mutations(
     operations: &[Operation<'_>],
     entries: &HashMap<&str, Vec<&AuditEntry>>,
@@ -172,6 +189,14 @@ fn mutations(
 mod tests {
     use super::*;
     use crate::history::AuditEntry;
+
+    #[test]
+    fn the_published_vectors_have_their_hashes() {
+        for line in include_str!("../../../tests/fixtures/audit/chain.jsonl").lines() {
+            let entry: AuditEntry = serde_json::from_str(line).unwrap();
+            assert_eq!(hash(&entry), Some(entry.hash));
+        }
+    }
 
     #[test]
     fn an_entry_with_an_action_of_a_newer_build_is_not_judged() {

@@ -1,6 +1,6 @@
 //! The little of CBOR (RFC 8949) that an audit entry's hash needs: written here again, on purpose.
 
-/// An array that grows.
+/// A CBOR array that is encoded item by item.
 pub(super) struct Array {
     bytes: Vec<u8>,
 }

@@ -1,4 +1,4 @@
-//! A run proves something only if its faults really happened, and somebody was served meanwhile.
+//! A run proves something only if its faults really happened, and clients were served meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -72,9 +72,9 @@ fn passed(sink: &Acknowledged, cursor: &CursorSeen, event: u64, finding: &mut Fi
 /// Sequences that a sink has acknowledged.
 #[derive(Default)]
 struct Acknowledged {
-    /// All up to here.
+    /// Every sequence up to and including this one is acknowledged.
     whole: u64,
-    /// Those above.
+    /// Acknowledged sequences beyond the first gap.
     above: std::collections::BTreeSet<u64>,
 }
 

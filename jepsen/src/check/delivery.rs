@@ -80,7 +80,7 @@ fn order<'h>(
     repeated
 }
 
-/// Everything that was written is there, in its writer's order, and nothing else.
+/// Checks that a sink got exactly the written changes, in their writer's order.
 fn complete(
     sink: &str,
     deliveries: &[(&Delivery, u64)],

@@ -1,7 +1,8 @@
 //! Leaders: one a term, one node an epoch, and a deposed leader's late work counts for nothing.
 //!
-//! A deposed leader may still deliver what it has in hand; sinks can't refuse that. But no cursor may rest
-//! on it: the newer leader must deliver the event too, unless it had been acknowledged before.
+//! A deposed leader may still deliver events already in flight; sinks can't refuse that. But no
+//! cursor may rest on such a delivery: the newer leader must deliver the event too, unless the
+//! event had been acknowledged before.
 
 use std::collections::{BTreeMap, HashMap};
 

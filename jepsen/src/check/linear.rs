@@ -1,12 +1,13 @@
-//! Registers by search: an order that explains a history, found without looking at any index.
+//! Checks registers for linearizability by searching for an order that explains the history,
+//! without using log indexes.
 //!
-//! The algorithm is Wing and Gong's with Lowe's memory of what was tried ("Testing for linearizability",
-//! 2017). It is exponential where many operations overlap, so loads keep registers short and few clients
-//! on each; a search that takes too long says `unknown`.
+//! The algorithm is Wing and Gong's with Lowe's cache of tried states ("Testing for
+//! linearizability", 2017). The search is exponential where many operations overlap, so loads keep
+//! registers short and few clients on each; a search that takes too long says `unknown`.
 //!
-//! Operations of unknown outcome stay open for ever and may be left out. An unknown write that nobody read
-//! can't help any other operation, so it is left out from the start; without that, a handful of them
-//! would make the search hopeless.
+//! Operations of unknown outcome stay open for ever and may be left out. An unknown write that
+//! nobody read can't help any other operation, so it is left out from the start; without that, a
+//! handful of unknown writes would make the search hopeless.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -23,23 +24,23 @@ const STEPS_MAX: u64 = 3_000_000;
 pub enum Decision {
     /// There is an order.
     Linearizable,
-    /// There is none: how many operations could be explained at most, and the event that could not.
+    /// No order of the operations explains the history.
     Not {
-        /// The longest explained part.
+        /// The number of operations in the longest order that was found.
         explained: usize,
         /// The operation that no order explains after that.
         stuck: u64,
     },
-    /// It took too long.
+    /// The search ran out of steps without a result.
     GaveUp,
 }
 
-/// A decision and what it cost.
+/// The verdict of a search, and the search's cost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Searched {
-    /// The decision.
+    /// Whether an order was found that explains the history.
     pub decision: Decision,
-    /// Steps.
+    /// How many steps the search took.
     pub steps: u64,
 }
 
@@ -52,7 +53,8 @@ pub(super) fn check(registers: &Registered, versions: &Versions) -> Finding {
         match search(steps).decision {
             Decision::Linearizable => {
                 if !in_order {
-                    // Indexes say more than values do, so that isn't a contradiction; it is a clue.
+                    // The two checkers don't contradict each other here: indexes can be wrong while
+                    // values are right.
                     finding
                         .notes
                         .push(format!("{key}: only the indexes are wrong, not the values"));
@@ -264,7 +266,7 @@ impl Search {
                 at = self.next[at];
                 continue;
             }
-            // Somebody got an answer that nothing explains so far: something before was taken wrongly.
+            // The order so far can't explain a completed operation, so an earlier choice was wrong.
             if taken.len() >= best.0 {
                 best = (taken.len(), self.events[op]);
             }

@@ -43,39 +43,39 @@ pub use registers::{Action, Registered, Step};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
-    /// It holds.
+    /// The promise held.
     True,
-    /// It can't be told, or too little was seen.
+    /// The checker can't decide, or saw too little.
     Unknown,
-    /// It doesn't hold.
+    /// The promise was broken.
     False,
 }
 
 /// What one checker found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// The checker.
+    /// The checker's name in reports.
     pub checker: String,
-    /// What it says.
+    /// Whether the checker's promise held.
     pub verdict: Verdict,
-    /// How many things it looked at.
+    /// How many things the checker looked at.
     pub checked: u64,
-    /// What they are.
+    /// What `checked` counts, as a word for reports.
     pub unit: String,
-    /// What doesn't hold, the first ones only.
+    /// The violations found, up to `PROBLEMS_MAX`.
     pub problems: Vec<Problem>,
-    /// How many there are.
+    /// The number of all violations, including any left out of `problems`.
     pub problems_total: usize,
-    /// Why it can't be told, or what else is worth knowing.
+    /// Why the verdict is unknown, or what else is worth knowing.
     pub notes: Vec<String>,
 }
 
-/// Something that doesn't hold.
+/// A violation of a checker's promise.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// What, in a sentence.
+    /// The violation, in a sentence.
     pub says: String,
-    /// The events that show it, by index.
+    /// The events that show the violation, by index.
     pub events: Vec<u64>,
 }
 
@@ -85,7 +85,7 @@ const PROBLEMS_MAX: usize = 20;
 /// Which faults a run must have had for `true`.
 #[derive(Clone, Debug, Default)]
 pub struct Demands {
-    /// Classes of faults.
+    /// The classes of faults that must have been installed.
     pub faults: Vec<String>,
 }
 

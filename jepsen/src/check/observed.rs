@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use super::Finding;
 use crate::history::{Event, What};
 
-/// No secret anywhere; and where nothing known is found either, the search itself proves nothing.
+/// Checks that no secret was found. A scan that also missed the control text proves nothing.
 pub(super) fn secrets(events: &[Event]) -> Finding {
     let mut finding = Finding::new("secrets", "bytes searched");
     for event in events {
@@ -61,6 +61,6 @@ pub(super) fn processes(events: &[Event]) -> Finding {
             finding.wrong(says, &[event.index]);
         }
     }
-    // Nothing to report is what one hopes for.
+    // Unlike other checkers, this one passes without any event to check.
     finding
 }

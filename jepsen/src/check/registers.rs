@@ -7,36 +7,36 @@ use crate::history::{Change, Operation, Outcome, What};
 /// What an operation did to a register, or saw in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Nothing becomes this value.
+    /// Creates the register with this value.
     Create(String),
-    /// A value becomes this one.
+    /// Overwrites the existing register with this value.
     Write(String),
-    /// The first value becomes the second.
+    /// Writes the second value if the register holds the first.
     Cas(String, String),
-    /// A value becomes nothing.
+    /// Deletes the existing register.
     Delete,
-    /// It was this.
+    /// A read that saw this value; `None` where the register didn't exist.
     Read(Option<String>),
 }
 
 /// An operation on one register.
 #[derive(Clone, Debug)]
 pub struct Step {
-    /// Index of the event that tells the most of it.
+    /// Index of the event that tells the most about the operation.
     pub event: u64,
-    /// When it was sent.
+    /// When the client sent the operation.
     pub began: u64,
-    /// When it was over; never, where its outcome is unknown.
+    /// When the answer came; `u64::MAX` where the outcome is unknown.
     pub ended: u64,
-    /// How it ended.
+    /// Whether the operation was done, was refused, or has an unknown outcome.
     pub outcome: Outcome,
-    /// What it did.
+    /// What the operation wrote or saw.
     pub action: Action,
     /// The log index that its answer named.
     pub log: Option<u64>,
-    /// For reads the revision that was seen, for `cas` the one that was named.
+    /// For reads the revision that was seen, for `cas` the expected revision.
     pub revision: Option<u64>,
-    /// Whether it may see what is old.
+    /// Whether the operation is a read that may see an old value.
     pub stale: bool,
 }
 
@@ -87,7 +87,7 @@ fn value(change: &Change) -> String {
 }
 
 impl Step {
-    /// What it wrote; `None` for reads and deletions.
+    /// Returns the value that the operation wrote; `None` for reads and deletions.
     pub(super) fn written(&self) -> Option<&str> {
         match &self.action {
             Action::Create(value) | Action::Write(value) | Action::Cas(_, value) => Some(value),
@@ -95,7 +95,7 @@ impl Step {
         }
     }
 
-    /// In words.
+    /// Describes the operation for a report.
     pub(super) fn words(&self) -> String {
         let what = match &self.action {
             Action::Create(value) => format!("create with {value}"),

@@ -1,4 +1,4 @@
-//! Enrolment tokens: a token for two devices admits two, whoever leads, and whoever dies meanwhile.
+//! Enrolment tokens: a token for two devices admits two, across failovers and crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

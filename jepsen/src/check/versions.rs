@@ -1,13 +1,14 @@
 //! Registers by the log's own order: fast, and sharp about indexes.
 //!
-//! Every answer names the log index that it reflects, and a read also the index of the register's last
-//! change. So all changes that anybody saw have a place, and a history of a million operations is checked
-//! in the time that sorting takes. What must hold:
+//! Every answer names the log index that it reflects, and a read also the index of the register's
+//! last change. So every observed change has a place in the log, and a history of a million
+//! operations is checked in the time that sorting takes. What must hold:
 //!
 //! - an operation that began after another had ended has no lower index, over all registers;
 //! - a read shows the newest change at or below its index;
-//! - a value was written by somebody who was not refused, and had begun by then;
-//! - a creation finds nothing, a write something, a compare-and-set just what it named.
+//! - a value comes from a write that was not refused, and had begun by then;
+//! - a creation finds no value, a write finds a value, and a compare-and-set finds the expected
+//!   revision.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +38,7 @@ pub(super) fn check(registers: &Registered) -> Versions {
     Versions { finding: finding.needs_something(), wrong }
 }
 
-/// Nothing that began later has a lower index.
+/// Checks that no operation has a lower index than one that ended before it began.
 fn time(registers: &Registered, finding: &mut Finding) {
     let placed = |step: &&Step| step.log.is_some() && !step.stale && !is_absence(step);
     let mut by_begin: Vec<_> = registers.values().flatten().filter(placed).collect();
@@ -64,14 +65,14 @@ fn time(registers: &Registered, finding: &mut Finding) {
     }
 }
 
-/// An answer that something isn't there names an index that is only near.
+/// Whether an answer reports a missing register. The index of such an answer is only approximate.
 fn is_absence(step: &Step) -> bool {
     matches!(step.action, Action::Read(None))
 }
 
-/// A change that somebody saw.
+/// A change that a client observed.
 struct Known<'s> {
-    /// `None`: a deletion.
+    /// The value written; `None` for a deletion.
     value: Option<&'s str>,
     event: u64,
 }
@@ -121,7 +122,7 @@ fn shown(value: Option<&str>) -> &str {
     value.unwrap_or("nothing")
 }
 
-/// What is read was written, by somebody who was not refused and had begun.
+/// Checks that a value read comes from a write that had begun and was not refused.
 fn origin(key: &str, value: &str, read: &Step, writer: Option<&Step>, finding: &mut Finding) {
     let Some(writer) = writer else {
         finding.wrong(format!("{key}: nobody ever wrote {value}"), &[read.event]);
@@ -192,7 +193,7 @@ fn preconditions(
 }
 
 impl Versions {
-    /// Whether this register is in order here.
+    /// Whether the log indexes explain this register's history.
     pub(super) fn explains(&self, key: &str) -> bool {
         self.finding.verdict != Verdict::False || !self.wrong.contains(key)
     }

@@ -1,4 +1,4 @@
-//! A client of the HTTP API that tells apart what happened, what didn't, and what nobody knows.
+//! A client of the HTTP API that tells three outcomes apart: done, not done, and unknown.
 //!
 //! One blocking connection for each client, written here: a library that retries, pools or races
 //! connections by itself would make histories that never happened.
@@ -11,17 +11,17 @@ use serde_json::Value;
 
 /// How long connecting may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
-/// Longest answer.
+/// The largest response body that the client reads.
 const BODY_BYTES_MAX: usize = 64 << 20;
 
-/// An answer.
+/// A complete HTTP response of a gateway node.
 #[derive(Clone, Debug, Default)]
 pub struct Answer {
-    /// HTTP status.
+    /// The response's HTTP status code.
     pub status: u16,
     /// Headers, names in lower case.
     headers: Vec<(String, String)>,
-    /// The body.
+    /// The whole body, not yet parsed.
     pub body: Vec<u8>,
 }
 
@@ -38,20 +38,20 @@ impl Answer {
         self.headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
     }
 
-    /// The log index that it reflects.
+    /// The log index that the answer reflects.
     #[must_use]
     pub fn log(&self) -> Option<u64> {
         self.header("x-peat-index")?.parse().ok()
     }
 
-    /// What it says in short.
+    /// Returns the status and the problem's code, if any, as one short text.
     #[must_use]
     pub fn summary(&self) -> String {
         let code = self.json()["code"].as_str().unwrap_or_default().to_owned();
         format!("{} {code}", self.status).trim_end().to_owned()
     }
 
-    /// Whether nobody can know what happened: time ran out after the request had been proposed.
+    /// Whether the outcome is unknown: time ran out after the request had been proposed.
     #[must_use]
     pub fn is_unknown(&self) -> bool {
         matches!(self.status, 500 | 504)
@@ -63,7 +63,7 @@ impl Answer {
 pub enum Silence {
     /// Nothing was sent.
     NotSent(String),
-    /// It was sent, and may have been done.
+    /// The request was sent, and may have been done.
     Lost(String),
 }
 
@@ -84,20 +84,21 @@ pub struct Client {
     connection: Option<BufReader<TcpStream>>,
 }
 
-/// A request.
+/// An HTTP request to a gateway node.
 pub struct Request<'r> {
-    /// `GET`, `POST` …
+    /// The HTTP method, such as `GET`.
     pub method: &'r str,
     /// Path and query.
     pub path: &'r str,
-    /// More headers.
+    /// Headers beyond the ones that the client always sends.
     pub headers: &'r [(&'r str, String)],
     /// A JSON body.
     pub body: Option<&'r Value>,
 }
 
 impl Client {
-    /// A client of a node that gives up after so long. Without a token it is nobody in particular.
+    /// Returns a client of one node that gives up after `patience`. An empty token makes the client
+    /// anonymous.
     #[must_use]
     pub fn new(address: SocketAddr, token: &str, patience: Duration) -> Self {
         Self { address, token: token.to_owned(), patience, connection: None }
@@ -111,7 +112,7 @@ impl Client {
         }
     }
 
-    /// Asks for something.
+    /// Sends a GET request.
     ///
     /// # Errors
     /// There is no answer in time.
@@ -122,7 +123,7 @@ impl Client {
     /// Sends a request and waits for its answer.
     ///
     /// # Errors
-    /// There is none in time.
+    /// No answer arrives in time.
     pub fn send(&mut self, request: &Request<'_>) -> Result<Answer, Silence> {
         let until = Instant::now() + self.patience;
         let mut connection = match self.connection.take() {

@@ -5,15 +5,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use super::isolation;
-
+/// Set inside the namespaces only, to the id of the harness's process outside.
+pub(super) const OWNER_VARIABLE: &str = "PG_JEPSEN_INSIDE";
 const ROOT: &str = "/sys/fs/cgroup";
 const PREFIX: &str = "pg-jepsen-";
 /// Controllers that we use.
 const CONTROLLERS: [&str; 4] = ["cpu", "memory", "blkio", FREEZER];
 /// The controller that stops all threads of a group between two instructions.
 const FREEZER: &str = "freezer";
-/// Its switch.
+/// The file through which a group is frozen and thawed.
 const FREEZER_STATE: &str = "freezer.state";
 
 /// The group of one node.
@@ -23,10 +23,10 @@ pub struct Group {
 }
 
 impl Group {
-    /// Names a node's group; it is made when it is first needed.
+    /// Names a node's group, which is created on first use.
     #[must_use]
     pub fn of(node: &str) -> Self {
-        Self { name: format!("{PREFIX}{}/{node}", isolation::owner()) }
+        Self { name: format!("{PREFIX}{}/{node}", owner()) }
     }
 
     fn path(&self, controller: &str) -> PathBuf {
@@ -64,7 +64,7 @@ impl Group {
         self.limit(pid, FREEZER, FREEZER_STATE, "FROZEN")
     }
 
-    /// Lets it go on.
+    /// Lets the group's frozen processes run again.
     ///
     /// # Errors
     /// Nothing was ever frozen.
@@ -108,11 +108,16 @@ fn remove(group: &Path) {
             remove(&child.path());
         }
     }
-    // Processes that were killed a moment ago may still be in it; the next run sweeps again.
+    // Processes that were just killed may still be in the group; the next run sweeps again.
     for _ in 0..20 {
         if !group.exists() || fs::remove_dir(group).is_ok() {
             return;
         }
         std::thread::sleep(std::time::Duration::from_millis(20));
     }
+}
+
+/// Returns the id of the process outside the namespaces, after which a run's groups are named.
+fn owner() -> String {
+    std::env::var(OWNER_VARIABLE).unwrap_or_else(|_| std::process::id().to_string())
 }

@@ -1,4 +1,4 @@
-//! The gateway nodes of a run, what they are told, and what can be asked of them.
+//! Configures, starts and queries the gateway nodes of a run.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -29,32 +29,32 @@ const PEER_PORT: u16 = 7400;
 const MESH_PORT: u16 = 11204;
 /// How long an answer to the harness itself may take.
 const PATIENCE: Duration = Duration::from_secs(4);
-/// A supervisor starts a node again after so long.
+/// How long the supervisor waits before restarting ended nodes.
 const RESTART_DELAY: Duration = Duration::from_millis(300);
-/// An end so long after a fault on the same node is the fault's.
+/// A node's exit within this time after a fault on that node is attributed to the fault.
 const EXCUSE_LASTS: Duration = Duration::from_secs(20);
 
-/// What a run's nodes are.
+/// The configuration of a run's gateway nodes.
 pub struct Plan {
-    /// How many there are places for.
+    /// How many gateway nodes the network has places for.
     pub places: usize,
-    /// How many of them are members at first.
+    /// How many nodes are members at first.
     pub first: usize,
-    /// The gateway.
+    /// The path of the `peat-gateway` binary under test.
     pub binary: PathBuf,
     /// Where logs go.
     pub directory: PathBuf,
-    /// Whether their clocks can be set.
+    /// Whether the nodes' clocks can be set.
     pub clocks: bool,
-    /// Whether they have a key that seals secrets.
+    /// Whether the nodes have a key that seals secrets.
     pub seals: bool,
-    /// More of their environment.
+    /// Extra environment variables for every node.
     pub environment: BTreeMap<String, String>,
 }
 
 /// The nodes of a run.
 pub struct Cluster {
-    /// The network.
+    /// The namespaces and links between the nodes.
     pub network: Network,
     nodes: Vec<Mutex<Node>>,
     /// For each node: until when an end of its process is a fault's doing.
@@ -68,19 +68,19 @@ pub struct Cluster {
 /// A member, as the cluster shows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
-    /// Its id.
+    /// The node id that the cluster knows the member by.
     pub id: String,
-    /// Its place, where it is one of ours.
+    /// The member's place in the harness's network, if it has one.
     pub place: Option<Place>,
     /// `leader`, `follower`, `candidate`, `learner` or `down`.
     pub role: String,
-    /// Whether it has a vote.
+    /// True for a voter, false for a learner.
     pub voter: bool,
-    /// Its term.
+    /// The Raft term that the node reports.
     pub term: u64,
-    /// What it has applied.
+    /// The index of the last entry that the node has applied.
     pub applied: u64,
-    /// Hash of its state there.
+    /// The hash of the node's state at the index `applied`.
     pub state: Option<String>,
 }
 
@@ -88,7 +88,7 @@ impl Cluster {
     /// Prepares disks, certificates and nodes. Nothing runs yet.
     ///
     /// # Errors
-    /// The machine lacks something.
+    /// The machine lacks a needed program or kernel feature.
     pub fn prepare(plan: &Plan, network: Network, recorder: Recorder) -> Result<Self> {
         let sinks = Path::new(isolation::ROOM).join("file-sinks");
         std::fs::create_dir_all(&sinks)?;
@@ -148,7 +148,7 @@ impl Cluster {
         Ok(Self { network, nodes, excuses, recorder, sinks, running })
     }
 
-    /// Starts the first members, and whatever starts nodes again that end.
+    /// Starts the first members, and the supervisor that restarts ended nodes.
     ///
     /// # Errors
     /// A process can't be started.
@@ -167,7 +167,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// A node, by its place. Nobody else does anything to it meanwhile.
+    /// Locks the node at a place, so that no other thread acts on the node meanwhile.
     pub fn node(&self, place: Place) -> MutexGuard<'_, Node> {
         self.nodes[place].lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -184,19 +184,19 @@ impl Cluster {
         cgroup::Group::of(self.network.name(place))
     }
 
-    /// An end of this node's process is a fault's doing, from now until a while after `lasts`.
+    /// Attributes this node's exits to a fault, from now until a while after `lasts`.
     pub fn excuse(&self, place: Place, lasts: Duration) {
         let until = Instant::now() + lasts + EXCUSE_LASTS;
         let mut excuses = self.excuses.lock().unwrap_or_else(PoisonError::into_inner);
         excuses[place] = excuses[place].max(Some(until));
     }
 
-    /// Does what systemd or Kubernetes would: starts again what has ended.
+    /// Restarts ended nodes, as systemd or Kubernetes would.
     fn supervise(&self) {
         while self.running.load(Ordering::SeqCst) {
             std::thread::sleep(RESTART_DELAY);
             for place in 0..self.nodes.len() {
-                // Whoever holds it is doing something to it.
+                // A locked node is being worked on by another thread, and is left alone.
                 let Ok(mut node) = self.nodes[place].try_lock() else { continue };
                 if let Some(status) = node.ended() {
                     let excuses = self.excuses.lock().unwrap_or_else(PoisonError::into_inner);
@@ -210,7 +210,7 @@ impl Cluster {
                     self.recorder.saw("supervisor", What::Process(seen));
                 }
                 if node.wanted && node.pid().is_none() && node.start().is_err() {
-                    // Its disk may be gone for the moment; the next round tries again.
+                    // The node's disk may be gone for the moment; the next round tries again.
                 }
             }
         }
@@ -241,7 +241,7 @@ impl Cluster {
     /// Asks nodes in turn until one answers as wanted or time is up.
     ///
     /// # Errors
-    /// The last answer.
+    /// Time is up; the error holds the last answer.
     pub fn request(
         &self,
         method: &str,
@@ -269,10 +269,10 @@ impl Cluster {
         Err(anyhow!("{method} {path}: {last}"))
     }
 
-    /// The members as one node sees them, and the membership's number.
+    /// Returns the members as one node sees them.
     ///
     /// # Errors
-    /// The node doesn't say.
+    /// The node doesn't answer with the cluster's status.
     pub fn members_at(&self, place: Place) -> Result<Vec<Member>> {
         let answer = Self::client(place).get("/cluster?consistency=stale");
         let answer = answer.map_err(|silence| anyhow!("{silence}"))?;
@@ -296,10 +296,10 @@ impl Cluster {
             .collect())
     }
 
-    /// The members as the first node sees them that answers and knows a leader.
+    /// Returns the members as seen by the first node that answers and knows a leader.
     ///
     /// # Errors
-    /// None does within the limit.
+    /// No node names a leader within `limit`.
     pub fn members(&self, limit: Duration) -> Result<Vec<Member>> {
         let until = Instant::now() + limit;
         let mut last = anyhow!("there are no nodes");
@@ -322,7 +322,7 @@ impl Cluster {
     /// The place of the leader of the highest term.
     ///
     /// # Errors
-    /// There is none within the limit.
+    /// No node names a leader within `limit`.
     pub fn leader(&self, limit: Duration) -> Result<Place> {
         let members = self.members(limit)?;
         let leads = members.iter().filter(|member| member.role == "leader");
@@ -332,14 +332,14 @@ impl Cluster {
     /// Puts a node whose data is lost back into the cluster, as a new member in the old one's place.
     ///
     /// # Errors
-    /// It doesn't get there in time.
+    /// The replacement isn't finished within `limit`.
     pub fn replace(&self, place: Place, limit: Duration) -> Result<()> {
         let until = Instant::now() + limit;
         {
             let mut node = self.node(place);
             node.kill();
             node.disk.wipe()?;
-            // A list of first members is for first members.
+            // Only founding members get the initial peers; a replacement joins.
             node.environment.remove("PEAT_INITIAL_PEERS");
             let others = (0..self.nodes.len()).filter(|other| *other != place);
             let others = others.map(|other| format!("{}:{PEER_PORT}", network::address(other)));

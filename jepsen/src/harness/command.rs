@@ -8,12 +8,12 @@ use anyhow::{Context, Result, bail};
 /// Runs a program; its output where it succeeds.
 ///
 /// # Errors
-/// It can't be started or fails; says what it wrote to stderr.
+/// The program can't be started or fails; the error has its stderr.
 pub fn run(program: &str, arguments: &[&str]) -> Result<String> {
     feed(program, arguments, "")
 }
 
-/// The same with something to read.
+/// Runs a program to its end with `input` on stdin, and returns its stdout.
 ///
 /// # Errors
 /// See [`run`].
@@ -27,7 +27,7 @@ pub fn feed(program: &str, arguments: &[&str], input: &str) -> Result<String> {
         .spawn()
         .with_context(|| format!("start {}", called()))?;
     if let Some(mut stdin) = child.stdin.take() {
-        // Whoever doesn't read to the end says why below.
+        // A program that stops reading early says why in its exit status, below.
         stdin.write_all(input.as_bytes()).ok();
     }
     let output = child.wait_with_output().with_context(called)?;

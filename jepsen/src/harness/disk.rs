@@ -1,7 +1,7 @@
 //! A file system for each node, with a power plug: ext4 on an image in memory.
 //!
-//! A cut is what a power cut is to the kernel: what was not synced is gone. Processes are frozen first, so
-//! that none sees an error and reacts. It does not model a drive that lies about a flush.
+//! A cut loses all unsynced writes, like a power cut. Processes are frozen first, so that none sees
+//! an error and reacts. A drive that lies about a flush is not modelled.
 
 use std::fs::File;
 use std::io::Write;
@@ -15,7 +15,7 @@ use super::command::run;
 use super::{isolation, system};
 use crate::random::Random;
 
-/// Size of an image. It is a sparse file: only what is written takes memory.
+/// Size of a disk image. The file is sparse, so only written blocks take memory.
 const IMAGE_MIB: u64 = 640;
 
 /// Room that a file system may need to note what is reserved.
@@ -24,11 +24,11 @@ const RESERVATION_MIB: u64 = 4;
 /// A mounted file system.
 #[derive(Debug)]
 pub struct Disk {
-    /// The image.
+    /// The file behind the loop device.
     pub image: PathBuf,
-    /// Where it is mounted.
+    /// The directory at which the file system is mounted.
     pub mount: PathBuf,
-    /// The loop device under it, while it is mounted.
+    /// The loop device, while the file system is mounted.
     device: String,
 }
 
@@ -36,7 +36,7 @@ impl Disk {
     /// Makes an image with a file system, and mounts it.
     ///
     /// # Errors
-    /// The machine doesn't let us.
+    /// The image can't be created, formatted or mounted.
     pub fn make(name: &str) -> Result<Self> {
         let root = Path::new(isolation::ROOM);
         let image = root.join(format!("{name}.img"));
@@ -50,24 +50,24 @@ impl Disk {
         Ok(disk)
     }
 
-    /// Mounts it (again), which replays its journal.
+    /// Mounts the file system, which replays its journal.
     ///
     /// # Errors
-    /// It can't be mounted.
+    /// The file system can't be mounted.
     pub fn mount(&mut self) -> Result<()> {
         let image = self.image.display().to_string();
         self.device = run("losetup", &["--find", "--show", &image])?.trim().to_owned();
         let mount = self.mount.display().to_string();
         run("mount", &["-t", "ext4", "-o", "errors=remount-ro", &self.device, &mount])?;
-        // The device goes with the mount.
+        // The kernel defers the detach, so the loop device is freed at the unmount.
         run("losetup", &["--detach", &self.device])?;
         Ok(())
     }
 
-    /// Unmounts it. Whoever had files open must be gone.
+    /// Unmounts the file system. Processes with open files there must have ended.
     ///
     /// # Errors
-    /// Somebody still uses it.
+    /// A process still uses the disk.
     pub fn unmount(&self) -> Result<()> {
         let mount = self.mount.display().to_string();
         let mut last = None;
@@ -82,10 +82,10 @@ impl Disk {
         Err(last.unwrap_or_else(|| anyhow!("unmount {mount}")))
     }
 
-    /// Keeps a copy of everything on it, for [`Self::set_back`]. Its node must be gone.
+    /// Copies the disk's image for [`Self::set_back`]. The disk's node must be stopped.
     ///
     /// # Errors
-    /// It can't be unmounted, copied or mounted again.
+    /// The file system can't be unmounted, copied or mounted again.
     pub fn keep_copy(&mut self) -> Result<()> {
         self.unmount()?;
         let (image, copy) = (self.image.display().to_string(), self.copy().display().to_string());
@@ -93,10 +93,10 @@ impl Disk {
         self.mount()
     }
 
-    /// Puts the copy back, whatever was written since. Its node must be gone.
+    /// Restores the copied image, losing all later writes. The disk's node must be stopped.
     ///
     /// # Errors
-    /// It can't be unmounted or mounted again, or there is no copy.
+    /// The file system can't be unmounted or mounted again, or there is no copy.
     pub fn set_back(&mut self) -> Result<()> {
         self.unmount()?;
         std::fs::rename(self.copy(), &self.image).context("put a copy of a disk back")?;
@@ -107,10 +107,10 @@ impl Disk {
         self.image.with_extension("copy")
     }
 
-    /// The cut: nothing that is not on the image by now will ever be.
+    /// Cuts the power: writes that haven't reached the image are lost.
     ///
     /// # Errors
-    /// The file system can't do that.
+    /// The file system can't be shut down.
     pub fn cut(&self) -> Result<()> {
         system::shut_down(&self.mount).with_context(|| format!("cut {}", self.mount.display()))
     }
@@ -147,7 +147,8 @@ impl Disk {
         self.mount.join("filler")
     }
 
-    /// Lets the kernel believe that the file system is damaged: it becomes read-only under whoever uses it.
+    /// Makes the kernel take the file system for damaged, and remount it read-only under the
+    /// running node.
     ///
     /// # Errors
     /// This kernel can't.
@@ -156,10 +157,10 @@ impl Disk {
         std::fs::write(&trigger, "1").with_context(|| format!("write to {}", trigger.display()))
     }
 
-    /// Checks and mends it while it isn't mounted, as a machine does after an error.
+    /// Checks and repairs the unmounted file system, as a machine does after an error.
     ///
     /// # Errors
-    /// It can't be mended.
+    /// The file system can't be mended.
     pub fn repair(&self) -> Result<()> {
         // Exit code 1 says that something was mended.
         let image = self.image.display().to_string();
@@ -167,23 +168,23 @@ impl Disk {
         Ok(())
     }
 
-    /// What the kernel calls its device.
+    /// Returns the kernel's name of the disk's loop device.
     #[must_use]
     pub fn device_name(&self) -> &str {
         self.device.trim_start_matches("/dev/")
     }
 
-    /// `major:minor` of its device.
+    /// Returns `major:minor` of the disk's loop device.
     ///
     /// # Errors
-    /// The system doesn't say.
+    /// The number can't be read from sysfs.
     pub fn device_number(&self) -> Result<String> {
         let name = self.device_name();
         let number = std::fs::read_to_string(format!("/sys/block/{name}/dev"));
         Ok(number.with_context(|| format!("find the number of {name}"))?.trim().to_owned())
     }
 
-    /// Turns bits in one of the database's files; says in which.
+    /// Flips bits in one of the database's files, and names that file.
     ///
     /// # Errors
     /// There is no such file.
@@ -209,10 +210,10 @@ impl Disk {
         Ok(format!("4 bits of {name} ({length} bytes)"))
     }
 
-    /// Removes everything on it.
+    /// Removes all files, as if the disk had been replaced.
     ///
     /// # Errors
-    /// It can't be emptied.
+    /// The file system can't be emptied.
     pub fn wipe(&self) -> Result<()> {
         for entry in std::fs::read_dir(&self.mount)?.flatten() {
             let path = entry.path();
@@ -226,10 +227,10 @@ impl Disk {
     }
 }
 
-/// Packs the images of all nodes into one file, for whoever looks for the reason.
+/// Packs the images of all nodes into one file, so that a failure can be examined later.
 ///
 /// # Errors
-/// It can't be written.
+/// The archive can't be written.
 pub fn keep(archive: &Path) -> Result<()> {
     let archive = archive.display();
     let pack = format!("cd {} && tar --sparse -czf '{archive}' *.img", isolation::ROOM);

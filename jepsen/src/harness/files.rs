@@ -1,4 +1,4 @@
-//! Certificates for the nodes, as an operator's tool makes them, and what file sinks have written.
+//! Makes the nodes' certificates, and reads the output of file sinks.
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +12,7 @@ use crate::history::{Delivery, What};
 /// Writes an authority and one certificate for all hosts: `ca.pem`, `node.pem`, `node.key`.
 ///
 /// # Errors
-/// They can't be made or written.
+/// The certificates can't be made or written.
 pub fn certificates(directory: &Path, hosts: &[String]) -> Result<()> {
     std::fs::create_dir_all(directory)?;
     // Good for as long as any clock of a run may show.

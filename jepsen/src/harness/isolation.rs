@@ -16,8 +16,6 @@ use signal_hook::iterator::Signals;
 
 use super::{cgroup, command};
 
-/// Tells the harness that it is process 1: the process outside whose name control groups carry.
-const INSIDE: &str = "PG_JEPSEN_INSIDE";
 /// Where everything of a run is mounted; empty outside of the namespaces.
 pub const ROOM: &str = "/run/pg-jepsen";
 /// Exit code after a signal.
@@ -26,13 +24,7 @@ pub const INTERRUPTED: i32 = 130;
 /// Whether we are process 1 of our own namespaces.
 #[must_use]
 pub fn inside() -> bool {
-    std::env::var_os(INSIDE).is_some()
-}
-
-/// Number of the process outside, which names what lives outside of the namespaces.
-#[must_use]
-pub fn owner() -> String {
-    std::env::var(INSIDE).unwrap_or_else(|_| std::process::id().to_string())
+    std::env::var_os(cgroup::OWNER_VARIABLE).is_some()
 }
 
 /// Runs this program again, inside, with these arguments; returns its exit code, or [`INTERRUPTED`].
@@ -55,7 +47,7 @@ pub fn run_inside(arguments: &[&str]) -> Result<i32> {
         .args(["--kill-child=KILL", "--mount-proc", "--propagation", "private", "--"])
         .arg(program)
         .args(arguments)
-        .env(INSIDE, std::process::id().to_string())
+        .env(cgroup::OWNER_VARIABLE, std::process::id().to_string())
         // Ctrl-C is ours alone: nodes must not drain while we clean up.
         .process_group(0)
         .stdin(Stdio::null())
@@ -78,10 +70,10 @@ pub fn run_inside(arguments: &[&str]) -> Result<i32> {
     Ok(if interrupted { INTERRUPTED } else { status.code().unwrap_or(INTERRUPTED) })
 }
 
-/// Makes the room: a file system in memory that only this run sees.
+/// Mounts an in-memory file system that only this run sees, and creates [`ROOM`] there.
 ///
 /// # Errors
-/// It can't be mounted.
+/// The harness's private `/run` can't be mounted.
 pub fn furnish() -> Result<()> {
     command::run("mount", &["-t", "tmpfs", "-o", "size=75%", "pg-jepsen", "/run"])?;
     std::fs::create_dir_all(ROOM).context("make the room")?;

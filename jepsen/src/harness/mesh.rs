@@ -1,4 +1,4 @@
-//! Mesh nodes in the field: processes that write documents, and what they have written.
+//! Runs mesh nodes that write documents, and collects their writes.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -30,19 +30,19 @@ struct MeshNode {
     child: Child,
 }
 
-/// What the nodes are to do.
+/// The workload of a run's mesh nodes.
 pub struct Work<'w> {
-    /// The program.
+    /// The binary whose `mesh-node` command is run.
     pub binary: &'w Path,
-    /// Credentials of their formation, in base64.
+    /// The formation's mesh credentials, in base64.
     pub credentials: &'w str,
-    /// Changes a second, each.
+    /// How many changes each node writes per second.
     pub rate: u32,
-    /// Changes, each.
+    /// How many changes each node writes.
     pub changes: u64,
-    /// Decides what they write.
+    /// Decides what the nodes write.
     pub seed: u64,
-    /// Where their logs go.
+    /// Where the mesh nodes' logs go.
     pub directory: &'w Path,
 }
 
@@ -58,7 +58,7 @@ fn bind(network: &Network, number: usize) -> SocketAddr {
 }
 
 impl Field {
-    /// Starts so many nodes.
+    /// Starts `count` mesh nodes.
     ///
     /// # Errors
     /// A process can't be started.
@@ -72,8 +72,8 @@ impl Field {
             let state = Path::new(isolation::ROOM).join(&name);
             let log = work.directory.join(format!("{name}.log"));
             let out = std::fs::File::create(&log)?;
-            // Patient nodes keep the gateway busy; published ones forget it and wait for it. They would also give it up
-            // for ever while it is cut off, unless they are told not to.
+            // Gentle nodes keep the gateway busy. Nodes like the published ones forget the gateway
+            // and wait, and without `--failures` would give up on it for ever during a partition.
             let like: &[&str] = match number % 2 {
                 0 => &["--like", "gentle"],
                 _ => &["--like", "peat-mesh-0.6", "--failures", "1000000"],
@@ -113,7 +113,8 @@ impl Field {
         self.nodes.iter().map(last).sum()
     }
 
-    /// What they have written into documents with full history, by what they saved.
+    /// Returns the changes of all documents with full history, read from the nodes' own saved
+    /// files.
     ///
     /// # Errors
     /// A document can't be read.

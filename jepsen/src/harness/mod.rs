@@ -7,8 +7,8 @@
 //!   s1        sinks, NATS   ─┘
 //! ```
 //!
-//! Each place is a network namespace. All of them, the mounts and all processes live in namespaces that end with
-//! the harness, however it ends: the kernel cleans up.
+//! Each place is a network namespace. The places, mounts and processes all live inside the
+//! harness's namespaces, so the kernel cleans up however the harness ends.
 
 pub mod api;
 pub mod audit;

@@ -19,7 +19,7 @@ use super::{command, isolation};
 use crate::history::{Delivery, What};
 
 const PORT: u16 = 4222;
-/// How long it may take to listen.
+/// How long the server may take to listen.
 const START_LIMIT: Duration = Duration::from_secs(10);
 /// Messages that are asked for before their answers are read.
 const ASKED_AT_ONCE: u64 = 200;
@@ -32,10 +32,10 @@ pub struct Nats {
 }
 
 impl Nats {
-    /// Starts it at the place of sinks.
+    /// Starts the server in the sinks' network namespace.
     ///
     /// # Errors
-    /// It isn't installed, or doesn't answer.
+    /// The server isn't installed, or doesn't answer.
     pub fn start(network: &Network, log: &Path) -> Result<Self> {
         if !command::exists("nats-server") {
             bail!("there is no nats-server (Debian: nats-server)");

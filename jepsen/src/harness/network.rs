@@ -15,7 +15,7 @@ use super::switch::{Counts, Link, Links, Switch, Wanted};
 use super::system;
 use crate::random::Random;
 
-/// A place: its position in the network.
+/// The index of a network namespace: of a gateway node, the clients, the mesh nodes or the sinks.
 pub type Place = usize;
 
 /// Places besides the gateway nodes, by their distance from the end.
@@ -27,7 +27,7 @@ pub struct Network {
     names: Arc<Vec<String>>,
     links: Links,
     nodes: usize,
-    /// What the switch has done.
+    /// Counters of the traffic through the switch.
     pub counts: Arc<Counts>,
     /// Secrets that were seen between nodes.
     pub found: Arc<Mutex<BTreeSet<String>>>,
@@ -127,7 +127,7 @@ impl Network {
         ]
     }
 
-    /// Does something at a place, on a thread of its own, and waits for it.
+    /// Runs work on a new thread in a place's network namespace, and waits for the result.
     ///
     /// # Errors
     /// The place can't be entered, or the thread panics.
@@ -141,7 +141,7 @@ impl Network {
     /// Starts a thread that lives at a place.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// A thread can't be spawned.
     pub fn spawn(
         &self,
         place: Place,
@@ -158,7 +158,7 @@ impl Network {
             .with_context(|| format!("start {name}"))
     }
 
-    /// Moves the calling thread, and whatever it starts, to a place for good.
+    /// Moves the calling thread and its future children into a place's network namespace for good.
     ///
     /// # Errors
     /// The place can't be entered.
@@ -173,7 +173,8 @@ impl Network {
             .with_context(|| format!("enter {path}"))
     }
 
-    /// Changes links between two frames. Several faults may hold the same link: the last word counts.
+    /// Changes links atomically between two frames. If several faults set the same link, the last
+    /// change wins.
     pub fn change(&self, pairs: &[(Place, Place)], change: impl Fn(&mut Link)) {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         for (from, to) in pairs {

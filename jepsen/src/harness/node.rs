@@ -17,26 +17,26 @@ pub(crate) const ALLOW_PLAIN_HTTP: &str = "PEAT_ALLOW_PLAIN_HTTP";
 
 /// A gateway node.
 pub struct Node {
-    /// What it is called, and where it is: `n1`.
+    /// The node's name, which also says its place: `n1`.
     pub name: String,
-    /// Its disk.
+    /// The file system that holds the node's data directory.
     pub disk: Disk,
-    /// Its log; appended to over restarts.
+    /// The file of the node's log output; appended to over restarts.
     pub log: PathBuf,
-    /// What it runs from its next start on.
+    /// The binary that the node's next start runs.
     pub binary: PathBuf,
-    /// Its environment from its next start on.
+    /// The environment of the node's next start.
     pub environment: BTreeMap<String, String>,
-    /// Most files that it may open, from its next start on.
+    /// Most files that the node may open, from its next start on.
     pub files_max: Option<u64>,
     /// The build that is under test; [`Node::binary`] may be the one before it.
     tested: PathBuf,
-    /// What its command begins with: the way into its place.
+    /// The command prefix that enters the node's network namespace.
     through: Vec<String>,
-    /// What its clock shows, where clocks are faked.
+    /// The file from which libfaketime reads the node's clock; `None` if the clock isn't faked.
     clock: Option<PathBuf>,
     child: Option<Child>,
-    /// Whether it is to run: else nobody starts it again.
+    /// Whether the node should run, and so is started again when it ends.
     pub wanted: bool,
 }
 
@@ -65,7 +65,7 @@ impl Node {
         }
     }
 
-    /// Gives it a clock that can be set.
+    /// Gives the node a clock that can be set.
     ///
     /// # Errors
     /// The library isn't installed, or its file can't be written.
@@ -89,19 +89,19 @@ impl Node {
         Ok(())
     }
 
-    /// Sets its clock, as libfaketime is told: `+1h`, `-3600`, `+0 x2`.
+    /// Sets the node's clock in libfaketime's syntax: `+1h`, `-3600`, `+0 x2`.
     ///
     /// # Errors
-    /// Its clock isn't faked.
+    /// The node's clock isn't faked.
     pub fn set_clock(&self, text: &str) -> Result<()> {
         let file = self.clock.as_ref().context("clocks aren't faked in this run")?;
-        // A rename: no reader may see half of it.
+        // The file is renamed into place, so that the node never reads half a setting.
         let unfinished = file.with_extension("new");
         std::fs::write(&unfinished, text).context("write the clock's file")?;
         std::fs::rename(&unfinished, file).context("put the clock's file into place")
     }
 
-    /// Starts it unless it runs.
+    /// Starts the node's process, unless it is running.
     ///
     /// # Errors
     /// The binary can't be started.
@@ -132,22 +132,22 @@ impl Node {
         Ok(())
     }
 
-    /// Its process id, while it runs.
+    /// Returns the process id while the node runs.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
     }
 
-    /// Sends it a signal.
+    /// Sends a signal to the node's process, if there is one.
     pub fn signal(&self, signal: Signal) {
         let pid = self.pid().and_then(|pid| i32::try_from(pid).ok()).and_then(Pid::from_raw);
         if let Some(pid) = pid {
-            // A process that has just ended can't get it, which is as good.
+            // Signalling a process that has just ended fails, which is harmless.
             kill_process(pid, signal).ok();
         }
     }
 
-    /// SIGKILL, and waits for its end.
+    /// Sends SIGKILL to the node's process, and waits for the exit.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().ok();
@@ -155,7 +155,7 @@ impl Node {
         }
     }
 
-    /// How it has ended, if it has by itself; asked once.
+    /// Returns the exit status of a process that has ended by itself, once.
     pub fn ended(&mut self) -> Option<ExitStatus> {
         let status = self.child.as_mut()?.try_wait().ok()??;
         self.child = None;
@@ -174,7 +174,7 @@ impl Node {
         self.disk.mount()
     }
 
-    /// The last line of its log that says something of an end.
+    /// Returns the last line of the node's log that explains an exit.
     #[must_use]
     pub fn last_words(&self) -> String {
         let text = std::fs::read_to_string(&self.log).unwrap_or_default();
@@ -182,8 +182,8 @@ impl Node {
     }
 }
 
-/// Whether a build has that setting. One from before serves everybody over plain HTTP, and refuses settings that it
-/// doesn't know.
+/// Whether a build has the setting that allows plain HTTP. Older builds always allow plain HTTP,
+/// and refuse unknown settings.
 fn allows_plain_http(build: &Path) -> bool {
     let mut check = Command::new(build);
     check.args(["config", "check"]).env_clear().env(ALLOW_PLAIN_HTTP, "true");

@@ -1,4 +1,4 @@
-//! Writes the history down as it happens, so that it survives the harness.
+//! Writes each event at once, so that the history survives a crash of the harness.
 
 use std::io::Write;
 use std::path::Path;
@@ -45,14 +45,14 @@ impl Recorder {
         // The time is taken under the lock: the history is in the order of time.
         let (index, time) = (inner.events.len() as u64, self.now());
         let event = Event { index, time, kind, process: process.to_owned(), what };
-        // What can't be written is still judged; the end of the run says that the file is short.
+        // An event that can't be written to the file is still judged from memory.
         if serde_json::to_writer(&mut inner.file, &event).is_ok() {
             inner.file.write_all(b"\n").ok();
         }
         inner.events.push(event);
     }
 
-    /// Notes what was only seen.
+    /// Records an observation that isn't an operation.
     pub fn saw(&self, process: &str, what: What) {
         self.note(process, Kind::Info, what);
     }

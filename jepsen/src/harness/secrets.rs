@@ -18,7 +18,7 @@ const PART_BYTES: usize = 4;
 /// Bytes of a file that are read at once.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// A known text that may be anywhere in clear: who doesn't find it doesn't look.
+/// A known text that is stored in clear. A search that doesn't find this text is broken.
 pub const CONTROL: &str = "control-5f0c1a-in-clear";
 
 /// Secrets in all their forms, ready to be looked for.
@@ -29,7 +29,7 @@ pub struct Search {
     parts: Vec<Vec<(u16, u8)>>,
 }
 
-/// The end of what was seen of a stream: a secret may lie across two frames.
+/// The last bytes of a stream, kept because a secret may span two frames.
 #[derive(Debug, Default)]
 pub struct Stream(Vec<u8>);
 
@@ -66,7 +66,7 @@ impl Search {
         }
     }
 
-    /// Names what is in some bytes; the empty name is [`CONTROL`].
+    /// Names the secrets found in some bytes; the empty name is [`CONTROL`].
     #[must_use]
     pub fn find(&self, bytes: &[u8]) -> BTreeSet<String> {
         let mut found = BTreeSet::new();
@@ -85,7 +85,7 @@ impl Search {
         found
     }
 
-    /// Names secrets in a frame and where it continues the one before.
+    /// Names the secrets in a frame, including secrets that began in the previous frame.
     pub fn stream(&self, stream: &mut Stream, frame: &[u8]) -> BTreeSet<String> {
         const HEADERS: usize = 66;
         let payload = frame.get(HEADERS..).unwrap_or_default();
@@ -93,30 +93,30 @@ impl Search {
         stream.0.extend(payload.iter().take(FORM_BYTES));
         found.extend(self.find(&stream.0));
         stream.0 = payload[payload.len().saturating_sub(FORM_BYTES)..].to_vec();
-        // Between nodes even what is no secret must not be in clear.
+        // Between nodes, even the control text must not travel in clear.
         if found.remove("") {
             found.insert("what clients wrote".to_owned());
         }
         found
     }
 
-    /// Whether [`CONTROL`] is in it.
+    /// Whether the bytes contain [`CONTROL`].
     #[must_use]
     pub fn control(&self, bytes: &[u8]) -> bool {
         self.find(bytes).contains("")
     }
 
-    /// Names what is in a file, and says how many bytes it has.
+    /// Returns the names of the secrets found in a file, and the file's size in bytes.
     ///
     /// # Errors
-    /// It can't be read.
+    /// The file can't be read.
     pub fn file(&self, path: &Path) -> Result<(BTreeSet<String>, u64)> {
         let mut file =
             std::fs::File::open(path).with_context(|| format!("open {}", path.display()))?;
         let mut found = BTreeSet::new();
         let (mut buffer, mut kept, mut at, mut total) = (vec![0; CHUNK_BYTES], 0, 0, 0);
         loop {
-            // A disk image is mostly holes: whoever has none says so by an error at the end only.
+            // Skips the holes that make up most of a disk image. `NXIO` means that no data follows.
             match rustix::fs::seek(&file, SeekFrom::Data(at)) {
                 Ok(data) if data > at => (at, kept) = (data, 0),
                 Err(rustix::io::Errno::NXIO) => return Ok((found, total)),
@@ -136,7 +136,7 @@ impl Search {
     }
 }
 
-/// As it is, in hexadecimal, and in base64 wherever in a larger text it begins.
+/// Returns a secret raw, in hexadecimal, and in base64 at each of the three alignments.
 fn forms(secret: &[u8]) -> Vec<Vec<u8>> {
     let mut forms = vec![
         secret.to_vec(),
@@ -145,7 +145,7 @@ fn forms(secret: &[u8]) -> Vec<Vec<u8>> {
     ];
     for shift in 0..3 {
         let shifted = [vec![0; shift], secret.to_vec()].concat();
-        // The first group also holds what stands before it.
+        // The first base64 group also encodes the bytes before the secret.
         let from = 4 * usize::from(shift > 0);
         forms.push(STANDARD_NO_PAD.encode(&shifted).into_bytes().split_off(from));
         forms.push(URL_SAFE_NO_PAD.encode(&shifted).into_bytes().split_off(from));

@@ -1,7 +1,8 @@
 //! The switch: every frame between two places passes through here, or doesn't.
 //!
-//! The kernel's own `netem` is missing on many machines. This one needs only TAP devices, changes all links
-//! between two frames, and sees what is said: frames between gateway nodes are searched for secrets.
+//! The kernel's own `netem` is missing on many machines. This switch needs only TAP devices,
+//! changes all links between two frames, and sees the traffic: frames between gateway nodes are
+//! searched for secrets.
 
 use std::collections::BinaryHeap;
 use std::fs::File;
@@ -19,36 +20,36 @@ use crate::random::Random;
 const FRAME_BYTES_MAX: usize = 9_000 + 18;
 /// Frames that are read from one device before the others get their turn.
 const FRAMES_IN_A_ROW: usize = 64;
-/// A slow link queues as much; what comes then is dropped, as by a router.
+/// A slow link queues frames for up to this time and drops further frames, as a router does.
 const QUEUE_MAX: Duration = Duration::from_millis(400);
 
 /// What a link does to frames, in one direction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Link {
-    /// Nothing passes.
+    /// Whether the link drops every frame.
     pub cut: bool,
-    /// Every frame is late by so many microseconds,
+    /// The delay of every frame, in microseconds.
     pub delay_us: u64,
-    /// and by a random part of so many more. Frames overtake one another then.
+    /// The most random extra delay, in microseconds; lets frames overtake one another.
     pub jitter_us: u64,
-    /// So many of a thousand frames are lost,
+    /// How many of a thousand frames are lost.
     pub loss: u64,
-    /// come twice,
+    /// How many of a thousand frames arrive twice.
     pub duplicate: u64,
-    /// or have a wrong bit.
+    /// How many of a thousand frames get a flipped bit.
     pub corrupt: u64,
-    /// Bytes a second that pass; 0 for all.
+    /// The link's bandwidth in bytes per second; 0 means unlimited.
     pub rate: u64,
 }
 
-/// What the switch has done.
+/// Counters of the traffic through the switch.
 #[derive(Debug, Default)]
 pub struct Counts {
-    /// Frames that it got.
+    /// Frames that reached the switch.
     pub frames: AtomicU64,
-    /// Bytes in them.
+    /// The bytes of all frames that reached the switch.
     pub bytes: AtomicU64,
-    /// Frames that it didn't pass on.
+    /// Frames that the switch didn't pass on.
     pub dropped: AtomicU64,
     /// Bytes between gateway nodes that were searched.
     pub searched: AtomicU64,
@@ -66,15 +67,16 @@ pub type Wanted = Arc<Mutex<Arc<Search>>>;
 pub struct Switch {
     /// A device for each place.
     pub devices: Vec<File>,
-    /// The links, which others change.
+    /// The links' settings, which faults change while the switch runs.
     pub links: Links,
-    /// The first places are gateway nodes: what they say to one another is searched.
+    /// The number of gateway nodes, which have the first places. Their traffic is searched for
+    /// secrets.
     pub nodes: usize,
-    /// What is searched for; secrets that are made during the run are added to it.
+    /// The secrets to search for, including secrets that are made during the run.
     pub search: Wanted,
-    /// What was found.
+    /// The names of the secrets found in frames between gateway nodes.
     pub found: Arc<Mutex<std::collections::BTreeSet<String>>>,
-    /// What it has done.
+    /// The counters that the switch updates while it runs.
     pub counts: Arc<Counts>,
     /// Decides on losses and the like.
     pub random: Random,
@@ -100,16 +102,16 @@ impl PartialOrd for Late {
     }
 }
 impl Ord for Late {
-    /// The earliest is the greatest.
+    /// Orders in reverse, so that a max-heap yields the earliest frame first.
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         (other.due, other.number).cmp(&(self.due, self.number))
     }
 }
 
-/// What the switch knows of a link besides what others set.
+/// The switch's own state of a link, apart from the faults set on the link.
 #[derive(Default)]
 struct Traffic {
-    /// When all that was sent through a slow link has passed.
+    /// When a slow link will have passed all queued frames.
     free: Option<Instant>,
     stream: Stream,
 }
@@ -149,7 +151,7 @@ impl Switch {
             let now = Instant::now();
             while late.peek().is_some_and(|late| late.due <= now) {
                 if let Some(Late { to, frame, .. }) = late.pop() {
-                    // A device whose place is gone takes nothing; neither does a wire without an end.
+                    // A frame for a namespace that is gone is lost, as on an unplugged cable.
                     (&self.devices[to]).write_all(&frame).ok();
                 }
             }
@@ -227,7 +229,8 @@ impl Switch {
     }
 }
 
-/// Who gets a frame: the last byte of an address is a place's number, from 1. Others are for all.
+/// Returns the places that get a frame. The last byte of a unicast address is a place's number,
+/// from 1; multicast goes to all.
 fn receivers(frame: &[u8], from: usize, places: usize) -> Vec<usize> {
     match frame {
         [0x02, _, _, _, _, number, ..] => {

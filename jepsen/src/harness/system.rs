@@ -34,7 +34,8 @@ pub fn tap(name: &str) -> io::Result<File> {
         *to = from;
     }
     const SET_INTERFACE: rustix::ioctl::Opcode = opcode::write::<i32>(b'T', 202);
-    // SAFETY: TUNSETIFF reads and writes one `struct ifreq` of 40 bytes, which is what it gets.
+    // SAFETY: TUNSETIFF reads and writes one `struct ifreq` of 40 bytes, and the request has that
+    // layout.
     unsafe { ioctl(&file, Setter::<SET_INTERFACE, InterfaceRequest>::new(request)) }?;
     rustix::io::ioctl_fionbio(&file, true)?;
     Ok(file)
@@ -43,11 +44,11 @@ pub fn tap(name: &str) -> io::Result<File> {
 /// Shuts a file system down without writing anything more: what a power cut is to the kernel.
 ///
 /// # Errors
-/// It isn't one that can (ext4 and xfs can), or there is none.
+/// The mount doesn't exist, or its file system can't be shut down (ext4 and xfs can).
 pub fn shut_down(mount: &Path) -> io::Result<()> {
     const SHUT_DOWN: rustix::ioctl::Opcode = opcode::read::<u32>(b'X', 125);
     let root = File::open(mount)?;
-    // SAFETY: EXT4_IOC_SHUTDOWN and XFS_IOC_GOINGDOWN read one u32, which is what they get.
+    // SAFETY: EXT4_IOC_SHUTDOWN and XFS_IOC_GOINGDOWN read one u32, and a u32 is passed.
     unsafe { ioctl(&root, Setter::<SHUT_DOWN, u32>::new(NO_LOG_FLUSH)) }?;
     Ok(())
 }

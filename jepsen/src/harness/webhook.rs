@@ -21,20 +21,20 @@ const PORT: u16 = 8090;
 /// How the receiver behaves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Manner {
-    /// It stores and acknowledges.
+    /// Stores and acknowledges every event.
     #[default]
     Well,
-    /// It closes every connection.
+    /// Closes every connection.
     Out,
-    /// It takes so many milliseconds.
+    /// Delays each answer by this many milliseconds.
     Slow(u64),
-    /// It answers with this status to every second request, and stores nothing then.
+    /// Answers with this status to every second request, and stores nothing then.
     Refuses(u16),
-    /// It ends every third connection in the middle of its answer, having stored the event.
+    /// Ends every third connection in the middle of its answer, having stored the event.
     Resets,
-    /// It stores every third event and never says so.
+    /// Stores every third event without acknowledging it.
     ForgetsToAnswer,
-    /// It acknowledges every third event twice: the second answer belongs to no request.
+    /// Acknowledges every third event twice: the second answer belongs to no request.
     AnswersTwice,
 }
 
@@ -50,10 +50,10 @@ pub struct Receiver {
 }
 
 impl Receiver {
-    /// Starts it at the place of sinks.
+    /// Starts the receiver in the sinks' network namespace.
     ///
     /// # Errors
-    /// Its port can't be had.
+    /// The receiver's port can't be bound.
     pub fn start(network: &Network, recorder: &Recorder) -> Result<Self> {
         let receiver = Self {
             manner: Arc::default(),
@@ -82,12 +82,12 @@ impl Receiver {
         format!("http://{}:{PORT}/events", network::address(self.network.sinks()))
     }
 
-    /// Changes how it behaves.
+    /// Sets how the receiver treats requests from now on.
     pub fn behave(&self, manner: Manner) {
         *self.manner.lock().unwrap_or_else(PoisonError::into_inner) = manner;
     }
 
-    /// Another manner than well.
+    /// Picks a random way for the receiver to misbehave.
     #[must_use]
     pub fn bad_manner(random: &mut Random) -> Manner {
         match random.below(7) {
@@ -190,7 +190,7 @@ fn request(stream: &mut BufReader<TcpStream>) -> Option<(Headers, Vec<u8>)> {
 /// Reads an event as sinks get it.
 ///
 /// # Errors
-/// It isn't JSON with the promised fields.
+/// The body isn't JSON with the promised fields.
 pub fn delivery(body: &[u8]) -> Result<Delivery> {
     let event: Value = serde_json::from_slice(body).context("read an event")?;
     let text = |field: &str| event[field].as_str().map(str::to_owned).context(field.to_owned());

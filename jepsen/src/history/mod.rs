@@ -29,31 +29,31 @@ pub use pairs::{Operation, Outcome, operations};
 /// One line of a history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {
-    /// Its place in the history, from 0.
+    /// The event's place in the history, from 0.
     pub index: u64,
     /// Nanoseconds since the run began.
     pub time: u64,
-    /// Whether something begins, or how it ended.
+    /// Whether an operation begins, or how it ended.
     #[serde(rename = "type")]
     pub kind: Kind,
-    /// Who did or saw it.
+    /// The client or watcher that recorded the event.
     pub process: String,
-    /// What it is.
+    /// The operation or observation, with its values.
     #[serde(flatten)]
     pub what: What,
 }
 
-/// Whether something begins, or how it ended.
+/// Whether an operation begins, or how it ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// It begins.
+    /// The operation begins.
     Invoke,
-    /// It happened.
+    /// The operation took effect.
     Ok,
-    /// It didn't happen, and never will.
+    /// The operation had no effect, and never will have.
     Fail,
-    /// Nobody knows whether it happened. What was only observed is `info` too.
+    /// The outcome is unknown. Mere observations are `info` too.
     Info,
 }
 
@@ -65,9 +65,9 @@ pub enum What {
     Create(Change),
     /// A register gets another value.
     Write(Change),
-    /// A register gets another value if its revision is still the one that was read.
+    /// A register gets another value if its revision is unchanged since the read.
     Cas(Change),
-    /// A register goes.
+    /// A register is deleted.
     Delete(Change),
     /// A linearizable read.
     Read(Seen),
@@ -89,7 +89,7 @@ pub enum What {
     Audit(AuditPage),
     /// Where secrets were looked for.
     Canary(CanaryScan),
-    /// A process of the product ended or said something that it never should.
+    /// A process of the product ended, or logged a message that must never appear.
     Process(ProcessSeen),
     /// A fault was installed, skipped or ended.
     Fault(FaultSeen),
@@ -100,12 +100,12 @@ pub enum What {
 /// A change of a register.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
-    /// The register.
+    /// The name of the register that is changed.
     pub key: String,
-    /// What it is to hold; a value is written once ever. `None` deletes.
+    /// The register's new value; a value is written once ever. `None` deletes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// For `cas`: what it holds before, as the client read it.
+    /// For `cas`: the value that the client expects in the register.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<String>,
     /// For `cas`: the revision that the client named.
@@ -113,10 +113,10 @@ pub struct Change {
     pub expected_revision: Option<u64>,
     /// The request's id, which the audit log repeats.
     pub request: String,
-    /// The log index at which it happened.
+    /// The log index at which the change happened.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<u64>,
-    /// What was answered instead.
+    /// The error, if the operation didn't succeed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
@@ -124,18 +124,18 @@ pub struct Change {
 /// A read of a register.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
-    /// The register.
+    /// The name of the register that is read.
     pub key: String,
-    /// What it holds; `None` in an `ok`: there is no such register.
+    /// The value that was read; `None` in an `ok`: there is no such register.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// The log index of its last change.
+    /// The log index of the register's last change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
     /// The log index that the answer reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<u64>,
-    /// What was answered instead.
+    /// The error, if the operation didn't succeed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }

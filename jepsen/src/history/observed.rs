@@ -2,16 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A tenant, or a thing that belongs to it, and whether it is there.
+/// Whether a tenant, or one of its records, was seen to exist.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EntitySeen {
     /// The tenant; its name is never used again.
     pub tenant: String,
-    /// The thing; empty for the tenant itself.
+    /// The name of the tenant's record; empty for the tenant itself.
     pub entity: String,
     /// `make`, `look` or `delete`.
     pub step: String,
-    /// Whether it is there.
+    /// Whether the read found the entity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub present: Option<bool>,
     /// The log index that the answer reflects; missing where it isn't exact.
@@ -39,29 +39,29 @@ pub struct Enrollment {
 /// An event at a sink.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delivery {
-    /// The sink.
+    /// The sink at which the event arrived.
     pub sink: String,
     /// The event's identity.
     pub event: String,
-    /// Its document.
+    /// The document that the event belongs to.
     pub document: String,
     /// `change`, `snapshot` or `tombstone`.
     pub kind: String,
     /// The change's hash.
     pub change: String,
-    /// Its place in the organisation's journal.
+    /// The event's position in the organisation's journal.
     pub sequence: u64,
-    /// Its place in the document's own order.
+    /// The event's place in the document's own order.
     pub document_sequence: u64,
     /// Hash of the delivered bytes.
     pub body: String,
     /// The leader's epoch, where the sink is told.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<u64>,
-    /// Who sent it, where the sink sees it.
+    /// The gateway node that sent the event, where the sink can tell.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub from: String,
-    /// Whether the sender was told that it arrived.
+    /// Whether the sender was told that the event arrived.
     pub acknowledged: bool,
     /// Whether the event's time is the delivery's: some sinks are read at the end.
     pub live: bool,
@@ -70,14 +70,14 @@ pub struct Delivery {
 /// A sink's cursor.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CursorSeen {
-    /// The sink.
+    /// The sink whose cursor was read.
     pub sink: String,
     /// Every event up to here is acknowledged.
     pub acknowledged: u64,
     /// Ranges above that are acknowledged too; both ends included.
     #[serde(default)]
     pub ahead: Vec<(u64, u64)>,
-    /// The epoch that wrote it.
+    /// The epoch that wrote the cursor.
     pub epoch: u64,
     /// The log index that the answer reflects.
     pub log: u64,
@@ -88,26 +88,26 @@ pub struct CursorSeen {
 pub struct Written {
     /// The mesh node.
     pub node: String,
-    /// The document.
+    /// The key of the written document.
     pub document: String,
-    /// Change hashes.
+    /// The hashes of the changes, oldest first.
     pub changes: Vec<String>,
 }
 
 /// What a node says of itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberSeen {
-    /// Its id.
+    /// The node id that the cluster knows the member by.
     pub node: String,
-    /// What it is called.
+    /// The node's name, such as `n1`.
     pub name: String,
     /// `leader`, `follower`, `candidate`, `learner` or `down`.
     pub role: String,
-    /// Its term.
+    /// The Raft term that the node reports.
     pub term: u64,
-    /// What it has applied.
+    /// The index of the last entry that the node has applied.
     pub applied: u64,
-    /// Hash of its state there.
+    /// The hash of the node's state at the index `applied`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
 }
@@ -128,35 +128,44 @@ pub struct AuditPage {
 pub struct AuditEntry {
     /// Position in the chain.
     pub number: u64,
-    /// Unix time in ms.
+    /// Unix time in ms at which the entry was written.
     pub timestamp_ms: u64,
-    /// Log index.
+    /// The log index of the command that wrote the entry.
     pub index: u64,
-    /// Who.
+    /// The caller that the entry is attributed to.
     pub actor: AuditActor,
-    /// What.
+    /// What was done or attempted.
     pub action: String,
-    /// On what.
+    /// The action as the hash covers it; older builds don't say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub action_number: Option<u64>,
+    /// What changed and why: each with `name`, `value` and perhaps `before`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<std::collections::BTreeMap<String, String>>,
+    /// The resource that the action was aimed at.
     pub target: String,
     /// `done` or a refusal's code.
     pub result: String,
-    /// How many refusals it counts.
+    /// How many refusals the entry counts.
     pub count: u32,
     /// Hash of the entry before.
     pub previous: String,
-    /// Its own hash.
+    /// The entry's hash, which the checker computes again.
     pub hash: String,
 }
 
-/// Who asked.
+/// The caller behind an audit entry, as the API shows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditActor {
-    /// The principal.
+    /// The name under which the caller was authenticated.
     pub principal: String,
     /// The client's address.
     pub source: String,
     /// The request's id.
     pub request_id: String,
+    /// How the principal signed in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub method: Option<String>,
 }
 
 /// A place where secrets were looked for.
@@ -168,31 +177,33 @@ pub struct CanaryScan {
     pub bytes: u64,
     /// Secrets that were found, by name.
     pub found: Vec<String>,
-    /// Whether what is known to be there in clear was found: without it the search proves nothing.
+    /// Whether the search found a text known to be there in clear. Otherwise the search proves
+    /// nothing.
     pub control: bool,
 }
 
 /// Something that a process of the product did and never should.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessSeen {
-    /// Which node.
+    /// The name of the node whose process misbehaved.
     pub node: String,
     /// `ended` or `panicked`.
     pub event: String,
     /// Exit code or message.
     pub detail: String,
-    /// Whether a fault that was installed explains it.
+    /// Whether a fault that was installed explains the event.
     pub excused: bool,
 }
 
-/// A fault: `invoke` when it begins, then `ok` (installed), `fail` (skipped) or `info` (it isn't known).
+/// A fault: `invoke` when it begins, then `ok` (installed), `fail` (skipped) or `info`
+/// (indeterminate).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultSeen {
     /// Which entry of the schedule.
     pub number: usize,
     /// The fault's class, as in the catalogue.
     pub class: String,
-    /// What exactly, with its targets; for a skipped one the reason.
+    /// The fault and its targets in words, or why the fault was skipped.
     pub detail: String,
     /// `begin` or `end`.
     pub step: String,

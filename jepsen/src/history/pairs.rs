@@ -7,25 +7,25 @@ use super::{Event, Kind};
 /// An operation of a client.
 #[derive(Clone, Copy, Debug)]
 pub struct Operation<'h> {
-    /// Its invocation.
+    /// The event that began the operation.
     pub asked: &'h Event,
-    /// Its completion; missing where the run ended before.
+    /// The event that completed the operation; missing where the run ended before.
     pub answered: Option<&'h Event>,
 }
 
 /// How an operation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It happened.
+    /// The operation took effect.
     Done,
-    /// It didn't.
+    /// The operation certainly had no effect.
     Refused,
-    /// It may have, or may yet.
+    /// The operation may have taken effect, or may still do so.
     Unknown,
 }
 
 impl Operation<'_> {
-    /// How it ended.
+    /// Returns how the operation ended; unknown where no answer came.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         match self.answered.map(|event| event.kind) {
@@ -35,13 +35,13 @@ impl Operation<'_> {
         }
     }
 
-    /// When it was sent.
+    /// Returns when the client sent the operation.
     #[must_use]
     pub fn began(&self) -> u64 {
         self.asked.time
     }
 
-    /// When it was over for certain; never, where the outcome is unknown.
+    /// Returns when the operation was certainly over; `u64::MAX` where its outcome is unknown.
     #[must_use]
     pub fn ended(&self) -> u64 {
         match self.outcome() {
@@ -50,7 +50,7 @@ impl Operation<'_> {
         }
     }
 
-    /// The event that tells the most of it.
+    /// The event that tells the most about the operation.
     #[must_use]
     pub fn last(&self) -> &Event {
         self.answered.unwrap_or(self.asked)

@@ -14,18 +14,18 @@ use crate::history::{Enrollment, Kind, What};
 use crate::random::Random;
 use crate::run::setup::{FORMATION, ORG};
 
-/// How many devices a token is for,
+/// How many devices a token admits.
 const USES_MAX: usize = 2;
-/// and how many try it.
+/// How many devices try each token.
 const DEVICES: usize = 4;
 const PATIENCE: Duration = Duration::from_millis(2_500);
-/// Between two tokens.
+/// The pause between two tokens.
 const PAUSE: Duration = Duration::from_millis(900);
 
-/// Adds somebody who makes tokens, and lets devices try each.
+/// Adds a thread that makes tokens, and lets devices try each.
 ///
 /// # Errors
-/// The system gives no thread.
+/// A thread can't be spawned.
 pub fn add(crew: &mut Crew, places: usize, recorder: &Recorder, random: &mut Random) -> Result<()> {
     let mut random = Random::seeded(random.number());
     let recorder = recorder.clone();
@@ -79,12 +79,13 @@ fn enroll(
         &mut client,
         &Request { method: "POST", path: &path, headers: &[], body: Some(&body) },
     );
-    // 202 says that it waits for an operator: a token makes that needless.
+    // 202 means that the device waits for an operator, which must not happen with a token.
     let kind = if ordered.answer.status == 202 { Kind::Fail } else { ordered.kind };
     recorder.note(name, kind, What::Enroll(Enrollment { error: ordered.error, ..asked }));
 }
 
-/// What a device sends: its key, and its signature over where and when it asks.
+/// Returns a device's enrolment request: its key, and its signature over the formation and the
+/// time.
 fn request(name: &str, seed: [u64; 4], token: &str) -> Value {
     let mut secret = [0; 32];
     for (to, from) in secret.chunks_exact_mut(8).zip(seed) {

@@ -1,4 +1,4 @@
-//! What clients do, and what watches them.
+//! The clients' workloads, and the watchers of the cluster.
 
 pub mod devices;
 pub mod registers;
@@ -31,7 +31,7 @@ impl Crew {
     /// Starts a thread that repeats its work until the crew stops.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// A thread can't be spawned.
     pub fn add(&mut self, name: &str, mut work: impl FnMut() + Send + 'static) -> Result<()> {
         let running = Arc::clone(&self.running);
         let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
@@ -43,10 +43,10 @@ impl Crew {
         Ok(())
     }
 
-    /// Lets everybody finish what they are at.
+    /// Tells all threads to stop, and waits for them.
     ///
     /// # Errors
-    /// One of them panicked: a bug of the suite.
+    /// A thread panicked: a bug of the suite.
     pub fn stop(self) -> Result<()> {
         self.running.store(false, Ordering::Relaxed);
         for thread in self.threads {
@@ -57,14 +57,14 @@ impl Crew {
     }
 }
 
-/// What became of an order.
+/// The classified outcome of one request.
 pub(crate) struct Ordered {
     pub(crate) kind: Kind,
     pub(crate) answer: Answer,
     pub(crate) error: Option<String>,
 }
 
-/// Sends an order once, and says what is known of it.
+/// Sends a request once, and classifies the outcome.
 pub(crate) fn order(client: &mut Client, request: &Request<'_>) -> Ordered {
     match client.send(request) {
         Ok(answer) if answer.status < 300 => Ordered { kind: Kind::Ok, answer, error: None },

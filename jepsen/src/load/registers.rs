@@ -1,8 +1,8 @@
 //! Clients that read and write registers through all nodes.
 //!
-//! A register is an organisation's display name. A few clients share one; after some hundred operations, or
-//! some whose outcome nobody knows, they go on with a new one, since a search for an order grows
-//! exponentially with both.
+//! A register is an organisation's display name, shared by a few clients. The clients move to a new
+//! register after some hundred operations or a few unknown outcomes, because the search for an
+//! order grows exponentially with both.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -22,16 +22,17 @@ use crate::random::Random;
 const CLIENTS_PER_REGISTER: usize = 4;
 /// Operations on one register before the next takes its place.
 const OPERATIONS_MAX: u64 = 300;
-/// Operations of unknown outcome, likewise.
+/// Operations of unknown outcome on one register before the next takes its place.
 const UNKNOWN_MAX: u64 = 6;
 /// How long a client waits for an answer.
 const PATIENCE: Duration = Duration::from_millis(2_500);
-/// How long those wait that are in a hurry. Whoever waits for a node that was cut off sees nothing of the
-/// others' recovery: these do.
+/// The timeout of impatient clients. They see the majority recover while other clients still wait
+/// for a node that was cut off.
 const HURRY: Duration = Duration::from_millis(400);
-/// Of so many clients one is in a hurry; they share registers of their own, which wear out soon.
+/// One in this many clients is impatient. Impatient clients have their own registers, which soon
+/// reach `UNKNOWN_MAX`.
 const HURRIED_OF: usize = 4;
-/// After a failure a client takes a breath, as a sensible one does.
+/// How long a client backs off after a failure.
 const BREATH_MS: u64 = 60;
 
 /// The register that some clients share at the moment.
@@ -43,7 +44,7 @@ struct Shared {
     unknown: u64,
 }
 
-/// One client.
+/// A client that makes one register operation after another, and records each.
 struct Worker {
     name: String,
     home: Place,
@@ -54,7 +55,7 @@ struct Worker {
     recorder: Recorder,
     shared: Arc<Mutex<Shared>>,
     pause_ms: u64,
-    /// What it read last, with its revision: what a compare-and-set names.
+    /// The client's last read, with the revision that the next compare-and-set expects.
     known: Option<(String, String, u64)>,
     /// Whether the register was missing when it was looked for last.
     missing: bool,
@@ -64,7 +65,7 @@ struct Worker {
 /// Adds clients to a crew. `pause_ms` lies between two operations of each.
 ///
 /// # Errors
-/// The system gives no threads.
+/// A thread can't be spawned.
 pub fn add(
     crew: &mut Crew,
     cluster: &Cluster,
@@ -102,7 +103,8 @@ pub fn add(
 
 impl Worker {
     fn step(&mut self) {
-        // Mostly its own node, so that it can be stranded with a deposed leader.
+        // A client mostly uses its own node, so that some clients are stranded with a deposed
+        // leader.
         let place = if self.random.percent(80) {
             self.home
         } else {
@@ -134,7 +136,7 @@ impl Worker {
         ));
     }
 
-    /// The register of its group; a new one where the old one has had enough.
+    /// Returns the register of the client's group, replacing one that has reached a limit.
     fn register(&self) -> String {
         let mut shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
         let worn = shared.operations >= OPERATIONS_MAX || shared.unknown >= UNKNOWN_MAX;

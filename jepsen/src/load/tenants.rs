@@ -1,4 +1,4 @@
-//! Tenants that come with sinks and a formation, and go with all of it at once.
+//! A workload that creates tenants with sinks and a formation, and deletes them while others read.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -15,20 +15,20 @@ use crate::random::Random;
 
 /// How long a client waits for an answer.
 const PATIENCE: Duration = Duration::from_millis(2_500);
-/// Between two looks.
+/// The pause between two reads of a client.
 const PAUSE: Duration = Duration::from_millis(25);
 /// How long a tenant lives.
 const LIFE: Duration = Duration::from_millis(400);
-/// Clients that look.
+/// The number of clients that read the tenants' records.
 const LOOKERS: usize = 2;
 
-/// What there is to look at: tenant, entity, path.
+/// The records that readers choose from: tenant, entity and API path.
 type Things = Arc<Mutex<Vec<(String, String, String)>>>;
 
-/// Adds a client that makes and deletes tenants, and some that look.
+/// Adds one client that creates and deletes tenants, and several that read their records.
 ///
 /// # Errors
-/// The system gives no threads.
+/// A thread can't be spawned.
 pub fn add(crew: &mut Crew, places: usize, recorder: &Recorder, random: &mut Random) -> Result<()> {
     let things = Things::default();
     let mut maker = Maker {
@@ -115,7 +115,7 @@ impl Maker {
         }
         std::thread::sleep(LIFE / 2);
         self.order(&tenant, "", ("DELETE", &path, None));
-        // Lookers go on for a while: that is when half of a deletion would be seen.
+        // Readers continue for a while, because a partial deletion would show now.
         std::thread::sleep(LIFE / 2);
         self.things.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
@@ -125,7 +125,7 @@ impl Maker {
         self.things.lock().unwrap_or_else(PoisonError::into_inner).push(thing);
     }
 
-    /// Sends an order once; its answer where it was done.
+    /// Sends a request once, and returns the answer if the request succeeded.
     fn order(
         &mut self,
         tenant: &str,

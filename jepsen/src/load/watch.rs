@@ -12,9 +12,9 @@ use crate::harness::cluster::{ADMIN_TOKEN, Cluster, Member};
 use crate::harness::recorder::Recorder;
 use crate::history::{CursorSeen, MemberSeen, What};
 
-/// Between two looks at the members.
+/// The pause between two looks at the members.
 const MEMBERS_PAUSE: Duration = Duration::from_millis(200);
-/// Between two looks at the cursors.
+/// The pause between two looks at the cursors.
 const CURSORS_PAUSE: Duration = Duration::from_millis(60);
 /// A node that doesn't answer must not hide the others for long.
 const PATIENCE: Duration = Duration::from_millis(1_500);
@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_millis(1_500);
 /// Adds watchers of members and of these sinks, by name and id.
 ///
 /// # Errors
-/// The system gives no threads.
+/// A thread can't be spawned.
 pub fn add(
     crew: &mut Crew,
     cluster: &Arc<Cluster>,

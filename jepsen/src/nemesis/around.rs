@@ -6,7 +6,7 @@ use super::{Attempt, NotInstalled, World, installed, repeated};
 use crate::harness::webhook::{Manner, Receiver};
 use crate::random::Random;
 
-/// Between two jumps of a clock that flickers.
+/// The pause between two jumps of a clock that flickers.
 const FLICKER: Duration = Duration::from_millis(50);
 
 pub(super) fn clock(world: &World, random: &mut Random) -> Attempt {

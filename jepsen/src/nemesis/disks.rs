@@ -27,7 +27,7 @@ pub(super) fn power_cut(world: &World, lasts: Duration, random: &mut Random) -> 
     for place in &places {
         world.cluster.excuse(*place, lasts);
     }
-    // All at once: first nobody moves, then nothing reaches a disk any more.
+    // All nodes are frozen before any disk is cut, so that the power fails for all at once.
     nodes.iter().for_each(|node| node.signal(Signal::STOP));
     nodes.iter().try_for_each(|node| node.disk.cut())?;
     for node in &mut nodes {
@@ -45,7 +45,7 @@ pub(super) fn power_cut(world: &World, lasts: Duration, random: &mut Random) -> 
     })
 }
 
-/// A tracer that does something to the syncs of a running process. It lets go when it ends.
+/// A tracer that injects faults into the syncs of a running process, until the tracer ends.
 struct Tracer(Child);
 
 impl Tracer {
@@ -67,7 +67,7 @@ impl Tracer {
 
 impl Drop for Tracer {
     fn drop(&mut self) {
-        // SIGTERM lets it detach; a killed tracer would take the traced process with it.
+        // SIGTERM lets the tracer detach; a killed tracer would take the traced process with it.
         if let Some(pid) = i32::try_from(self.0.id()).ok().and_then(rustix::process::Pid::from_raw)
         {
             rustix::process::kill_process(pid, Signal::TERM).ok();
@@ -89,7 +89,7 @@ pub(super) fn power_cut_at_sync(world: &World, lasts: Duration, random: &mut Ran
     let until = Instant::now() + SYNC_LIMIT;
     while node.ended().is_none() {
         if Instant::now() > until {
-            // Nobody wrote so much; the cut comes now instead.
+            // The node didn't reach the chosen sync in time, so the power is cut now.
             break;
         }
         std::thread::sleep(Duration::from_millis(1));

@@ -56,7 +56,7 @@ pub(super) fn partition(world: &World, random: &mut Random) -> Attempt {
             cut(world, detail, between(left, right))
         }
         _ => {
-            // Each sees its two neighbours: everybody sees a majority, and no two the same one.
+            // Each node reaches its two neighbours, so every node sees a different majority.
             let count = nodes.len();
             let far = |a: usize, b: usize| {
                 !matches!((a + count - b) % count, 0 | 1) && (b + count - a) % count != 1
@@ -97,10 +97,10 @@ pub(super) fn flapping(world: &World, random: &mut Random) -> Attempt {
     )
 }
 
-/// Entries that the next leader applies before it is cut off: what it commits must be at stake.
+/// Entries that the next leader applies before being cut off, so that there are commits to lose.
 const AT_STAKE: u64 = 20;
 
-/// All that keeps the voters from following the deposed leader again is what they had written down.
+/// Only the votes on disk keep the voters from following the deposed leader again.
 pub(super) fn majority_shift(world: &World, lasts: Duration) -> Attempt {
     let network = &world.cluster.network;
     let deposed = world.leader()?;
@@ -118,7 +118,7 @@ pub(super) fn majority_shift(world: &World, lasts: Duration) -> Attempt {
         .filter(|place| *place != successor && world.cluster.node(*place).wanted)
         .collect();
     for place in &voters {
-        // The supervisor starts it again.
+        // The supervisor restarts the killed node.
         world.cluster.excuse(*place, lasts);
         world.cluster.node(*place).kill();
     }
@@ -138,12 +138,12 @@ pub(super) fn majority_shift(world: &World, lasts: Duration) -> Attempt {
     })
 }
 
-/// Waits until another leads, as the others see it, and has committed something.
+/// Waits until the other nodes see a new leader that has committed entries.
 fn successor(world: &World, deposed: Place) -> Result<Place> {
     let mut first = None;
     until(TARGET_LIMIT, Duration::from_millis(20), || {
         for place in others(world, deposed) {
-            // Whoever doesn't answer is asked again.
+            // A node that doesn't answer is asked again.
             let members = world.cluster.members_at(place).unwrap_or_default();
             let is_next = |member: &&Member| {
                 member.role == "leader" && member.place.is_some_and(|place| place != deposed)
@@ -174,7 +174,7 @@ pub(super) fn sink_from_follower(world: &World) -> Attempt {
     cut(world, format!("{} leads and reaches no sink", world.names(&[leader])), pairs)
 }
 
-/// Links of one node with everybody, or all links between nodes.
+/// Links of one node with all others, or all links between nodes.
 fn some_links(world: &World, random: &mut Random) -> Result<(Vec<(Place, Place)>, String)> {
     if random.percent(50) {
         let nodes: Vec<_> = (0..world.cluster.places()).collect();
@@ -221,7 +221,7 @@ pub(super) fn bad(world: &World, random: &mut Random) -> Attempt {
     };
     world.cluster.network.change(&pairs, |link| {
         (link.loss, link.duplicate, link.corrupt) = (loss, duplicate, corrupt);
-        // What is late by a random time is overtaken.
+        // Random delays reorder the frames.
         link.jitter_us = link.jitter_us.max(shuffle * 1_000);
     });
     let percent = |thousandths: u64| thousandths as f64 / 10.0;

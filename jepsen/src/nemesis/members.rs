@@ -14,7 +14,7 @@ use crate::random::Random;
 const ORDER_LIMIT: Duration = Duration::from_secs(15);
 /// How long a node may take to be a voter again.
 const REJOIN_LIMIT: Duration = Duration::from_secs(60);
-/// Between two transfers.
+/// The pause between two transfers.
 const TRANSFER_PAUSE: Duration = Duration::from_millis(150);
 
 /// Removes a member for good; its machine comes back as a new one. Half of the time the leader dies in the
@@ -37,7 +37,7 @@ pub(super) fn membership(world: &World, lasts: Duration, random: &mut Random) ->
         world.cluster.excuse(leader, lasts);
         world.cluster.node(leader).kill();
     }
-    // An answer that got lost is followed by one that says that it is gone: both are fine.
+    // After a lost answer, the retry reports that the member is gone. Both answers are fine.
     let answer = order.join().map_err(|_| anyhow::anyhow!("the order panicked"))?;
     let how = if answer.is_ok() { "removed" } else { "removed, and nobody said so" };
     let also = if interrupted { ", the leader died meanwhile" } else { "" };
@@ -49,7 +49,7 @@ fn rejoin(world: &World, place: Place) -> Result<()> {
     world.cluster.replace(place, REJOIN_LIMIT)
 }
 
-/// Hands leadership on, to whoever is closest or to a certain node.
+/// Hands leadership on again and again, to the closest voter or to a named one.
 pub(super) fn transfer_storm() -> Attempt {
     let mut turn = 0;
     repeated(
@@ -67,7 +67,7 @@ pub(super) fn transfer_storm() -> Attempt {
                 headers: &[],
                 body: Some(&body),
             };
-            // A refusal is an answer like others.
+            // A refused transfer is expected during the storm.
             Cluster::client(turn % world.cluster.places()).send(&request).ok();
             Ok(())
         },

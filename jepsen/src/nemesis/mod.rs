@@ -1,12 +1,12 @@
-//! Faults: what there is, what a run gets of it, and how it is put in and taken out.
+//! Faults: their classes, and how each is installed and removed.
 //!
 //! ```text
 //!   seed ─► schedule ─┬─ lane "nodes": one after the other, each bounded so that the cluster can recover
 //!                     └─ lane "around": links, clocks and sinks; overlaps with the first
 //! ```
 //!
-//! A fault is *installed*, *skipped* with the reason, or *indeterminate*. A skipped one is never passed over in
-//! silence: the run's verdict is `unknown` where it was required.
+//! A fault is *installed*, *skipped* with the reason, or *indeterminate*. A skipped fault is never
+//! passed over in silence: the run's verdict is `unknown` if the fault was required.
 
 mod around;
 mod disks;
@@ -42,13 +42,13 @@ pub enum Class {
     Kill,
     /// What isn't synced is gone, on one node, a minority or all.
     PowerCut,
-    /// The same right before or right after a sync.
+    /// A power cut right before or right after a sync.
     PowerCutAtSync,
     /// A leader sleeps for longer than its lease, and goes on as if nothing had happened.
     Pause,
     /// Links are cut: around one node, between halves, so that halves meet in one node, in a ring.
     Partition,
-    /// A leader that hears nobody, or that nobody hears.
+    /// The leader loses either all incoming or all outgoing traffic.
     OneWay,
     /// A link that comes and goes.
     Flapping,
@@ -72,13 +72,14 @@ pub enum Class {
     BitFlip,
     /// A disk is lost; its node comes back as a new one.
     Wipe,
-    /// A disk is as it was some time ago, as that of a restored machine; its node must see it, and is replaced.
+    /// A disk is rolled back, as on a restored machine. The node must detect the rollback, and is
+    /// replaced.
     SetBack,
-    /// Members go and come, the leader among them, and whoever leads may die meanwhile.
+    /// Members go and come, the leader among them, and the current leader may die meanwhile.
     Membership,
     /// Leadership is handed on again and again.
     TransferStorm,
-    /// All nodes are restarted in turn; with a previous build at hand, by way of that one.
+    /// All nodes are restarted in turn; with a previous build at hand, through that build.
     RollingRestart,
     /// A node is away until only a snapshot helps it.
     SnapshotInstall,
@@ -91,13 +92,13 @@ pub enum Class {
 }
 
 impl Class {
-    /// Its name, as on the command line and in histories.
+    /// Returns the class's name, as on the command line and in histories.
     #[must_use]
     pub fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// Whether it may overlap with faults of nodes.
+    /// Whether faults of this class may overlap with faults of nodes.
     #[must_use]
     pub fn is_around(self) -> bool {
         matches!(self, Self::SlowLink | Self::BadLink | Self::Clock | Self::Sink)
@@ -107,7 +108,7 @@ impl Class {
 /// What faults are done to.
 #[derive(Clone)]
 pub struct World {
-    /// The nodes.
+    /// The gateway nodes, with their disks and network.
     pub cluster: Arc<Cluster>,
     /// The webhook receiver.
     pub receiver: Receiver,
@@ -122,17 +123,17 @@ pub struct World {
 type Work = Box<dyn FnMut(&World) -> Result<()> + Send>;
 type Undo = Box<dyn FnOnce(&World) -> Result<()> + Send>;
 
-/// A fault that is in.
+/// An installed fault, with the action that removes it.
 struct Installed {
     detail: String,
-    /// What is done again and again while it lasts, and the time between.
+    /// What is done again and again while the fault lasts, and the time between.
     during: Option<(Duration, Work)>,
     undo: Undo,
 }
 
-/// Why a fault isn't in.
+/// Why a fault wasn't installed.
 enum NotInstalled {
-    /// It isn't available, and nothing was done.
+    /// The fault isn't available, and nothing was done.
     Skipped(String),
     /// Something went wrong half-way.
     Indeterminate(anyhow::Error),
@@ -166,8 +167,8 @@ fn repeated(
 /// How long a fault may wait for a leader to be its target.
 const TARGET_LIMIT: Duration = Duration::from_secs(8);
 
-/// Runs one lane of a schedule: each fault when it is due, or when the one before is over. What would begin
-/// after the end is skipped.
+/// Runs one lane of a schedule. Each fault begins when due, or when the previous fault is over.
+/// Faults that would begin after the end are skipped.
 pub fn run(world: &World, lane: &[Planned], began: Instant, length: Duration) {
     for planned in lane {
         if began.elapsed() > length {
@@ -203,7 +204,7 @@ fn one(world: &World, planned: &Planned) {
     note(Kind::Ok, "begin", detail.clone());
     let until = Instant::now() + lasts;
     while let Some((every, work)) = during.as_mut().filter(|_| Instant::now() < until) {
-        // What fails once in a storm is part of the storm.
+        // One failed repetition doesn't end the fault.
         work(world).ok();
         std::thread::sleep((*every).min(until.saturating_duration_since(Instant::now())));
     }
@@ -257,7 +258,7 @@ impl World {
         places
     }
 
-    /// The leader or, half of the time, somebody else.
+    /// Picks the leader or, half of the time, another node.
     fn one(&self, random: &mut Random) -> Result<Place> {
         let leader = self.leader()?;
         let others: Vec<_> =
@@ -269,7 +270,7 @@ impl World {
         Ok(if others.is_empty() || leads { leader } else { *random.one(&others) })
     }
 
-    /// One, a minority or all, with words for it.
+    /// Picks one node, a minority or all nodes, and describes the choice.
     fn some(&self, random: &mut Random) -> Result<(Vec<Place>, String)> {
         let mut nodes = self.nodes(random);
         let any = *random.one(&["leader", "follower", "minority", "all"]);
@@ -295,12 +296,12 @@ impl World {
         names.join(" ")
     }
 
-    /// Takes out whatever may still be in: links, clocks, sinks, sleeping and missing processes.
+    /// Removes all remaining faults of links, clocks and sinks, and resumes or restarts the nodes.
     pub fn heal(&self) {
         self.cluster.network.heal();
         self.receiver.behave(crate::harness::webhook::Manner::Well);
         for place in 0..self.cluster.places() {
-            // Most were never frozen.
+            // Thawing fails for a node that was never frozen, which is harmless.
             self.cluster.group(place).thaw().ok();
             let mut node = self.cluster.node(place);
             node.signal(rustix::process::Signal::CONT);

@@ -105,7 +105,8 @@ pub(super) fn starve(world: &World, lasts: Duration, random: &mut Random) -> Att
     }
     world.cluster.excuse(place, lasts);
     if what == "files" {
-        // Too few to open the database: it must say so and end, and come back when it has enough.
+        // Too few file descriptors to open the database. The node must say so and end, and start
+        // once the limit is lifted.
         let files = random.between(16, 80);
         restart_with_files(world, place, Some(files))?;
         return installed(format!("{name}: {files} files"), move |world| {
@@ -122,7 +123,7 @@ pub(super) fn starve(world: &World, lasts: Duration, random: &mut Random) -> Att
             group.set("cpu", "cpu.cfs_quota_us", "-1")
         });
     }
-    // Less than it has: the kernel ends it where it can't take enough back.
+    // Less memory than the node uses: the kernel kills the node unless enough can be reclaimed.
     let mib = random.between(20, 60);
     group.limit(pid, "memory", "memory.limit_in_bytes", &(mib << 20).to_string())?;
     installed(format!("{name}: {mib} MiB"), move |_| {

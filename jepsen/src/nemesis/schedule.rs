@@ -8,23 +8,24 @@ use crate::random::Random;
 /// A fault that is to come.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Planned {
-    /// Its number in the schedule.
+    /// The fault's number in the schedule.
     pub number: usize,
-    /// What it is.
+    /// The kind of fault to install.
     pub class: Class,
-    /// Which of its forms, where that isn't left to its seed.
+    /// The fault's variant; `None` lets `seed` choose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub variant: Option<String>,
-    /// When it begins, milliseconds after the warm-up. Faults of one lane never overlap: a late one waits.
+    /// When the fault begins, milliseconds after the warm-up. Faults of one lane never overlap: a
+    /// late one waits.
     pub at_ms: u64,
-    /// How long it lasts.
+    /// How long the fault stays installed.
     pub lasts_ms: u64,
-    /// Decides on its targets and numbers.
+    /// The seed that chooses the fault's targets and parameters.
     pub seed: u64,
 }
 
 impl Planned {
-    /// In short, before its targets are known.
+    /// Describes the fault briefly, before its targets are known.
     #[must_use]
     pub fn describe(&self) -> String {
         let variant = self.variant.as_deref().map(|variant| format!(" ({variant})"));
@@ -37,7 +38,7 @@ impl Planned {
 pub struct Schedule {
     /// Faults of nodes, one after the other.
     pub nodes: Vec<Planned>,
-    /// Faults around them, which may overlap with the former.
+    /// Faults of links, clocks and sinks, which may overlap with faults of nodes.
     pub around: Vec<Planned>,
 }
 
@@ -50,7 +51,7 @@ impl Schedule {
         all
     }
 
-    /// The same without the faults that `keep` refuses.
+    /// Returns the schedule without the faults that `keep` refuses.
     #[must_use]
     pub fn only(&self, keep: impl Fn(&Planned) -> bool) -> Self {
         let some =
@@ -59,8 +60,8 @@ impl Schedule {
     }
 }
 
-/// After a fault of a node, so that what was hurt can come back: with less, a minority's faults add up to a
-/// majority's.
+/// The pause in which a node recovers from a fault. With a shorter pause, faults of a minority
+/// would add up to a majority.
 const RECOVERY_MS: u64 = 2_500;
 /// A snapshot is needed only after the log has been purged.
 const AWAY_MS: u64 = 9_000;

@@ -1,4 +1,4 @@
-//! Figures of a run: who was served, how fast, and how long nobody was.
+//! Figures of a run: throughput, latency, and how long no client was served.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -14,25 +14,25 @@ const AFTERMATH: u64 = 2 * SECOND;
 /// Figures of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Figures {
-    /// Seconds that it took, without making and judging.
+    /// The run's length in seconds, without setup and checking.
     pub length_s: f64,
-    /// Operations of clients that were done or answered as the state demands,
+    /// Operations of clients that were done, or answered as the state demands.
     pub done: u64,
-    /// refused for want of a leader or of room, or not sent,
+    /// Operations that were refused for want of a leader or of room, or never sent.
     pub refused: u64,
-    /// or of unknown outcome.
+    /// Operations of unknown outcome.
     pub unknown: u64,
-    /// Acknowledged changes among them.
+    /// How many of the operations were acknowledged changes.
     pub changes: u64,
-    /// Events that sinks got for the first time,
+    /// Events that sinks got for the first time.
     pub delivered: u64,
-    /// and repetitions.
+    /// Deliveries of an event that the sink already had.
     pub repeated: u64,
-    /// Second by second.
+    /// The figures of each second of the run.
     pub seconds: Vec<Second>,
     /// Faults in the order of their beginning.
     pub faults: Vec<Fault>,
-    /// Who led, as seen by the watcher.
+    /// The leaders over time, as the watcher saw them.
     pub leaders: Vec<Led>,
     /// Phases and when they began, seconds.
     pub phases: Vec<(String, f64)>,
@@ -41,49 +41,50 @@ pub struct Figures {
 /// One second of clients' operations and of deliveries.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Second {
-    /// Done.
+    /// Operations that were done, or answered as the state demands.
     pub done: u64,
     /// Refused or not sent.
     pub refused: u64,
-    /// Of unknown outcome, by when they were sent.
+    /// Operations of unknown outcome, counted in the second in which they were sent.
     pub unknown: u64,
-    /// Latency that half of what was done kept, milliseconds,
+    /// The median latency of the operations that were done, in milliseconds.
     pub p50_ms: f64,
-    /// and that all but a hundredth kept.
+    /// The 99th percentile latency of the operations that were done, in milliseconds.
     pub p99_ms: f64,
     /// Events at live sinks.
     pub delivered: u64,
 }
 
-/// A fault as it came out.
+/// A fault with its outcome.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Fault {
-    /// Its number in the schedule.
+    /// The fault's number in the schedule.
     pub number: usize,
-    /// Its class.
+    /// The name of the fault's class.
     pub class: String,
-    /// With targets, or why it was skipped.
+    /// The fault's targets, or why it was skipped.
     pub detail: String,
     /// `installed`, `skipped` or `indeterminate`.
     pub outcome: String,
-    /// When it began, seconds.
+    /// When the fault began, seconds.
     pub began_s: f64,
-    /// When it was taken out.
+    /// When the fault was taken out.
     pub ended_s: f64,
-    /// The longest time without an acknowledged change that began while it was in, milliseconds.
+    /// The longest time without an acknowledged change that began while the fault was installed,
+    /// milliseconds.
     pub silence_ms: f64,
 }
 
 /// A stretch in which a node led.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Led {
-    /// The node.
+    /// The name of the node that led.
     pub name: String,
-    /// Its term.
+    /// The Raft term of this leadership.
     pub term: u64,
-    /// First and last sight, seconds.
+    /// When the node was first seen leading, in seconds of the run.
     pub from_s: f64,
-    /// See above.
+    /// When the node was last seen leading, in seconds of the run.
     pub to_s: f64,
 }
 
@@ -92,7 +93,7 @@ fn seconds(time: u64) -> f64 {
 }
 
 impl Figures {
-    /// Reads them off a history.
+    /// Computes the figures from a history.
     #[must_use]
     pub fn of(events: &[Event]) -> Self {
         let end = |event: &&Event| matches!(&event.what, What::Phase(name) if name == phase::DRAINED || name.starts_with(phase::STUCK));
@@ -222,7 +223,7 @@ impl Figures {
         }
     }
 
-    /// Of what clients asked for, the part that was done, in percent.
+    /// Returns the percentage of clients' operations that were done.
     #[must_use]
     pub fn served_percent(&self) -> f64 {
         let all = self.done + self.refused + self.unknown;
@@ -230,7 +231,7 @@ impl Figures {
     }
 }
 
-/// Whether a refusal is the right answer: somebody else was faster, or what was named isn't there.
+/// Whether a refusal is the right answer: another client was faster, or the record doesn't exist.
 fn is_answer(operation: &Operation<'_>) -> bool {
     let error = match &operation.last().what {
         What::Create(change) | What::Write(change) | What::Cas(change) | What::Delete(change) => {

@@ -3,13 +3,14 @@
 mod figures;
 mod operations;
 pub mod overview;
+mod results;
 mod timeline;
 
 use crate::check::{Finding, Problem, Verdict};
 use crate::history::{Event, What};
-use crate::run::Results;
 
 pub use figures::{Fault, Figures, Led, Second};
+pub use results::Results;
 
 /// Events that are shown in full for one problem.
 const EVENTS_SHOWN_MAX: usize = 6;

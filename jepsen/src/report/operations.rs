@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::escape;
 use crate::history::{Event, Operation, Outcome, What, operations};
 
-/// Operations before the wrong one, and after it.
+/// How many operations are shown before and after the wrong operation.
 const BEFORE: usize = 14;
 const AFTER: usize = 5;
 const WIDTH: f64 = 1_180.0;
@@ -31,13 +31,13 @@ pub(super) fn draw(events: &[Event], wrong: &Event) -> String {
     let some = &of[at.saturating_sub(BEFORE)..(at + AFTER).min(of.len())];
     let begin = some.iter().map(|operation| operation.began()).min().unwrap_or(0);
     let known = some.iter().filter(|operation| operation.outcome() != Outcome::Unknown);
-    // Whoever began last may never have got an answer.
+    // The operation that began last may never have got an answer.
     let latest = some.iter().map(|operation| operation.began()).max().unwrap_or(begin);
     let end = known.map(|operation| operation.ended()).fold(latest, u64::max) + 1;
     let scale = (WIDTH - LEFT - RIGHT) / (end - begin).max(1) as f64;
     let x_of = |operation: &Operation<'_>| LEFT + (operation.began() - begin) as f64 * scale;
     let mut rows: BTreeMap<&str, usize> = BTreeMap::new();
-    // By row: from where to where there are labels. The wrong one has its place before any other.
+    // The spans that labels occupy in each row. The wrong operation's label is placed first.
     let mut taken: BTreeMap<&str, Vec<(f64, f64)>> = BTreeMap::new();
     let place = |operation: &Operation<'_>| {
         let x = x_of(operation);
@@ -69,7 +69,7 @@ pub(super) fn draw(events: &[Event], wrong: &Event) -> String {
         let label = escape(&label(operation));
         drawn.push_str(&format!("<g class=\"{class}\"><rect x=\"{x:.1}\" y=\"{:.1}\" width=\"{width:.1}\" height=\"11\" rx=\"2\">\
              <title>{label}</title></rect>", y + 14.0));
-        // Where there is no room for it, it shows when the bar is pointed at.
+        // A label that doesn't fit shows when the bar is pointed at.
         if fits || is_wrong(operation) {
             drawn.push_str(&format!("<text x=\"{x:.1}\" y=\"{:.1}\">{label}</text>", y + 11.0));
         }

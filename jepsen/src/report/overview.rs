@@ -4,31 +4,31 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use super::results::Results;
 use super::{escape, word};
 use crate::check::Verdict;
 use crate::nemesis::Class;
-use crate::run::Results;
 
 /// What many runs add up to.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Summary {
-    /// Runs.
+    /// The number of runs that are summed up.
     pub runs: usize,
     /// Runs by verdict.
     pub verdicts: BTreeMap<String, usize>,
     /// Faults that were installed, by class.
     pub installed: BTreeMap<String, usize>,
-    /// Faults that were never installed, though they were to be.
+    /// Classes of faults that were planned but never installed.
     pub missing: Vec<String>,
     /// Operations of clients that were judged.
     pub operations: u64,
-    /// Changes among them that were acknowledged.
+    /// How many of the operations were acknowledged changes.
     pub changes: u64,
     /// Events delivered for the first time.
     pub delivered: u64,
-    /// Repeated deliveries.
+    /// Deliveries of an event that the sink already had.
     pub repeated: u64,
-    /// Longest time without an acknowledged change by class of fault, milliseconds: half of them, and the worst.
+    /// The longest time without an acknowledged change, by class of fault: median and worst, in ms.
     pub silence_ms: BTreeMap<String, (f64, f64)>,
 }
 

@@ -1,4 +1,4 @@
-//! Everything over one axis of time: phases, faults, leaders, who was served, how fast, what arrived.
+//! Everything over one axis of time: phases, faults, leaders, throughput, latency, deliveries.
 
 use super::{Figures, escape};
 
@@ -20,7 +20,7 @@ struct Picture<'f> {
     out: String,
 }
 
-/// Draws it, with a line through all rows at each mark.
+/// Draws the timeline, with a line through all rows at each mark.
 pub(super) fn draw(figures: &Figures, marks: &[f64]) -> String {
     let scale = (WIDTH - LEFT - RIGHT) / figures.length_s.max(1.0);
     let mut picture = Picture { figures, scale, y: 14.0, out: String::new() };
@@ -77,7 +77,8 @@ impl Picture<'_> {
         let width = (self.x(to) - x).max(2.0);
         let room = width > label.len() as f64 * LABEL;
         let beside = x + width + 4.0;
-        // Where there is no room on a bar its label stands beside it, or before it at the end.
+        // A label that doesn't fit its bar stands after the bar, or before the bar at the right
+        // edge.
         let (at, anchor) = match beside + label.len() as f64 * LABEL > WIDTH {
             _ if room => (x + 4.0, "start"),
             true => (x - 4.0, "end"),

@@ -32,11 +32,12 @@ pub(super) fn everything(parts: &Parts, random: &mut Random) -> Result<()> {
     logs(parts)
 }
 
-/// The cluster's chain and the observed organisation's from every node; of others one node each.
+/// Reads the cluster's and the observed organisation's audit chains from every node, and other
+/// chains from one node each.
 fn chains(parts: &Parts, random: &mut Random) {
     let mut places: Vec<_> = (0..parts.cluster.places()).collect();
-    // A node that gave neither of the first two is away. Other checkers judge it; waiting for it again would take a
-    // limit for each organisation.
+    // A node that returned neither of the first two chains is down, which other checkers judge.
+    // Asking again would cost a timeout for each organisation.
     places.retain(|place| {
         let first = note_chain(parts, *place, "");
         note_chain(parts, *place, ORG) || first
@@ -57,7 +58,7 @@ fn chains(parts: &Parts, random: &mut Random) {
     }
 }
 
-/// Notes an audit chain as a node has it, and says whether the node gave it.
+/// Records a node's copy of an audit chain, and returns whether the node answered.
 fn note_chain(parts: &Parts, place: Place, name: &str) -> bool {
     match audit::chain(&parts.cluster, place, name) {
         Ok(page) => {
@@ -85,7 +86,7 @@ fn secrets(parts: &Parts) -> Result<()> {
         scans.push(CanaryScan { place, bytes, found: found(names), control });
         let (names, bytes) = parts.search.file(&node.log)?;
         let place = format!("log of {}", node.name);
-        // Nothing is known to be in a log.
+        // Logs hold no control text, so the control counts as found.
         scans.push(CanaryScan { place, bytes, found: found(names), control: true });
     }
     let network = &parts.cluster.network;

@@ -6,89 +6,42 @@
 //!     ─► read back what sinks, audit chains, disks and logs hold ─► judge
 //! ```
 //!
-//! Longer modes are many runs, each in processes of its own: what one leaks ends with it.
+//! Longer modes are many runs, each in processes of its own: a run's leaks end with the run.
 
 mod collect;
 mod recovery;
 pub(crate) mod setup;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use serde::{Deserialize, Serialize};
 
-use crate::check::{self, Demands, Finding, Verdict};
+use crate::check::{self, Demands, Verdict};
 use crate::harness::recorder::Recorder;
 use crate::harness::{command, disk, isolation};
 use crate::history::{self, Event, What, phase};
 use crate::load::{Crew, devices, registers, tenants, watch};
-use crate::nemesis::{self, Class, Schedule, World};
+use crate::nemesis::{self, World};
 use crate::random::Random;
-use crate::report;
+use crate::report::{self, Results};
+use crate::settings::Settings;
 
 use setup::Parts;
-
-/// What a run is told. Stored with its results, so that it can be repeated.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Settings {
-    /// The mode that asked for it.
-    pub mode: String,
-    /// Decides everything that is left to chance here; the rest is up to the machine.
-    pub seed: u64,
-    /// Gateway nodes.
-    pub nodes: usize,
-    /// The gateway.
-    pub gateway: PathBuf,
-    /// A build before it.
-    pub previous: Option<PathBuf>,
-    /// Seconds of work without faults.
-    pub warm_up_s: u64,
-    /// Seconds with faults.
-    pub chaos_s: u64,
-    /// Clients of registers.
-    pub clients: usize,
-    /// Between two operations of a client, milliseconds.
-    pub pause_ms: u64,
-    /// Mesh nodes.
-    pub mesh_nodes: usize,
-    /// Changes that each of them writes a second.
-    pub mesh_rate: u32,
-    /// What comes.
-    pub schedule: Schedule,
-    /// What must have come for the verdict `true`.
-    pub required: Vec<Class>,
-    /// A bug that is planted in the gateway, which must be built with them.
-    pub mutant: Option<String>,
-}
-
-/// What is known after a run.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Results {
-    /// The worst of all findings.
-    pub verdict: Verdict,
-    /// What each checker says.
-    pub findings: Vec<Finding>,
-    /// Figures for people.
-    pub figures: report::Figures,
-    /// What it was told.
-    pub settings: Settings,
-    /// The machine: kernel, date.
-    pub machine: BTreeMap<String, String>,
-}
 
 /// Runs and judges. To be called inside of the namespaces.
 ///
 /// # Errors
-/// There is no room for results. What else fails is in the history, and the product's faults are findings.
+/// The results can't be stored. Other failures of the suite go into the history, and the product's
+/// faults are findings.
 pub fn run(settings: &Settings, directory: &Path) -> Result<Results> {
     std::fs::create_dir_all(directory).context("make the directory of results")?;
     std::fs::write(directory.join("settings.json"), serde_json::to_vec_pretty(settings)?)?;
     isolation::furnish()?;
     let recorder = Recorder::begin(&directory.join("history.jsonl"))?;
     if let Err(error) = observe(settings, directory, &recorder) {
-        // What was seen until then is judged all the same: it may say why.
+        // The partial history is still judged, because it may explain the failure.
         let why = format!("{}: {error:#}", phase::BROKEN_OFF);
         recorder.saw("harness", What::Phase(why));
     }
@@ -101,7 +54,7 @@ pub fn run(settings: &Settings, directory: &Path) -> Result<Results> {
     Ok(results)
 }
 
-/// Everything up to the end of the history.
+/// Sets the run up and drives all of its phases, recording the history.
 fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result<()> {
     let mut random = Random::seeded(settings.seed);
     let parts = Parts::make(settings, directory, recorder.clone(), &mut random)?;

@@ -40,7 +40,7 @@ pub(super) fn wait(parts: &Parts, clients: Crew, world: &World, settings: &Setti
         }
         Ok(())
     })?;
-    // Their last changes are saved a moment later.
+    // The mesh nodes' last changes are saved a moment later.
     std::thread::sleep(Duration::from_millis(600));
     until(DRAIN_LIMIT, PAUSE, || delivered(parts))?;
     // Nobody writes any more: now all must have the same state.

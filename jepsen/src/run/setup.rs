@@ -1,4 +1,4 @@
-//! What a run needs before anything can happen.
+//! Sets up a run's network, cluster, sinks and mesh nodes.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,7 +10,6 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
-use super::Settings;
 use crate::harness::cluster::{ADMIN_TOKEN, CLUSTER_TOKEN, Cluster, KEK, Plan};
 use crate::harness::mesh::{self, Field, Work};
 use crate::harness::nats::Nats;
@@ -20,10 +19,11 @@ use crate::harness::secrets::{CONTROL, Search};
 use crate::harness::switch::Wanted;
 use crate::harness::webhook::Receiver;
 use crate::random::Random;
+use crate::settings::Settings;
 
 /// The organisation whose mesh is observed.
 pub(crate) const ORG: &str = "acme";
-/// Its formation.
+/// The formation whose mesh the run observes.
 pub(crate) const FORMATION: &str = "field";
 /// How long a cluster may take to form.
 const FORM_LIMIT: Duration = Duration::from_secs(40);
@@ -32,7 +32,7 @@ const SIGNING_KEY: &[u8; 32] = b"canary-webhook-secret-0123456789";
 /// Password of the NATS sink; the server asks for none.
 const NATS_PASSWORD: &str = "canary-nats-password-77d0";
 
-/// Everything that a run has made. What was started ends with it.
+/// The cluster, sinks and mesh nodes of a run, which end when this value is dropped.
 pub(super) struct Parts {
     pub(super) recorder: Recorder,
     pub(super) cluster: Arc<Cluster>,
@@ -60,7 +60,7 @@ impl Parts {
         ];
         let wanted: Wanted = Arc::new(Mutex::new(Arc::new(Search::new(&secrets))));
         let network = Network::make(settings.nodes, Arc::clone(&wanted), random.number())?;
-        // From here on this thread, and all that it starts, lives where clients do.
+        // From here on, this thread and its children run in the clients' network namespace.
         network.settle(network.clients())?;
         let mutant = settings.mutant.iter();
         let mutant = mutant.map(|name| ("PG_JEPSEN_MUTANT".to_owned(), name.clone()));
@@ -129,7 +129,7 @@ impl Parts {
         let token = json!({ "app_id": FORMATION, "label": "never used" });
         let token = order(&format!("/orgs/{ORG}/tokens"), &token)?;
         let token = token["token"].as_str().context("a token")?.as_bytes();
-        // What it begins with may be its public id.
+        // Only the token's end is searched for, because its beginning may be the public id.
         secrets.push(("an enrolment token", token[token.len().saturating_sub(20)..].to_vec()));
         let search = Arc::new(Search::new(&secrets));
         *wanted.lock().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&search);

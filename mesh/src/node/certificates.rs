@@ -8,7 +8,7 @@ use crate::certificate::MeshCertificate;
 /// Writes a certificate into the mesh, unless it is there already.
 ///
 /// # Errors
-/// Somebody deleted that certificate with a tombstone.
+/// A tombstone has deleted the certificate.
 pub fn publish(
     node: &NodeHandle,
     certificate: &MeshCertificate,

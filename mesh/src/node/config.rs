@@ -17,8 +17,8 @@ use crate::endpoint::PeerAddress;
 /// How fast a node syncs.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub enum Pacing {
-    /// As published nodes: 100 tokens per peer, 10 more every 100 ms, 100 ms between two syncs of one
-    /// document, a full pass every 5 s; what exceeds it is dropped.
+    /// As published nodes: 100 tokens per peer, 10 more every 100 ms, 100 ms between two syncs of
+    /// one document, a full pass every 5 s; syncs beyond these limits are dropped.
     #[default]
     Stock,
     /// No limiter; a full pass every second.
@@ -38,10 +38,10 @@ impl Pacing {
 /// What a node is told at its start.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// Its name.
+    /// The name by which peers know the node.
     pub node_name: String,
-    /// The key whose public half is its endpoint id; without one it is derived from the secret and the name.
-    /// Nodes that demand certificates want the one that is certified.
+    /// The key whose public half is the node's endpoint id; by default derived from the secret and
+    /// the name. Peers that demand certificates need the certified key here.
     pub endpoint_key: Option<SecretKey>,
     /// The formation's id.
     pub formation_id: String,
@@ -51,19 +51,20 @@ pub struct NodeConfig {
     pub bind: SocketAddr,
     /// Peers to dial until there is a link to each.
     pub peers: Vec<PeerAddress>,
-    /// Certificates without which nobody may connect to it; without a bundle it demands none.
+    /// The certificates of the peers that may connect; with `None` the node demands no certificate.
     pub certified: Option<Arc<CertificateBundle>>,
     /// Which collections are synced how.
     pub collections: Collections,
-    /// How fast it syncs.
+    /// Limits on how fast the node starts syncs.
     pub pacing: Pacing,
-    /// How it treats its peers.
+    /// Whether the node is patient with its peers, or behaves as a published node does.
     pub habits: Habits,
     /// Whether every frame of a gentle node travels in a batch of its own, as nodes since 0.9.0-rc.25 send them.
     pub batched: bool,
-    /// What it writes by itself.
+    /// Changes that the node generates by itself, if any.
     pub workload: Option<Workload>,
-    /// Where its documents are kept between runs; without it they are gone with it. Its own alone.
+    /// A directory, for this node alone, that keeps documents between runs. With `None` documents
+    /// live in memory only.
     pub state_directory: Option<PathBuf>,
 }
 

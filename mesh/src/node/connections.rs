@@ -20,7 +20,7 @@ const REDIAL_DELAY_MAX: Duration = Duration::from_secs(5);
 /// Most links that others may hold to the node; a further one is closed at once.
 const ACCEPTED_LINKS_MAX: usize = 256;
 
-/// Runs until it is dropped, which closes every link.
+/// Dials and accepts peers until the future is dropped, which closes every link.
 pub(super) async fn run(
     node: NodeHandle,
     endpoint: MeshEndpoint,

@@ -12,47 +12,47 @@ use serde_json::{Map, Number, Value, json};
 use crate::clock::now_ms;
 use crate::json;
 
-/// A document was not written; it is as it was.
+/// A write failed and left the document unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum DocumentError {
     /// The key has no collection.
     #[error("write document {key:?}: its key is not <collection>:<id>")]
     InvalidKey {
-        /// The key.
+        /// The key that lacks the form `collection:id`.
         key: String,
     },
     /// The document has a tombstone; peers would refuse it.
     #[error("write document {key}: it was deleted; use another id")]
     Deleted {
-        /// The key.
+        /// The key of the deleted document.
         key: String,
     },
     /// There is nothing to delete.
     #[error("delete document {key}: it does not exist")]
     Missing {
-        /// The key.
+        /// The key under which no document was found.
         key: String,
     },
-    /// Automerge refused.
+    /// Automerge refused an operation on the document.
     #[error("write document {key}: Automerge refused")]
     Automerge {
-        /// The key.
+        /// The key of the document that was being written.
         key: String,
-        /// Why.
+        /// The error that Automerge returned.
         #[source]
         source: Box<AutomergeError>,
     },
 }
 
-/// What a node makes of a document that it writes again.
+/// The form in which a node rewrites a document.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Form {
     /// One change more.
     Growing,
     /// A single change without a history.
     Rebased,
-    /// One change more, that has all fields as JSON in one value of bytes, `data`: what the document API of peat-protocol
-    /// writes.
+    /// A further change that holds all fields as JSON in the byte value `data`, as peat-protocol's
+    /// document API writes.
     Wrapped,
 }
 
@@ -110,8 +110,8 @@ impl Form {
     }
 }
 
-/// Takes a snapshot that a peer sent. Histories with something in common are merged. Of others the one that was written
-/// later is taken as it is: merged, the fields of both would remain.
+/// Takes a snapshot that a peer sent. Histories with a common change are merged. Otherwise the
+/// later history replaces the earlier, because a merge would keep the fields of both.
 ///
 /// # Errors
 /// Automerge refuses the snapshot; the document is as it was.
@@ -136,8 +136,8 @@ fn newest(document: &mut AutoCommit) -> Option<(NonZeroU64, ChangeHash)> {
     changes.map(|change| (change.start_op(), change.hash())).max()
 }
 
-/// Returns a document of a single change with these fields. Its operations are counted on from those of the old document:
-/// wherever both meet, the new one wins.
+/// Returns a document of a single change with these fields. Its operation counter continues the old
+/// document's, so the new values win in a merge.
 fn rebased(
     old: &mut AutoCommit,
     fields: &Map<String, Value>,

@@ -19,7 +19,7 @@ use std::time::Duration;
 use iroh::endpoint::QuicTransportConfig;
 
 use super::document::Form;
-use super::published::FAILURES_MAX;
+use super::published::breaker::FAILURES_MAX;
 use crate::dialect::Dialect;
 
 /// How many streams of a connection published nodes take at a time.
@@ -27,7 +27,7 @@ pub const PUBLISHED_STREAMS_MAX: u32 = 100;
 /// How long nodes of peat-mesh 0.6 believe in a connection from which nothing comes.
 const PEAT_MESH_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const PEAT_MESH_KEEP_ALIVE: Duration = Duration::from_secs(5);
-/// The same for devices with peat-protocol.
+/// How long a device with peat-protocol keeps a silent connection.
 const PEAT_PROTOCOL_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 const PEAT_PROTOCOL_KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// How old a device lets a connection grow.
@@ -36,7 +36,7 @@ const PEAT_PROTOCOL_CONNECTION_AGE_MAX: Duration = Duration::from_secs(60);
 /// How a node treats its peers. The table above compares them.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub enum Habits {
-    /// It reads whatever it has to send itself, and forgives every failure.
+    /// The node keeps reading however much it has to send, and forgives every failure.
     #[default]
     Gentle,
     /// As nodes of peat-mesh 0.6.
@@ -48,19 +48,20 @@ pub enum Habits {
 /// What may differ between nodes of peat-mesh 0.6.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct PeatMesh {
-    /// How it authenticates whom it dials and who dials it. In [`Dialect::Unversioned`] it can't dial anybody: it waits
-    /// for a challenge on a stream of which the other side knows nothing.
+    /// The handshake of both dialled and accepted connections. With [`Dialect::Unversioned`]
+    /// dialling can't succeed: the node waits for a challenge on a stream that the other side
+    /// doesn't know of.
     pub dialect: Dialect,
-    /// Whether it pushes its own changes, and everything to a new peer, as applications on the library do. The stock
-    /// node leaves both to its next poll.
+    /// Whether the node pushes its own changes, and everything to a new peer, as applications on
+    /// the library do. The stock node leaves both to its next poll.
     pub pushes: bool,
-    /// Whether it offers everything every 5 s, as the stock node does.
+    /// Whether the node offers everything every 5 s, as the stock node does.
     pub polls: bool,
-    /// After how many failures in a row it gives a peer up: its `CIRCUIT_FAILURE_THRESHOLD`.
+    /// After how many failures in a row the node gives a peer up: its `CIRCUIT_FAILURE_THRESHOLD`.
     pub failures_max: u32,
-    /// How many streams of a connection it takes at a time.
+    /// How many streams of a connection the node takes at a time.
     pub streams_max: u32,
-    /// How long it believes in a connection from which nothing comes.
+    /// How long the node keeps a connection from which nothing comes.
     pub idle_timeout: Duration,
 }
 
@@ -80,15 +81,16 @@ impl Default for PeatMesh {
 /// What may differ between devices with peat-protocol.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct PeatProtocol {
-    /// Whether it writes documents as its document API does: all fields as JSON in one value, `data`, of bytes.
+    /// Whether the device writes documents as its document API does: all fields as JSON in one
+    /// value, `data`, of bytes.
     pub wraps_documents: bool,
-    /// Whether changes also go out in batches, 50 ms later. Without it a change within 2 s after the last push of its
+    /// Whether changes also go out in batches, 50 ms later. Without batches, a change within 2 s after the last push of its
     /// document stays with the device.
     pub batches_changes: bool,
-    /// Whether it sends documents on a new connection before it authenticates, as happens to devices whose documents
-    /// change in that moment.
+    /// Whether the device sends documents on a new connection before it authenticates, as happens
+    /// to devices whose documents change in that moment.
     pub speaks_early: bool,
-    /// How old it lets a connection grow; then it closes it and dials again.
+    /// The age at which the device closes a connection and dials again.
     pub connection_age_max: Duration,
 }
 
@@ -104,8 +106,8 @@ impl Default for PeatProtocol {
 }
 
 impl Habits {
-    /// Returns what the node makes of a document that it writes again. Of latest-only documents gentle nodes keep one
-    /// change, as published ones do since 0.9.0-rc.50.
+    /// Returns the form in which the node rewrites a document. Gentle nodes keep one change of a
+    /// latest-only document, as published nodes do since 0.9.0-rc.50.
     pub(super) fn form(self, is_latest_only: bool) -> Form {
         match self {
             Self::Gentle if is_latest_only => Form::Rebased,
@@ -114,7 +116,7 @@ impl Habits {
         }
     }
 
-    /// Returns after how many failures in a row it gives a peer up.
+    /// Returns after how many failures in a row the node gives a peer up.
     pub(super) fn failures_max(self) -> u32 {
         match self {
             Self::PeatMesh(PeatMesh { failures_max, .. }) => failures_max,

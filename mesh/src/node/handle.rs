@@ -18,21 +18,21 @@ pub enum Change {
     Put {
         /// The document, `<collection>:<id>`.
         key: String,
-        /// Its fields.
+        /// The whole new content of the document's root.
         fields: serde_json::Map<String, Value>,
     },
     /// Deletes softly: an update with `_deleted`, `_deleted_at` and `_deleted_reason`.
     SoftDelete {
-        /// The document.
+        /// The key of the document to mark as deleted.
         key: String,
         /// The text that every peer sees in `_deleted_reason`.
         reason: String,
     },
     /// Deletes with a tombstone, which spreads.
     Delete {
-        /// The document.
+        /// The key of the document to delete.
         key: String,
-        /// Why, if it is said.
+        /// A reason that travels with the tombstone.
         reason: Option<String>,
     },
 }
@@ -40,39 +40,39 @@ pub enum Change {
 /// A document as a node has it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DocumentState {
-    /// Its heads, sorted.
+    /// The document's Automerge heads, sorted.
     pub heads: Vec<ChangeHash>,
-    /// Its value.
+    /// The document's content as JSON.
     pub json: Value,
 }
 
 /// What a node has done since it started.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Status {
-    /// Documents it has.
+    /// Documents that the node holds.
     pub documents: usize,
-    /// Tombstones it knows.
+    /// Tombstones that the node knows.
     pub tombstones: usize,
-    /// Open links; of published nodes those on which it sends.
+    /// Open links; a node with published habits counts only the links that it sends on.
     pub links: usize,
     /// Peers that a published node offers nothing any more, since it failed too often.
     pub blocked_peers: usize,
-    /// Changes it wrote itself.
+    /// Changes that the node wrote itself.
     pub written: u64,
-    /// Documents it stored because a peer sent something. Published nodes store one for each sync message and snapshot, also
-    /// where nothing is new.
+    /// Documents stored because a peer sent something. Published nodes store one for each sync
+    /// message and snapshot, also where nothing is new.
     pub stored: u64,
-    /// Frames it sent.
+    /// Frames that the node sent.
     pub pushed: u64,
-    /// Bytes of those.
+    /// The bytes of all frames that the node sent.
     pub bytes_sent: u64,
-    /// Bytes of the frames that it received.
+    /// Bytes of the frames that the node received.
     pub bytes_received: u64,
     /// Changes of documents with full history that at least one peer has confirmed.
     pub acknowledged: u64,
     /// Syncs that its limiter or a full queue dropped.
     pub dropped: u64,
-    /// Frames and payloads it could not read.
+    /// Frames and payloads that the node could not read.
     pub malformed: u64,
 }
 
@@ -110,7 +110,7 @@ impl NodeHandle {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Replica> {
-        // A panic in a test node is a bug to be seen where it happened; the others may go on.
+        // A panic is reported by the task that panicked; the other tasks may go on.
         self.replica.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -140,14 +140,14 @@ impl NodeHandle {
         self.lock().all_change_hashes(key)
     }
 
-    /// Returns, by document, every change that `peer` has confirmed: those it named as its heads in a
-    /// sync message, and their ancestors. Survives links; only documents with full history are in it.
+    /// Returns, by document, every change that `peer` has confirmed: the heads of its sync messages
+    /// and their ancestors. Outlasts links, and covers only documents with full history.
     #[must_use]
     pub fn acknowledged(&self, peer: &EndpointId) -> BTreeMap<String, BTreeSet<ChangeHash>> {
         self.lock().acknowledged(peer)
     }
 
-    /// Returns every tombstone it knows, by document.
+    /// Returns every tombstone that the node knows, by document.
     #[must_use]
     pub fn tombstones(&self) -> Vec<Tombstone> {
         self.lock().tombstones()
@@ -159,7 +159,7 @@ impl NodeHandle {
         self.lock().connected_peers()
     }
 
-    /// Returns what it has done.
+    /// Returns the node's counters since its start.
     #[must_use]
     pub fn status(&self) -> Status {
         self.lock().status()

@@ -7,17 +7,18 @@
 //!        ▲ receive ─────────────────────┘ ──► send, one frame per stream
 //! ```
 //!
-//! It runs the stock Automerge sync with the pacing of published nodes: initiated syncs go through a
-//! token bucket and what exceeds it is dropped, so that the first push stops after 100 documents; only a
-//! negentropy request gets everything; a document's sync state is forgotten at every local change;
-//! tombstones are sent in full at every poll. Otherwise it is kinder than they are, unless it is given
-//! their [`habits`].
+//! The node runs the stock Automerge sync with the pacing of published nodes: initiated syncs go
+//! through a token bucket and the excess is dropped, so that the first push stops after 100
+//! documents; only a negentropy request gets everything; a document's sync state is forgotten at
+//! every local change; tombstones are sent in full at every poll. The other quirks of published
+//! nodes are optional [`habits`].
 
 pub mod certificates;
 pub mod collections;
 mod config;
 mod connections;
 pub mod document;
+mod event;
 pub mod habits;
 mod handle;
 mod limiter;
@@ -57,32 +58,32 @@ const REBIND_DELAY: Duration = Duration::from_millis(100);
 /// A node could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// Its formation id is no good.
+    /// No formation key can be made of the configured formation id.
     #[error(transparent)]
     Key(#[from] FormationKeyError),
-    /// Its endpoint could not be opened.
+    /// The node's endpoint could not be opened.
     #[error(transparent)]
     Bind(#[from] BindError),
-    /// Its saved documents cannot be read.
+    /// The node's saved documents cannot be read.
     #[error("start the mesh node: its saved state in {directory} cannot be read")]
     Saved {
-        /// Where.
+        /// The node's state directory.
         directory: PathBuf,
-        /// Why.
+        /// The error that reading the directory gave.
         #[source]
         source: io::Error,
     },
 }
 
-/// A running node. Dropping it ends it at once: nobody waits for peers to know, and what was not yet
-/// saved is lost.
+/// A running node. Dropping the value ends the node at once, without waiting for peers, and loses
+/// unsaved changes.
 #[derive(Debug)]
 pub struct MeshNode {
     handle: NodeHandle,
     config: Arc<NodeConfig>,
     key: FormationKey,
     secret: SecretKey,
-    /// Where it listens, or listened when it was last online.
+    /// Where the node listens, or listened when it was last online.
     address: SocketAddr,
     online: Option<Online>,
     writing: Option<JoinHandle<()>>,
@@ -179,10 +180,11 @@ impl MeshNode {
         PeerAddress { id: self.id(), sockets: vec![self.address] }
     }
 
-    /// Takes the node off the network or brings it back, on the same port. It keeps writing meanwhile.
+    /// Takes the node off the network or brings it back, on the same port. The node keeps writing
+    /// meanwhile.
     ///
     /// # Errors
-    /// Its port was taken meanwhile: it stays offline.
+    /// The node's port was taken meanwhile, so the node stays offline.
     pub async fn set_online(&mut self, online: bool) -> Result<(), NodeError> {
         match (online, self.online.is_some()) {
             (true, false) => self.go_online().await,
@@ -198,7 +200,7 @@ impl MeshNode {
     pub async fn stop_writing(&mut self) {
         if let Some(writing) = self.writing.take() {
             writing.abort();
-            // It is aborted; a panic has been printed where it happened.
+            // The task is aborted; a panic has been printed where it happened.
             drop(writing.await);
         }
     }
@@ -209,7 +211,7 @@ impl MeshNode {
         self.stop_writing().await;
         self.shutdown.cancel();
         if let Some(saving) = self.saving.take() {
-            // It ends by itself; a panic has been printed where it happened.
+            // The task ends by itself; a panic has been printed where it happened.
             drop(saving.await);
         }
         if let Some(saver) = self.saver.take() {
@@ -259,7 +261,7 @@ impl MeshNode {
     async fn go_offline(&mut self) {
         let Some(Online { endpoint, shutdown, task }) = self.online.take() else { return };
         shutdown.cancel();
-        // It is cancelled; a panic has been printed where it happened.
+        // The task is cancelled; a panic has been printed where it happened.
         drop(task.await);
         endpoint.close().await;
     }

@@ -1,4 +1,4 @@
-//! What a node does with frames, and which frames it makes of its documents.
+//! Handles received frames, and makes frames from the node's documents.
 
 use std::error::Error;
 
@@ -184,7 +184,7 @@ impl Replica {
     fn document_frame(&mut self, id: SessionId, outgoing: &Outgoing) -> Option<Frame> {
         let (key, mode) = match outgoing {
             Outgoing::Initiate(key) => (key, self.collections.mode(key)),
-            // Whoever sends sync messages gets sync messages, whatever the collection's mode.
+            // A peer that sends sync messages gets sync messages, whatever the collection's mode.
             Outgoing::Answer(key) => (key, SyncMode::FullHistory),
         };
         let state = self.sessions.get_mut(&id)?.states.entry(key.clone()).or_default();

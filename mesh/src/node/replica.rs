@@ -8,9 +8,9 @@ use iroh::EndpointId;
 use tokio::sync::{Notify, broadcast};
 
 use super::collections::{Collections, SyncMode};
+use super::event::{EVENTS_MAX, Event};
 use super::habits::Habits;
 use super::published::peers::Peers;
-use super::published::{EVENTS_MAX, Event};
 use super::session::Session;
 use super::{DocumentState, NodeConfig, Pacing, Status};
 use crate::frame::{Frame, FrameKind};
@@ -71,7 +71,7 @@ impl Replica {
         self.tell(Event::Stored { key: key.to_owned(), is_own });
     }
 
-    /// Tells the node's tasks what has happened. Gentle nodes have none that listen.
+    /// Sends an event to the node's tasks. In gentle nodes no task listens.
     pub(super) fn tell(&self, event: Event) {
         drop(self.events.send(event));
     }
@@ -114,8 +114,8 @@ impl Replica {
         }
     }
 
-    /// Queues a tombstone for every peer but the one it came from, unless it goes one way only: those
-    /// travel with the next poll.
+    /// Queues a tombstone for every peer but its sender. A tombstone that spreads one way only
+    /// waits for the next poll.
     pub(super) fn spread_tombstone(&mut self, tombstone: &Tombstone, from: Option<SessionId>) {
         if matches!(tombstone.direction, Direction::UpOnly | Direction::DownOnly) {
             return;

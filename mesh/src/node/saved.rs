@@ -53,7 +53,7 @@ impl Saver {
         Ok(Self { directory })
     }
 
-    /// Saves changes as they come, until it is dropped.
+    /// Saves changed documents at intervals, until the future is dropped.
     pub(super) async fn run(self, node: NodeHandle) {
         loop {
             tokio::time::sleep(SAVE_INTERVAL).await;
@@ -61,7 +61,7 @@ impl Saver {
         }
     }
 
-    /// Saves what has changed until now. What fails is tried again with the next change.
+    /// Saves all changes so far. A failed save is retried with the next change.
     pub(super) async fn save_now(&self, node: &NodeHandle) {
         let frames = frames(&mut node.lock());
         let saver = self.clone();

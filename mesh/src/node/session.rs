@@ -1,4 +1,4 @@
-//! One link as the replica sees it: sync states, and what is still to be sent.
+//! The replica's state of one link: sync states and pending sends.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -11,11 +11,11 @@ use super::Pacing;
 use super::limiter::Limiter;
 use crate::frame::Frame;
 
-/// How many ready-made frames (tombstones, batches) wait for a peer; further ones are dropped, and the
-/// next poll carries what they said.
+/// How many ready-made frames (tombstones, batches) wait for a peer; further frames are dropped,
+/// and the next poll carries their content.
 const FRAMES_MAX: usize = 1000;
 
-/// Something to send. Documents are named only: what is sent of them is made at the last moment.
+/// A pending send. A document is queued by name, and its frame is made at the last moment.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) enum Outgoing {
     /// Send the document's state or heads.
@@ -24,7 +24,7 @@ pub(super) enum Outgoing {
     Answer(String),
 }
 
-/// One link.
+/// The sync states and the outgoing queue of one link.
 #[derive(Debug)]
 pub(super) struct Session {
     pub(super) peer: EndpointId,

@@ -28,7 +28,7 @@ const TRACKS_MAX: usize = 8;
 pub struct Workload {
     /// Decides everything but the time.
     pub seed: u64,
-    /// How many changes it writes each second.
+    /// How many changes the node writes each second.
     pub writes_per_second: u32,
     /// How many units and sensors there are.
     pub units: u32,
@@ -50,7 +50,7 @@ impl Workload {
         }
     }
 
-    /// Writes until it is dropped.
+    /// Writes the workload's changes at its rate; dropping the future stops the writing.
     pub(super) async fn run(self, node: NodeHandle) {
         let rate = self.writes_per_second.clamp(1, WRITES_PER_SECOND_MAX);
         let mut ticks = interval(Duration::from_secs(1) / rate);

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 use super::Change;
 use super::collections::{SyncMode, split_key};
 use super::document::{DocumentError, Form};
-use super::published::Event;
+use super::event::Event;
 use super::replica::Replica;
 use crate::clock::now_ms;
 use crate::tombstone::{Direction, Tombstone};
@@ -45,7 +45,7 @@ impl Replica {
         self.habits.form(self.collections.mode(key) == SyncMode::LatestOnly)
     }
 
-    /// Replaces a document with what `update` makes of it and its id.
+    /// Replaces a document with the result of `update`, which gets the document and its id.
     fn put(
         &mut self,
         key: &str,

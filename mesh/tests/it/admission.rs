@@ -33,12 +33,12 @@ use tokio::time::timeout;
 use zeroize::Zeroizing;
 
 const NOW_MS: u64 = 1_700_000_000_000;
-/// What the device wants certified.
+/// The secret of the key that the device wants certified.
 const DEVICE_KEY: [u8; 32] = [5; 32];
-/// Longer than anything here takes.
+/// How long a step may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Admits whoever knows the token.
+/// Admits every device that knows the token.
 #[derive(Debug)]
 struct Desk {
     genesis: Genesis,
@@ -87,7 +87,7 @@ impl Enroll for Desk {
     }
 }
 
-/// Answers everybody alike.
+/// Answers every request with the same recorded response.
 #[derive(Debug)]
 struct Recorded(EnrollmentResponse);
 
@@ -105,7 +105,7 @@ impl Enroll for Recorded {
     }
 }
 
-/// A member that admits, and what it counts the links with members in.
+/// A member that admits devices, with a record of its links to members.
 struct Office {
     address: PeerAddress,
     endpoint: MeshEndpoint,
@@ -163,7 +163,7 @@ fn request(token: &str) -> EnrollmentRequest {
     EnrollmentRequest::sign(application, &SigningKey::from_bytes(&DEVICE_KEY)).unwrap()
 }
 
-/// QUIC without anything of ours, as other implementations use it.
+/// Opens a plain QUIC endpoint, as another implementation would.
 async fn raw_endpoint() -> Endpoint {
     Endpoint::builder(presets::Minimal)
         .relay_mode(RelayMode::Disabled)
@@ -253,7 +253,7 @@ async fn a_node_that_demands_certificates_syncs_with_the_certified_key_and_close
     certified.write(&Change::Put { key, fields }).unwrap();
     until("the document", async || strict.document("docs:1"), Option::is_some).await;
 
-    // The same name with the key that every member can derive from it.
+    // The same name, with the endpoint key that any member can derive.
     let derived = endpoint("unit-1").await;
     let refused =
         derived.connect(&strict.address(), &formation_key(), Dialect::Versioned).await.unwrap_err();
@@ -272,7 +272,7 @@ async fn what_travels_is_what_published_nodes_and_devices_send() {
     assert!(responses.len() >= list(&file, "requests").len());
     for (response, request) in responses.iter().zip(list(&file, "requests").iter().cycle()) {
         let answer = EnrollmentResponse::decode(&bytes(response, "encoded")).unwrap();
-        // We ask.
+        // This crate plays the device.
         let serving = async {
             let connection = service.accept().await.unwrap().await.unwrap();
             let (mut send, mut receive) = connection.accept_bi().await.unwrap();
@@ -285,7 +285,7 @@ async fn what_travels_is_what_published_nodes_and_devices_send() {
         let recorded = EnrollmentRequest::decode(&bytes(request, "encoded")).unwrap();
         let (answered, ()) = tokio::join!(device.enroll(&address, &recorded), serving);
         assert_eq!(answered.unwrap(), answer);
-        // We are asked.
+        // This crate plays the admitting member.
         let office = office(Arc::new(Recorded(answer))).await;
         let (connection, mut send, mut receive, _endpoint) = raw_device(&office).await;
         send.write_all(&bytes(request, "stream_frame")).await.unwrap();
@@ -302,7 +302,7 @@ async fn a_device_that_reads_late_still_gets_its_response_and_may_close_at_once(
     let (connection, mut send, mut receive, _endpoint) = raw_device(&office).await;
     send.write_all(&framed(&request("let me in").encode())).await.unwrap();
     send.finish().unwrap();
-    // Long after it was sent: whoever closed when it had written would have closed by now.
+    // Read late: a server that closes right after writing would have closed by now.
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(connection.close_reason().is_none());
     let response = read_response(&mut receive).await;
@@ -339,7 +339,7 @@ async fn what_is_no_valid_request_is_denied_with_the_reason_and_noted_but_not_de
         (framed(&huge), "600000 bytes are over the limit of 65536"),
     ] {
         let (_connection, mut send, mut receive, _endpoint) = raw_device(&office).await;
-        // The whole of it, before anything is read: so do most devices.
+        // Like most devices, write the whole request before reading.
         send.write_all(&message).await.unwrap();
         send.finish().unwrap();
         let reason = reason(read_response(&mut receive).await);

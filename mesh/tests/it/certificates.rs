@@ -1,5 +1,5 @@
-//! Certificates, who trusts them, and the messages by which devices get them: as recorded from
-//! published nodes, and for whatever they may hold.
+//! Certificates, trust bundles and enrolment messages, tested with recordings of published nodes
+//! and with generated values.
 
 use crate::support::vectors::{bytes, hex32, list, number, text, vector_file};
 use ed25519_dalek::SigningKey;

@@ -188,7 +188,7 @@ async fn what_a_peer_sends_goes_to_all_peers_and_back_to_itself() {
     let inboxes = connections.each_ref().map(Inbox::of);
     until("linking", async || device.connected_peers().len(), |peers| *peers == 2).await;
     raw::send(&connections[0], &message("docs:1", &mut document(1))).await;
-    // One of them is the answer.
+    // One of the two frames is the answer to the sender.
     inboxes[0].until("docs:1", 2).await;
     inboxes[1].until("docs:1", 1).await;
 }

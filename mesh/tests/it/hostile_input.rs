@@ -58,7 +58,7 @@ impl Random {
                 1 => input.insert(at, self.next() as u8),
                 2 if !input.is_empty() => drop(input.remove(at)),
                 3 => input.extend_from_within(at..),
-                // Lengths are what decoders trust.
+                // Boundary values hit the length fields, on which decoders rely.
                 4 if !input.is_empty() => input[at] = [0, 1, 0x7f, 0x80, 0xff][self.below(5)],
                 _ if !input.is_empty() => input[at] = self.next() as u8,
                 _ => {}
@@ -68,7 +68,7 @@ impl Random {
     }
 }
 
-/// Gives a decoder hostile input for a while; what it accepts must survive `check`.
+/// Gives a decoder hostile input for a while; accepted input must survive `check`.
 fn fuzz(name: &str, seeds: Vec<Vec<u8>>, mut check: impl FnMut(&[u8])) {
     let mut random = Random::new(name);
     let deadline = Instant::now() + FUZZ_TIME;

@@ -1,4 +1,4 @@
-//! Links over real QUIC on loopback: who gets one, and what travels on it.
+//! Links over real QUIC on loopback: authentication and frames.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 const SECRET: [u8; 32] = [7; 32];
-/// Longer than anything here takes.
+/// How long a step may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 fn loopback() -> SocketAddr {
@@ -40,7 +40,7 @@ async fn endpoint(name: &str) -> (MeshEndpoint, PeerAddress) {
     (endpoint, address)
 }
 
-/// Two linked members, and the endpoints that keep them so.
+/// Returns both ends of a link, and the endpoints that keep the link open.
 async fn linked() -> (Link, Link, (MeshEndpoint, MeshEndpoint)) {
     let (gateway, _) = endpoint("gateway").await;
     let (node, address) = endpoint("node").await;
@@ -237,7 +237,7 @@ async fn many_frames_on_one_stream_all_arrive_in_order_and_heartbeats_are_ignore
         let encoded = frame(&format!("docs:{number}"), "x").encode().unwrap();
         send.write_all(&encoded).await.unwrap();
         if let Ok(mut uni) = connection.open_uni().await {
-            // The other side stops it, at once or later.
+            // The receiver stops heartbeat streams, so this write may fail.
             drop(uni.write_all(&heartbeat).await);
         }
         assert_eq!(next_frame(&mut link).await.key, format!("docs:{number}"));
@@ -271,7 +271,7 @@ async fn what_is_not_a_frame_ends_its_stream_only() {
     let event = next_event(&mut link).await;
     let unknown = matches!(event, LinkEvent::Malformed(FrameError::UnknownKind { byte: 0x77 }));
     assert!(unknown, "{event:?}");
-    // It is stopped: nobody reads on.
+    // The stream is stopped: nobody reads on.
     let stopped = timeout(PATIENCE, bad.stopped()).await.unwrap();
     assert!(matches!(stopped, Ok(Some(_))), "{stopped:?}");
 
@@ -326,7 +326,11 @@ async fn a_receiver_that_waits_stops_its_sender_and_loses_nothing() {
         }
     });
     // Nothing is received: sending comes to a halt far from the end.
-    let mut last = 0;
+    timeout(PATIENCE, progress.wait_for(|sent| *sent >= INBOUND_EVENTS_MAX))
+        .await
+        .unwrap()
+        .unwrap();
+    let mut last = *progress.borrow();
     while timeout(Duration::from_secs(1), progress.changed()).await.is_ok() {
         last = *progress.borrow();
     }
@@ -348,7 +352,7 @@ async fn large_frame_that_is_read_late_ends_no_connection() {
         let encoded = frame(key, vec![7; 6 << 20]).encode().unwrap();
         writing.spawn(async move { send.write_all(&encoded).await });
     }
-    // One is read, the other has to wait until somebody takes the first.
+    // One frame is read. The second frame waits until the first is taken.
     timeout(PATIENCE, writing.join_next()).await.unwrap().unwrap().unwrap().unwrap();
     let other = timeout(Duration::from_millis(500), writing.join_next()).await;
     assert!(other.is_err(), "it fits into the window, or the connection has ended: {other:?}");

@@ -35,7 +35,7 @@ async fn nodes_converge_in_both_modes_and_confirm_every_change() {
         })
         .await;
         assert!(written.iter().all(|hash| confirmed["sensors:s-1"].contains(hash)));
-        // Snapshots are confirmed by nobody.
+        // Snapshots are never acknowledged.
         assert!(!confirmed.contains_key("platforms:p-1"));
         assert_eq!(first.status().malformed + second.status().malformed, 0);
         first.stop().await;
@@ -166,7 +166,7 @@ async fn workloads_on_both_sides_converge() {
     second.set_online(false).await.unwrap();
     let kept: Vec<NodeHandle> = vec![first.handle(), second.handle()];
     let written: Vec<u64> = kept.iter().map(|node| node.status().written).collect();
-    // They go on writing while they are offline.
+    // The nodes go on writing while they are offline.
     let look = async || kept.iter().map(|node| node.status().written).collect::<Vec<_>>();
     until("writing offline", look, |now| now[0] > written[0] && now[1] > written[1]).await;
     first.set_online(true).await.unwrap();

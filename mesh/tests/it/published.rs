@@ -1,4 +1,4 @@
-//! Nodes that treat their peers as those of peat-mesh 0.6 do.
+//! Nodes with the habits of peat-mesh 0.6.
 
 use std::time::Duration;
 
@@ -61,7 +61,7 @@ async fn they_sync_with_one_another_and_with_gentle_nodes() {
     }
 }
 
-/// Sends sync messages about as many documents, and reports how many are on their way.
+/// Sends sync messages about `count` documents, and reports how many were sent so far.
 fn questions(connection: &Connection, count: usize) -> watch::Receiver<usize> {
     let (sent, progress) = watch::channel(0);
     let connection = connection.clone();
@@ -83,16 +83,17 @@ async fn a_peer_that_reads_no_answers_can_ask_no_more_after_a_hundred_questions(
     let peer = raw::endpoint([1; 32], ANSWERS_MAX).await;
     let connection = raw::connect(&peer, &node.address()).await;
     let mut asked = questions(&connection, QUESTIONS);
+    until("asking", async || *asked.borrow() as u32, |sent| *sent >= PUBLISHED_STREAMS_MAX).await;
     while timeout(Duration::from_secs(2), asked.changed()).await.is_ok() {}
     // The node also begins streams of its own, which take the place of answers.
     let most = PUBLISHED_STREAMS_MAX + ANSWERS_MAX;
     let stopped_at = *asked.borrow() as u32;
     assert!((PUBLISHED_STREAMS_MAX..=most).contains(&stopped_at), "{stopped_at} questions");
-    // Reading is all it takes.
+    // Reading the answers unblocks the remaining questions.
     let inbox = Inbox::of(&connection);
     let last = format!("docs:{}", QUESTIONS - 1);
     inbox.until(&last, 1).await;
-    assert_eq!(node.documents().len(), QUESTIONS);
+    until("storing", async || node.documents().len(), |count| *count == QUESTIONS).await;
 }
 
 #[tokio::test]
@@ -122,7 +123,7 @@ async fn every_snapshot_is_stored_again_and_bytes_are_counted() {
     }
     let status = until("storing", async || node.status(), |status| status.stored == 3).await;
     assert_eq!(status.bytes_received, 3 * frame.encode().unwrap().len() as u64);
-    // It sends the document itself at its next poll.
+    // The node sends the document itself at its next poll.
     until("a poll", async || node.status(), |status| status.bytes_sent > 0).await;
 }
 
@@ -174,14 +175,14 @@ async fn a_peer_that_answers_nothing_is_offered_nothing_any_more() {
     // Each poll leaves out six documents.
     until("two polls", async || node.status(), |status| status.dropped >= dropped + 12).await;
     assert!(inbox.about("beacons:late").is_empty());
-    // It still answers, but not to requests for everything.
+    // The node still answers, but not to requests for everything.
     raw::send(&connection, &negentropy::empty_init()).await;
     raw::send(&connection, &message("beacons:late", &mut document(1))).await;
     inbox.until("beacons:late", 1).await;
     assert!(inbox.batches().is_empty());
 }
 
-/// Connects from a runtime that is then killed: nobody tells the node.
+/// Connects from a runtime that is then killed, so the node sees no close.
 async fn connect_and_die(secret: [u8; 32], node: PeerAddress) -> (Connection, Endpoint) {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     let connecting = runtime.spawn(async move {
@@ -205,7 +206,7 @@ async fn when_a_dead_connection_is_noticed_the_peer_is_forgotten_with_its_new_on
 
     until("forgetting", async || node.connected_peers(), Vec::is_empty).await;
     assert_eq!(alive.close_reason(), None);
-    // What arrives is read, but the answer is dropped.
+    // The node still reads messages, but drops its answers.
     let dropped = node.status().dropped;
     raw::send(&alive, &message("docs:between", &mut document(1))).await;
     until("a dropped answer", async || node.status(), |status| status.dropped > dropped).await;
@@ -234,7 +235,7 @@ async fn each_accepts_its_own_dialect_only() {
         let speak = |ours| member.connect(&address, &key, ours);
         speak(theirs).await.unwrap();
         if theirs == Dialect::Unversioned {
-            // It takes our version for a part of a length.
+            // The node takes our version for a part of a length.
             let error = speak(Dialect::Versioned).await.unwrap_err();
             let refused = matches!(error, LinkError::Refused { code, .. } if code == u64::from(CLOSE_AUTH_FAILED));
             assert!(refused, "{error:?}");

@@ -194,7 +194,8 @@ async fn nodes_before_0_8_1_take_our_first_byte_for_a_length_and_are_lost_cleanl
         let (mut receive, mut send) = tokio::io::split(ours);
         let script = async move {
             node.write_all(&bytes(transcript, "1_acceptor")).await.unwrap();
-            // Without the version byte, which they don't know, we say what their own connectors do.
+            // These nodes don't know the version byte; apart from that byte, we send the same as
+            // their connectors.
             let expected = [vec![1], bytes(transcript, "2_initiator")].concat();
             let length = node.read_u32_le().await.unwrap();
             assert_eq!(length.to_le_bytes(), expected[..4]);
@@ -225,7 +226,7 @@ async fn devices_with_peat_protocol_up_to_rc58_are_accepted_in_their_own_dialect
             let recorded = bytes(transcript, "2_acceptor");
             let mut challenge = vec![0; recorded.len()];
             device.read_exact(&mut challenge).await.unwrap();
-            // The nonce is another each time; all else is as recorded.
+            // The nonce differs each time; the rest matches the recording.
             let (formation, nonce) = challenge.split_last_chunk().unwrap();
             assert_eq!(formation, &recorded[..formation.len()]);
             device.write_all(&key.respond(nonce)).await.unwrap();
@@ -255,7 +256,7 @@ async fn check_frame(encoded: &[u8]) -> Frame {
     frame
 }
 
-/// Decodes what a frame carries, and encodes it to the same bytes.
+/// Checks that a frame's payload decodes, and encodes to the same bytes.
 fn check_payload(frame: &Frame) {
     let payload = &frame.payload;
     match frame.kind {
@@ -407,7 +408,7 @@ fn an_answer_built_by_automerge_is_the_recorded_one() {
 
 #[test]
 fn scalars_that_json_wrote_come_back_as_json() {
-    // What a node makes of JSON is tested with the node; here only the way back.
+    // Only the conversion to JSON is tested here; the node's tests cover the conversion from JSON.
     let file = vector_file("sync");
     let expected = &file["json_roundtrip"]["out"];
     let mut document = AutoCommit::new();

@@ -114,7 +114,7 @@ pub struct TransferLeaderRequest {
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferLeaderResponse {
-    /// The target saw it and will campaign, or why it won't.
+    /// Whether the target will campaign, or the reason against.
     #[prost(bool, tag = "1")]
     pub accepted: bool,
     #[prost(string, tag = "2")]
@@ -224,10 +224,10 @@ pub mod propose_response {
         /// Nothing happened; the leader as this node knows it.
         #[prost(message, tag = "2")]
         NotLeader(super::NotLeader),
-        /// Nothing happened.
+        /// Nothing happened, so the caller may try again. Holds the reason.
         #[prost(string, tag = "3")]
         Unavailable(::prost::alloc::string::String),
-        /// It may have happened.
+        /// The outcome is unknown: the request may have been applied.
         #[prost(string, tag = "4")]
         Unknown(::prost::alloc::string::String),
     }
@@ -275,7 +275,7 @@ pub struct ReadQuestion {
     /// Names the question within its stream.
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// The asker's vote, as it was promised when it asked; absent where it never gave one.
+    /// The asker's vote at the time of the question; absent where the asker has never voted.
     #[prost(message, optional, tag = "2")]
     pub vote: ::core::option::Option<super::super::stored::v1::Vote>,
 }
@@ -299,9 +299,21 @@ pub struct ConfirmQuestion {
 pub struct ConfirmAnswer {
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// The voter's vote, as it was promised after the question came; absent where it never gave one.
+    /// The voter's vote after the question came; absent where the voter has never voted.
     #[prost(message, optional, tag = "2")]
     pub vote: ::core::option::Option<super::super::stored::v1::Vote>,
+}
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AskLocalRequest {
+    #[prost(string, tag = "1")]
+    pub question: ::prost::alloc::string::String,
+}
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AskLocalResponse {
+    #[prost(string, tag = "1")]
+    pub answer: ::prost::alloc::string::String,
 }
 #[allow(clippy::all)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -356,7 +368,7 @@ pub struct StatusResponse {
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RaiseVersionRequest {
-    /// Who asks, for the audit log.
+    /// The caller's name, for the audit log.
     #[prost(string, tag = "1")]
     pub principal: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -366,6 +378,9 @@ pub struct RaiseVersionRequest {
     /// Members that are down and needn't say what they support.
     #[prost(uint64, repeated, tag = "4")]
     pub without: ::prost::alloc::vec::Vec<u64>,
+    /// How the principal signed in. Set from cluster version 7 on.
+    #[prost(string, optional, tag = "5")]
+    pub method: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -383,10 +398,10 @@ pub mod raise_version_response {
         /// Nothing happened; the leader as this node knows it.
         #[prost(message, tag = "2")]
         NotLeader(super::NotLeader),
-        /// Nothing happened.
+        /// Nothing happened, so the caller may try again. Holds the reason.
         #[prost(string, tag = "3")]
         Unavailable(::prost::alloc::string::String),
-        /// It may have happened.
+        /// The outcome is unknown: the request may have been applied.
         #[prost(string, tag = "4")]
         Unknown(::prost::alloc::string::String),
         /// Nothing happened: members that don't support the version, or don't answer.
@@ -402,7 +417,7 @@ pub struct VersionRaised {
     /// The same as `from` where there was nothing to raise.
     #[prost(uint32, tag = "2")]
     pub to: u32,
-    /// An index that contains it.
+    /// A log index at which the new version holds.
     #[prost(uint64, tag = "3")]
     pub applied_index: u64,
 }
@@ -412,17 +427,17 @@ pub struct VersionRaised {
 pub struct Replication {
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
-    /// Its log is known to match up to here; 0 where nothing is known.
+    /// The node's log is known to match up to here; 0 where nothing is known.
     #[prost(uint64, tag = "2")]
     pub matched_index: u64,
-    /// Milliseconds since it last answered a heartbeat; absent where it never did.
+    /// Milliseconds since the node last answered a heartbeat; absent before the first answer.
     #[prost(uint64, optional, tag = "3")]
     pub last_contact_ms: ::core::option::Option<u64>,
 }
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MembershipRequest {
-    /// Who asks, for the audit log.
+    /// The caller's name, for the audit log.
     #[prost(string, tag = "1")]
     pub principal: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -435,6 +450,9 @@ pub struct MembershipRequest {
     /// How long the leader may take, ms.
     #[prost(uint64, tag = "5")]
     pub timeout_ms: u64,
+    /// How the principal signed in. Set from cluster version 7 on.
+    #[prost(string, optional, tag = "12")]
+    pub method: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(oneof = "membership_request::Order", tags = "6, 7, 8, 9, 10, 11")]
     pub order: ::core::option::Option<membership_request::Order>,
 }
@@ -471,7 +489,7 @@ pub struct AddMember {
 pub struct PromoteMember {
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
-    /// 0: nobody. Else the member whose place it takes.
+    /// The member that the new node replaces; 0 for none.
     #[prost(uint64, tag = "2")]
     pub replaces: u64,
 }
@@ -480,14 +498,14 @@ pub struct PromoteMember {
 pub struct RemoveMember {
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
-    /// Why it is forced, if it is.
+    /// The operator's reason for forcing the removal; absent for an ordinary one.
     #[prost(string, optional, tag = "2")]
     pub forced: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[allow(clippy::all)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferLeadership {
-    /// 0: whoever is closest.
+    /// The next leader; 0 for the most up-to-date voter.
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
 }
@@ -528,10 +546,10 @@ pub mod membership_response {
         /// Nothing happened: a CBOR refusal (crate state).
         #[prost(bytes, tag = "3")]
         Refused(::prost::bytes::Bytes),
-        /// Nothing happened.
+        /// Nothing happened, so the caller may try again. Holds the reason.
         #[prost(string, tag = "4")]
         Unavailable(::prost::alloc::string::String),
-        /// It may have happened.
+        /// The outcome is unknown: the request may have been applied.
         #[prost(string, tag = "5")]
         Unknown(::prost::alloc::string::String),
     }
@@ -542,7 +560,7 @@ pub struct MembershipChanged {
     /// Log index of the membership afterwards.
     #[prost(uint64, tag = "1")]
     pub membership_index: u64,
-    /// The node that it was about; after a transfer the one that leads.
+    /// The node that the order was about; after a transfer, the new leader.
     #[prost(uint64, tag = "2")]
     pub node_id: u64,
     /// The log index that contains the audit entry.
@@ -567,7 +585,7 @@ pub struct Alarm {
     /// Stable and snake_case.
     #[prost(string, tag = "1")]
     pub code: ::prost::alloc::string::String,
-    /// For people.
+    /// A sentence for operators, which programs must not parse.
     #[prost(string, tag = "2")]
     pub detail: ::prost::alloc::string::String,
 }
@@ -600,7 +618,7 @@ pub mod raft_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Raft itself.
+    /// Replication, elections and snapshots, as consensus asks for them.
     #[derive(Debug, Clone)]
     pub struct RaftClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -875,7 +893,7 @@ pub mod raft_server {
             tonic::Status,
         >;
     }
-    /// Raft itself.
+    /// Replication, elections and snapshots, as consensus asks for them.
     #[derive(Debug)]
     pub struct RaftServer<T> {
         inner: Arc<T>,
@@ -1351,7 +1369,7 @@ pub mod cluster_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Who are you? The one call that carries no cluster id.
+        /// Identifies the asked node. The one call that carries no cluster id.
         pub async fn identify(
             &mut self,
             request: impl tonic::IntoRequest<super::IdentifyRequest>,
@@ -1452,7 +1470,7 @@ pub mod cluster_client {
                 );
             self.inner.streaming(req, path, codec).await
         }
-        /// Asked by the leader: whom does this voter stand by? Answers come in order.
+        /// Returns a voter's current vote to the leader. Answers come in order.
         pub async fn confirm(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::ConfirmQuestion>,
@@ -1477,7 +1495,7 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("peat.gateway.cluster.v1.Cluster", "Confirm"));
             self.inner.streaming(req, path, codec).await
         }
-        /// What a node says of itself.
+        /// Returns the asked node's own status.
         pub async fn status(
             &mut self,
             request: impl tonic::IntoRequest<super::StatusRequest>,
@@ -1583,7 +1601,7 @@ pub mod cluster_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// What has the calling node promised? Asked at its start: a disk that has less was set back in time.
+        /// Returns what the caller has promised. A starting node whose disk has less was set back in time.
         pub async fn promised(
             &mut self,
             request: impl tonic::IntoRequest<super::PromisedRequest>,
@@ -1606,6 +1624,31 @@ pub mod cluster_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("peat.gateway.cluster.v1.Cluster", "Promised"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// A question for the gateway above consensus, about what only its own node knows.
+        pub async fn ask_local(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AskLocalRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AskLocalResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/peat.gateway.cluster.v1.Cluster/AskLocal",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("peat.gateway.cluster.v1.Cluster", "AskLocal"));
             self.inner.unary(req, path, codec).await
         }
         /// The state hashes that a node still knows, so that nodes can compare where their indexes meet.
@@ -1650,7 +1693,7 @@ pub mod cluster_server {
     /// Generated trait containing gRPC methods that should be implemented for use with ClusterServer.
     #[async_trait]
     pub trait Cluster: std::marker::Send + std::marker::Sync + 'static {
-        /// Who are you? The one call that carries no cluster id.
+        /// Identifies the asked node. The one call that carries no cluster id.
         async fn identify(
             &self,
             request: tonic::Request<super::IdentifyRequest>,
@@ -1696,12 +1739,12 @@ pub mod cluster_server {
             >
             + std::marker::Send
             + 'static;
-        /// Asked by the leader: whom does this voter stand by? Answers come in order.
+        /// Returns a voter's current vote to the leader. Answers come in order.
         async fn confirm(
             &self,
             request: tonic::Request<tonic::Streaming<super::ConfirmQuestion>>,
         ) -> std::result::Result<tonic::Response<Self::ConfirmStream>, tonic::Status>;
-        /// What a node says of itself.
+        /// Returns the asked node's own status.
         async fn status(
             &self,
             request: tonic::Request<super::StatusRequest>,
@@ -1732,12 +1775,20 @@ pub mod cluster_server {
             tonic::Response<super::RaiseVersionResponse>,
             tonic::Status,
         >;
-        /// What has the calling node promised? Asked at its start: a disk that has less was set back in time.
+        /// Returns what the caller has promised. A starting node whose disk has less was set back in time.
         async fn promised(
             &self,
             request: tonic::Request<super::PromisedRequest>,
         ) -> std::result::Result<
             tonic::Response<super::PromisedResponse>,
+            tonic::Status,
+        >;
+        /// A question for the gateway above consensus, about what only its own node knows.
+        async fn ask_local(
+            &self,
+            request: tonic::Request<super::AskLocalRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AskLocalResponse>,
             tonic::Status,
         >;
         /// The state hashes that a node still knows, so that nodes can compare where their indexes meet.
@@ -2258,6 +2309,49 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PromisedSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/peat.gateway.cluster.v1.Cluster/AskLocal" => {
+                    #[allow(non_camel_case_types)]
+                    struct AskLocalSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::AskLocalRequest>
+                    for AskLocalSvc<T> {
+                        type Response = super::AskLocalResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AskLocalRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::ask_local(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AskLocalSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

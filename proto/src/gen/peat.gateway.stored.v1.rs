@@ -19,16 +19,16 @@ pub struct LogId {
     #[prost(uint64, tag = "2")]
     pub index: u64,
 }
-/// What another node has told this one to be on its disk. A disk that has less was set back in time.
+/// What another node has reported to be on that node's disk. A disk that has less was set back in time.
 #[allow(clippy::all)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Promise {
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
-    /// The term in which it was told.
+    /// The term of the report.
     #[prost(uint64, tag = "2")]
     pub term: u64,
-    /// The last log entry; absent where it only gave its vote.
+    /// The last log entry; absent where the node has only voted.
     #[prost(message, optional, tag = "3")]
     pub acknowledged: ::core::option::Option<LogId>,
 }
@@ -85,7 +85,7 @@ pub struct StoredMembership {
     #[prost(message, optional, tag = "2")]
     pub membership: ::core::option::Option<Membership>,
 }
-/// Who this data directory belongs to. Written before anything else and never changed, but for
+/// The node and the cluster that own this data directory. Written before anything else and never changed, but for
 /// `cluster_id`, which is written once.
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -2,24 +2,26 @@
 
 mod delivery;
 mod letters;
-mod shapes;
 
 use axum::extract::State;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::api::Api;
+use crate::api::deletion::{Deletion, DryRun, delete};
 use crate::api::request::{Ask, Body, Empty, Ids, Order, PageQuery, cursor_after};
 use crate::api::response::{Answer, Shown};
 use crate::service::Reply;
+use crate::service::removal::{Part, Removal};
 use crate::service::sinks::{SinkChanges, WrittenSink};
-use shapes::{SinkBody, SinkPatch, SinkView};
+use crate::shapes::sinks::{CredentialNames, SinkBody, SinkPatch, SinkView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
         .routes(routes!(list_sinks, create_sink))
         .routes(routes!(get_sink, update_sink, delete_sink))
         .routes(routes!(pause_sink))
+        .routes(routes!(get_credential_names))
         .routes(routes!(resume_sink))
         .merge(delivery::routes())
         .merge(letters::routes())
@@ -121,18 +123,18 @@ async fn update_sink(
     delete,
     path = "/orgs/{org_id}/sinks/{sink_id}",
     tag = "sinks",
-    responses((status = 204))
+    params(DryRun),
+    responses((status = 204), (status = 200, body = Removal, description = "With dry_run: what would be removed"))
 )]
 async fn delete_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    order: Order<Empty>,
-) -> Answer<()> {
-    let Order { call, expected_revision, .. } = order;
-    Ok(Shown::nothing(api.service.delete_sink(&call, &org, &sink, expected_revision).await?))
+    deletion: Deletion,
+) -> Answer<Removal> {
+    delete(&api, &org, Part::Sink(sink), deletion).await
 }
 
-/// Stops delivery to a sink. It no longer holds the journal.
+/// Pauses delivery to a sink. The journal doesn't retain events for a paused sink.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/sinks/{sink_id}/pause",
@@ -172,4 +174,20 @@ async fn set_enabled(
     let Order { call, expected_revision, .. } = order;
     let changes = SinkChanges { enabled: Some(enabled), ..SinkChanges::default() };
     Ok(shown(api.service.update_sink(&call, org, sink, expected_revision, changes).await?))
+}
+
+/// Shows which credentials a sink has, and since when.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/sinks/{sink_id}/credentials",
+    tag = "sinks",
+    responses((status = 200, body = CredentialNames))
+)]
+async fn get_credential_names(
+    State(api): State<Api>,
+    Ids((org, sink)): Ids<(String, String)>,
+    ask: Ask<()>,
+) -> Answer<CredentialNames> {
+    let reply = api.service.sink_credential_names(&ask.call, (&org, &sink)).await?;
+    Ok(Shown::of(reply, |(fields, set_at)| CredentialNames { fields, set_at }))
 }

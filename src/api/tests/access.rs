@@ -1,79 +1,5 @@
 use super::*;
 
-/// Every route that isn't public. A new route fails the test below until it stands here.
-pub(super) const PROTECTED: &[(&str, &str)] = &[
-    ("GET", "/cluster"),
-    ("GET", "/cluster/audit"),
-    ("POST", "/cluster/init"),
-    ("POST", "/cluster/join"),
-    ("GET", "/cluster/keys"),
-    ("GET", "/cluster/keys/in-use"),
-    ("POST", "/cluster/keys/rewrap"),
-    ("POST", "/cluster/keys/rotate"),
-    ("POST", "/cluster/members"),
-    ("DELETE", "/cluster/members/{node_id}"),
-    ("POST", "/cluster/members/{node_id}/promote"),
-    ("POST", "/cluster/release"),
-    ("GET", "/cluster/settings"),
-    ("PATCH", "/cluster/settings"),
-    ("GET", "/cluster/snapshot"),
-    ("POST", "/cluster/transfer"),
-    ("POST", "/cluster/upgrade"),
-    ("GET", "/openapi.json"),
-    ("GET", "/orgs"),
-    ("POST", "/orgs"),
-    ("DELETE", "/orgs/{org_id}"),
-    ("GET", "/orgs/{org_id}"),
-    ("PATCH", "/orgs/{org_id}"),
-    ("GET", "/orgs/{org_id}/audit"),
-    ("GET", "/orgs/{org_id}/audit/refused-devices"),
-    ("GET", "/orgs/{org_id}/audit/verify"),
-    ("GET", "/orgs/{org_id}/formations"),
-    ("POST", "/orgs/{org_id}/formations"),
-    ("DELETE", "/orgs/{org_id}/formations/{app_id}"),
-    ("GET", "/orgs/{org_id}/formations/{app_id}"),
-    ("PATCH", "/orgs/{org_id}/formations/{app_id}"),
-    ("GET", "/orgs/{org_id}/formations/{app_id}/certificates"),
-    ("POST", "/orgs/{org_id}/formations/{app_id}/certificates"),
-    ("GET", "/orgs/{org_id}/formations/{app_id}/certificates/{node_id}"),
-    ("POST", "/orgs/{org_id}/formations/{app_id}/certificates/{node_id}/revoke"),
-    ("GET", "/orgs/{org_id}/formations/{app_id}/credentials"),
-    ("POST", "/orgs/{org_id}/formations/{app_id}/delegated-certificates"),
-    ("GET", "/orgs/{org_id}/formations/{app_id}/documents"),
-    ("GET", "/orgs/{org_id}/formations/{app_id}/documents/{document_id}"),
-    ("GET", "/orgs/{org_id}/formations/{app_id}/enrollments"),
-    ("POST", "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/approve"),
-    ("POST", "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/deny"),
-    ("GET", "/orgs/{org_id}/formations/{app_id}/peers"),
-    ("POST", "/orgs/{org_id}/formations/{app_id}/resume"),
-    ("GET", "/orgs/{org_id}/formations/{app_id}/revocations"),
-    ("POST", "/orgs/{org_id}/formations/{app_id}/suspend"),
-    ("GET", "/orgs/{org_id}/formations/{app_id}/tokens"),
-    ("GET", "/orgs/{org_id}/journal"),
-    ("GET", "/orgs/{org_id}/journal/stream"),
-    ("GET", "/orgs/{org_id}/sinks"),
-    ("POST", "/orgs/{org_id}/sinks"),
-    ("POST", "/orgs/{org_id}/sinks/test"),
-    ("DELETE", "/orgs/{org_id}/sinks/{sink_id}"),
-    ("GET", "/orgs/{org_id}/sinks/{sink_id}"),
-    ("PATCH", "/orgs/{org_id}/sinks/{sink_id}"),
-    ("GET", "/orgs/{org_id}/sinks/{sink_id}/attempts"),
-    ("GET", "/orgs/{org_id}/sinks/{sink_id}/cursor"),
-    ("GET", "/orgs/{org_id}/sinks/{sink_id}/dead-letters"),
-    ("POST", "/orgs/{org_id}/sinks/{sink_id}/dead-letters/discard"),
-    ("POST", "/orgs/{org_id}/sinks/{sink_id}/dead-letters/redrive"),
-    ("GET", "/orgs/{org_id}/sinks/{sink_id}/dead-letters/{sequence}"),
-    ("POST", "/orgs/{org_id}/sinks/{sink_id}/pause"),
-    ("POST", "/orgs/{org_id}/sinks/{sink_id}/resume"),
-    ("POST", "/orgs/{org_id}/sinks/{sink_id}/seek"),
-    ("GET", "/orgs/{org_id}/sinks/{sink_id}/status"),
-    ("POST", "/orgs/{org_id}/sinks/{sink_id}/test"),
-    ("POST", "/orgs/{org_id}/tokens"),
-    ("DELETE", "/orgs/{org_id}/tokens/{token_id}"),
-    ("GET", "/orgs/{org_id}/tokens/{token_id}"),
-    ("POST", "/orgs/{org_id}/tokens/{token_id}/revoke"),
-];
-
 pub(super) fn request(method: &str, path: &str, headers: &[(&str, &str)]) -> Request<Body> {
     let mut request = Request::builder().method(method).uri(path);
     for (name, value) in headers {
@@ -82,8 +8,8 @@ pub(super) fn request(method: &str, path: &str, headers: &[(&str, &str)]) -> Req
     request.body(Body::empty()).unwrap()
 }
 
-#[test]
-fn every_route_has_an_authorisation_case() {
+/// Returns method and path of every route that isn't public. `tests/it/access/routes.txt` says what each role may ask.
+pub(super) fn protected() -> Vec<(String, String)> {
     let (_, document) = routes().split_for_parts();
     let document: Value = serde_json::from_str(&openapi::render(&document)).unwrap();
     let mut served = Vec::new();
@@ -94,16 +20,13 @@ fn every_route_has_an_authorisation_case() {
             }
         }
     }
-    served.sort_by(|a, b| (&a.1, &a.0).cmp(&(&b.1, &b.0)));
-    let cases: Vec<_> =
-        PROTECTED.iter().map(|(method, path)| ((*method).into(), (*path).into())).collect();
-    assert_eq!(served, cases);
+    served
 }
 
 #[tokio::test]
 async fn every_protected_route_needs_the_token() {
     let gateway = Gateway::with_acme().await;
-    for (method, path) in PROTECTED {
+    for (method, path) in &protected() {
         let path = path.replace(['{', '}'], "");
         for headers in [
             vec![],
@@ -123,7 +46,7 @@ async fn every_protected_route_needs_the_token() {
         let answer = gateway.send(request("GET", path, &[]), "192.0.2.1:1000").await;
         assert_eq!(answer.status, StatusCode::OK, "{path}");
     }
-    // There a token shows more, so that a wrong one is refused and counted.
+    // A token unlocks more metrics, so a wrong token is refused and counted.
     let guess = request("GET", "/metrics", &[("authorization", "Bearer wrong")]);
     gateway.send(guess, "192.0.2.1:1000").await.problem(401, "unauthenticated");
 }
@@ -177,7 +100,7 @@ async fn an_open_gateway_serves_everybody_but_no_mesh_credentials_and_no_snapsho
     assert_eq!(gateway.send(request("GET", "/orgs", &[]), from).await.status, StatusCode::OK);
     let path = "/orgs/acme/formations/alpha/credentials";
     gateway.send(request("GET", path, &[]), from).await.problem(403, "forbidden");
-    // Who could let himself in would be given them.
+    // A caller who could open the formation would get the credentials by enrolling.
     let mut admit =
         request("PATCH", "/orgs/acme/formations/alpha", &[("content-type", "application/json")]);
     *admit.body_mut() = Body::from(r#"{"enrollment_policy":"Open"}"#);

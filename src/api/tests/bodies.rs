@@ -36,7 +36,7 @@ async fn bodies_that_can_not_be_read_are_refused_with_their_reason() {
     assert_eq!(problem["errors"][0]["pointer"], "/display_name");
     let path = "/orgs/acme/formations/alpha/suspend";
     gateway.post(path, r#"{"a":1}"#).await.problem(400, "unexpected_body");
-    // Nothing of all this happened.
+    // None of the refused requests had an effect.
     assert_eq!(gateway.get("/orgs").await.json().as_array().unwrap().len(), 1);
     let charset = &[("content-type", "application/merge-patch+json; charset=utf-8")];
     assert_eq!(post(charset, body).await.status, StatusCode::CREATED);

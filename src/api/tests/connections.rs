@@ -1,4 +1,4 @@
-//! What connections may take, and what one of their streams does to the others.
+//! The limits on connections, and the isolation of a connection's streams.
 
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -19,8 +19,8 @@ use crate::api::ServerCertificate;
 use crate::api::connections::{Limits, serve};
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
-/// A limit that a test waits for.
-pub(super) const SHORT: Duration = Duration::from_millis(200);
+/// A limit that a test waits for. A first request must fit into it on a busy machine.
+pub(super) const SHORT: Duration = Duration::from_secs(1);
 pub(super) const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
 
 /// No limit is reached within a test.
@@ -65,7 +65,7 @@ impl Server {
         TcpStream::connect(self.address).await.unwrap()
     }
 
-    /// One HTTP/2 connection; the task drives it, and ends as it ends.
+    /// Opens an HTTP/2 connection. The returned task ends when the connection does.
     async fn connect_http2(
         &self,
     ) -> (http2::SendRequest<Body>, tokio::task::JoinHandle<hyper::Result<()>>) {
@@ -92,7 +92,7 @@ pub(super) async fn ask(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) {
 /// Waits until the server closes a connection.
 pub(super) async fn closed(stream: &mut TcpStream) {
     let mut rest = Vec::new();
-    // A reset is an end too.
+    // A connection reset counts as closed too.
     drop(
         tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await.expect("it is closed"),
     );
@@ -124,7 +124,7 @@ async fn an_idle_connection_is_closed_and_one_with_a_request_under_way_is_not() 
     closed(&mut idle).await;
     let (mut client, idle) = server.connect_http2().await;
     assert_eq!(client.send_request(request("/")).await.unwrap().status(), 200);
-    // The server says goodbye before it closes.
+    // The server sends GOAWAY before closing, so the connection ends without an error.
     tokio::time::timeout(PATIENCE, idle).await.unwrap().unwrap().unwrap();
     assert!(!waiting.is_finished() && !never.is_finished());
     never.abort();

@@ -44,3 +44,14 @@ async fn the_document_is_served_and_complete() {
         }
     }
 }
+
+#[test]
+fn every_role_and_action_field_lists_its_words() {
+    let rendered = openapi::render(&routes().split_for_parts().1);
+    let document: Value = serde_json::from_str(&rendered).unwrap();
+    for (name, schema) in document["components"]["schemas"].as_object().unwrap() {
+        for field in ["role", "action"].map(|field| &schema["properties"][field]) {
+            assert_eq!(field["type"] == "string", field["anyOf"][0]["enum"].is_array(), "{name}");
+        }
+    }
+}

@@ -226,7 +226,7 @@ async fn certificates_are_issued_renewed_and_revoked() {
     });
     let renewed = gateway.device(&format!("{PATH}/renew"), &[], &renew).await.json();
     assert_eq!((&renewed["generation"], &renewed["peer_id"]), (&2.into(), &"hq".into()));
-    assert!(renewed["renew_after"].as_u64().unwrap() > now);
+    assert!(renewed["renew_after"].as_u64().unwrap() < renewed["expires_at"].as_u64().unwrap());
     let soon = format!("{PATH}/certificates?expiring_within_ms=");
     assert_eq!(gateway.get(&format!("{soon}1000")).await.json(), json!([]));
     let month = 31_u64 * 24 * 3600 * 1000;
@@ -243,7 +243,7 @@ async fn certificates_are_issued_renewed_and_revoked() {
     );
     gateway.device(&format!("{PATH}/renew"), &[], &renew).await.problem(409, "certificate_revoked");
 
-    // Its successor isn't hit by an ejection that is meant for the first.
+    // An ejection that is meant for the first key doesn't hit the node id's next key.
     let body = json!({"node_id": "hq", "public_key": public(2), "tier": "Endpoint"});
     gateway.post(&format!("{PATH}/certificates"), &body.to_string()).await;
     gateway.post(&revoke, r#"{"eject":true}"#).await.problem(409, "node_id_taken");

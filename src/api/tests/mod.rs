@@ -1,4 +1,4 @@
-//! The router over the real `apply`, without consensus and without sockets, but for the last ones.
+//! The router over the real `apply`, without consensus. Only the tests of connections use sockets.
 
 mod access;
 mod bodies;
@@ -24,6 +24,7 @@ use tower::ServiceExt;
 use super::*;
 use crate::keys::{Kek, Keyring};
 use crate::service::Settings;
+use crate::service::limits::{BODY_BYTES_MAX, SNAPSHOTS_MAX};
 use crate::service::memory::Memory;
 
 const TOKEN: &str = "a-token-of-the-administrator";
@@ -71,15 +72,16 @@ fn service() -> (Service, Arc<Memory>) {
     (Service::over(cluster.clone(), keyring, Settings::default()), cluster)
 }
 
-/// Plain HTTP is as good as any: what it means is tested in [`transport`].
+/// Returns settings that allow plain HTTP. Refusing plain HTTP is tested in [`transport`].
 fn settings(access: Access) -> ApiSettings {
     ApiSettings {
         access,
         registry: Registry::new(),
         draining: CancellationToken::new(),
         notices: Notices::default(),
+        ui: Ui::default(),
         certificate: None,
-        trusted_proxies: Vec::new(),
+        trusted_proxies: Default::default(),
         allow_plain_http: true,
     }
 }
@@ -94,12 +96,12 @@ impl Gateway {
         Self { router: router(service, settings), cluster }
     }
 
-    /// One that knows the token, with the organisation `acme`.
+    /// Returns a gateway that knows the token, with the organisation `acme`.
     async fn with_acme() -> Self {
         Self::with_acme_behind(&[]).await
     }
 
-    /// The same behind these trusted proxies.
+    /// Returns a gateway with the organisation `acme` that trusts these proxies.
     async fn with_acme_behind(proxies: &[&str]) -> Self {
         let gateway = Self::with(ApiSettings {
             trusted_proxies: proxies.iter().map(|proxy| proxy.parse().unwrap()).collect(),

@@ -51,13 +51,14 @@ async fn a_live_stream_ends_and_refusals_are_written_when_the_node_drains() {
     let keyring = Keyring::plaintext();
     let service = Service::over(served.cluster, keyring, Settings::default());
     let call = crate::service::Call {
-        principal: crate::service::Principal::Admin,
+        caller: crate::service::Caller::Admin,
         source: String::new(),
         request_id: String::new(),
         idempotency: None,
+        reason: None,
         consistency: peat_gateway_cluster::Consistency::default(),
     };
-    let entries = service.cluster_audit(&call, None, 10).await.unwrap().value.entries;
+    let entries = service.audit(&call, None, Default::default(), 10).await.unwrap().value.entries;
     let refused = entries.iter().find(|entry| entry.target == "GET /orgs").unwrap();
     assert_eq!((refused.count, refused.result.as_str()), (3, "unauthenticated"));
     assert_eq!(refused.actor.source, "127.0.0.1");
@@ -97,7 +98,7 @@ async fn a_device_that_shows_a_wrong_token_is_found_under_its_formation() {
     assert_eq!(found[0]["actor"]["source"], "127.0.0.1");
     assert_eq!(gateway.get(refused).await.json(), found);
     assert_eq!(gateway.get(&format!("{refused}?app_id=beta")).await.json(), json!([]));
-    // What a device makes up doesn't get into the log.
+    // A formation name that a device invents stays out of the audit log.
     let whole = gateway.get("/cluster/audit").await.json().to_string();
     assert!(whole.contains("proof_refused") && !whole.contains("canary"), "{whole}");
 }
@@ -142,7 +143,7 @@ async fn a_live_stream_holds_up_no_other_request_of_its_connection_and_ends_with
     let served = start().await;
     let (mut client, connection) = connect(&served).await;
     let stream = live_stream(&served, &mut client).await;
-    // More than the connection may have under way at once: each waits for its turn, none for the stream.
+    // More requests than the connection allows at once. They queue, but never behind the live stream.
     let asked = (0..400).map(|_| {
         let mut client = client.clone();
         let request = get(&served, "/orgs/acme");
@@ -156,7 +157,7 @@ async fn a_live_stream_holds_up_no_other_request_of_its_connection_and_ends_with
     assert!(ended.await.unwrap().unwrap().is_empty());
     drop(client);
     tokio::time::timeout(PATIENCE, served.task).await.unwrap().unwrap();
-    // The server said goodbye before it closed.
+    // The server sends GOAWAY before closing, so the connection ends without an error.
     tokio::time::timeout(PATIENCE, connection).await.unwrap().unwrap().unwrap();
 }
 
@@ -167,7 +168,7 @@ async fn what_a_client_that_went_away_had_asked_for_is_dropped() {
     let stream = live_stream(&served, &mut client).await;
     connection.abort();
     drop((client, stream));
-    // Nothing of it holds up the drain, which would wait for a stream that runs on.
+    // If the abandoned stream were still running, the drain would wait for it.
     served.shutdown.cancel();
     tokio::time::timeout(PATIENCE / 2, served.task).await.unwrap().unwrap();
 }

@@ -36,7 +36,8 @@ impl Files {
         Self { _root: root, cert, key }
     }
 
-    /// Writes a certificate for loopback that signed itself and is good until a year begins, and its key.
+    /// Writes a self-signed certificate for loopback and its key. The certificate expires when
+    /// `until_year` begins.
     pub(super) fn write(&self, until_year: i32) -> rcgen::Certificate {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
@@ -48,7 +49,7 @@ impl Files {
     }
 
     pub(super) fn load(&self) -> ServerCertificate {
-        ServerCertificate::load(self.cert.clone(), self.key.clone()).unwrap()
+        ServerCertificate::load(self.cert.clone(), self.key.clone(), false).unwrap()
     }
 }
 
@@ -96,7 +97,7 @@ async fn both_versions_of_http_are_spoken_inside_tls_and_none_outside() {
     let mut plain = server.connect().await;
     plain.write_all(REQUEST).await.unwrap();
     let mut answer = Vec::new();
-    // A reset is an end too.
+    // A connection reset counts as closed too.
     drop(tokio::time::timeout(PATIENCE, plain.read_to_end(&mut answer)).await.unwrap());
     assert!(!answer.starts_with(b"HTTP"), "{:?}", String::from_utf8_lossy(&answer));
 }

@@ -1,12 +1,12 @@
-//! Which requests are heard, by the way on which they came.
+//! Which requests are accepted, depending on TLS, source address and proxies.
 
-use super::access::{PROTECTED, request};
+use super::access::{protected, request};
 use super::*;
 
 /// Refuses plain HTTP of other machines, and believes `10.0.0.0/8`.
 fn strict() -> ApiSettings {
     ApiSettings {
-        trusted_proxies: vec!["10.0.0.0/8".parse().unwrap()],
+        trusted_proxies: ["10.0.0.0/8".parse().unwrap()].into_iter().collect(),
         allow_plain_http: false,
         ..settings(Access::Tokens(Tokens::new([TOKEN])))
     }
@@ -18,7 +18,10 @@ async fn every_route_but_the_public_ones_refuses_plain_http_of_another_machine()
     let bearer = format!("Bearer {TOKEN}");
     let headers = [("authorization", bearer.as_str())];
     let devices = auth::DEVICES.iter().map(|path| ("POST", *path));
-    for (method, path) in PROTECTED.iter().copied().chain(devices) {
+    let protected = protected();
+    for (method, path) in
+        protected.iter().map(|(method, path)| (method.as_str(), path.as_str())).chain(devices)
+    {
         let request = request(method, &path.replace(['{', '}'], ""), &headers);
         let refused = gateway.send(request, "192.0.2.1:1000").await;
         let problem = refused.problem(403, "insecure_transport");
@@ -67,7 +70,7 @@ async fn a_request_over_tls_is_heard_wherever_it_comes_from() {
         let settings = ApiSettings { certificate, ..strict() };
         let shutdown = CancellationToken::new();
         let serving = tokio::spawn(serve(listener, service().0, settings, shutdown.clone()));
-        // All that a test can do to seem to come from elsewhere.
+        // The forwarding header makes this loopback request count as coming from another machine.
         let asking = client.get(url).header("x-forwarded-for", "192.0.2.1").bearer_auth(TOKEN);
         let status = asking.send().await.unwrap().status();
         assert_eq!(status, if scheme == "https" { 200 } else { 403 });

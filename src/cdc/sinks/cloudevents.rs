@@ -6,9 +6,9 @@ use serde_json::json;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use super::Delivery;
+use super::{AUDIT_KIND, Delivery};
 
-/// What the bindings for HTTP and NATS encode in a header's value, besides all that isn't ASCII.
+/// The ASCII characters that the HTTP and NATS bindings percent-encode in header values.
 const ENCODED_IN_HEADERS: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'%');
 
 /// Returns the headers of the binary mode, without the type of the content: each binding has its own header for that.
@@ -30,11 +30,20 @@ pub(super) fn structured(org: &OrgId, delivery: &Delivery) -> Vec<u8> {
 fn attributes(org: &OrgId, delivery: &Delivery) -> [(&'static str, String); 8] {
     let observed =
         OffsetDateTime::from_unix_timestamp_nanos(i128::from(delivery.observed_at) * 1_000_000);
+    let (source, kind) = match delivery.kind {
+        AUDIT_KIND => {
+            (format!("/audit/{}", delivery.document), "dev.peat.audit.entry.v1".to_owned())
+        }
+        kind => (
+            format!("/orgs/{org}/formations/{}", delivery.app),
+            format!("dev.peat.document.{kind}.v1"),
+        ),
+    };
     [
         ("specversion", "1.0".to_owned()),
         ("id", delivery.event_id.to_string()),
-        ("source", format!("/orgs/{org}/formations/{}", delivery.app)),
-        ("type", format!("dev.peat.document.{}.v1", delivery.kind)),
+        ("source", source),
+        ("type", kind),
         ("subject", delivery.document.to_string()),
         ("time", observed.ok().and_then(|at| at.format(&Rfc3339).ok()).unwrap_or_default()),
         ("partitionkey", delivery.document.to_string()),

@@ -1,25 +1,18 @@
-//! A sink's credentials: what is given, checked, sealed, and opened again by delivery.
+//! A sink's credentials, and their encoding for sealing.
 //!
 //! [`SinkCredentials`] is sealed as JSON. Each kind says which of the fields it takes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use peat_gateway_cluster::saved_text::trim;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::Zeroizing;
 
-use super::tls::Tls;
-pub(crate) use super::webhook::fresh_signing_secret;
-use super::{Invalid, Kind};
+use super::Invalid;
 use crate::config::Secret;
 
-/// Most bytes of one credential; a longer one is refused.
-const CREDENTIAL_BYTES_MAX: usize = 8 << 10;
-/// Most bytes of a PEM text; a longer one is refused.
-const PEM_BYTES_MAX: usize = 64 << 10;
 /// The fields that hold PEM texts.
-const TLS_FIELDS: [&str; 3] = ["ca", "client_certificate", "client_key"];
+pub(super) const TLS_FIELDS: [&str; 3] = ["ca", "client_certificate", "client_key"];
 
 /// A secret text. Wiped on drop; `Debug` shows nothing.
 #[derive(Clone, PartialEq, Eq)]
@@ -55,20 +48,20 @@ impl Serialize for SecretText {
     }
 }
 
-/// A sink's credentials. Which fields may stand depends on the kind of sink.
+/// A sink's credentials. The kind of sink decides which fields are allowed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct SinkCredentials {
-    /// Sign webhooks: each `whsec_` and 24–64 bytes in base64.
+    /// The secrets that sign webhooks: each is `whsec_` and 24–64 bytes in base64.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub signing_secrets: Vec<SecretText>,
     /// Sent with webhooks as `Authorization: Bearer`.
     #[serde(rename = "bearer", skip_serializing_if = "Option::is_none")]
     pub bearer_token: Option<SecretText>,
-    /// Sent with webhooks.
+    /// Custom headers for webhook requests.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, SecretText>,
-    /// User at the server.
+    /// The user name for signing in at the server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<SecretText>,
     /// The user's password.
@@ -80,8 +73,9 @@ pub struct SinkCredentials {
     /// Text of a NATS `.creds` file: a JWT and the seed of its key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub creds: Option<SecretText>,
-    /// The only authorities that may have signed the server's certificate, PEM. They are no secret, but whoever could change
-    /// them alone could have the secrets sent to another server.
+    /// The only authorities that may have signed the server's certificate, PEM. Authorities are no
+    /// secret, but a caller who could change only this field could have the secrets sent to another
+    /// server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca: Option<SecretText>,
     /// The certificate that the gateway shows to the server, with its chain, PEM.
@@ -93,7 +87,14 @@ pub struct SinkCredentials {
 }
 
 impl SinkCredentials {
-    /// Reads what was sealed.
+    /// Returns the API's names of the fields that are set, sorted.
+    pub fn names(&self) -> Vec<&'static str> {
+        let previous = self.signing_secrets.get(1).map(|_| "previous_signing_secret");
+        let names: BTreeSet<_> = self.fields().map(|(field, _)| field).chain(previous).collect();
+        names.into_iter().collect()
+    }
+
+    /// Decodes credentials from the plaintext of their envelope.
     ///
     /// # Errors
     /// The bytes are no credentials; the error doesn't show them.
@@ -102,22 +103,23 @@ impl SinkCredentials {
             .map_err(|_| "the sink's sealed credentials are not the JSON that this build reads")
     }
 
-    /// Returns what is sealed.
+    /// Encodes the credentials as JSON, ready for sealing.
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
         Zeroizing::new(serde_json::to_vec(self).expect("credentials are texts under text keys"))
     }
 
-    /// Whether a stranger who received them could use them elsewhere. A signing secret is never sent.
+    /// Whether a server that received the credentials could use them elsewhere. A signing secret is
+    /// never sent.
     pub fn are_sent(&self) -> bool {
         self.fields().any(|(field, _)| !["signing_secret", "ca"].contains(&field))
     }
 
-    /// Whether they hold certificates, which builds before cluster version 6 can't read.
+    /// Whether the credentials hold certificates, which builds before cluster version 6 can't read.
     pub fn have_certificates(&self) -> bool {
         self.fields().any(|(field, _)| TLS_FIELDS.contains(&field))
     }
 
-    /// Returns a server's answer without the secrets in it: some servers repeat what they refuse.
+    /// Masks the sink's secrets in a server's answer: some servers echo refused credentials.
     pub fn hidden_in(&self, answer: &str) -> String {
         let secrets = self.fields().filter(|(field, text)| *field != "user" && !text.is_empty());
         let mut secrets: Vec<&str> = secrets.map(|(_, text)| text).collect();
@@ -126,34 +128,6 @@ impl SinkCredentials {
         secrets
             .into_iter()
             .fold(answer.to_owned(), |answer, secret| answer.replace(secret, "[hidden]"))
-    }
-
-    /// Returns the credentials as they are sealed for a kind of sink: without what editors and shells leave around a secret.
-    pub(crate) fn checked(mut self, kind: &dyn Kind) -> Result<Self, Invalid> {
-        let texts = [&mut self.bearer_token, &mut self.user, &mut self.password, &mut self.token];
-        let texts = texts.into_iter().flatten().chain(self.headers.values_mut());
-        for text in texts.chain(&mut self.signing_secrets) {
-            *text = SecretText::new(trim(text.expose()));
-        }
-        for (field, text) in self.fields() {
-            let bytes_max = match TLS_FIELDS.contains(&field) {
-                true if kind.takes_certificates() => PEM_BYTES_MAX,
-                true => {
-                    return Err(Invalid::of(
-                        field,
-                        "is given, but this sink's settings say no TLS",
-                    ));
-                }
-                false if kind.credential_fields().contains(&field) => CREDENTIAL_BYTES_MAX,
-                false => return Err(Invalid::of(field, "doesn't belong to this kind of sink")),
-            };
-            if !(1..=bytes_max).contains(&text.len()) {
-                return Err(Invalid::of(field, &format!("must have 1 to {bytes_max} bytes")));
-            }
-        }
-        Tls::read(&self)?;
-        kind.check_credentials(&mut self)?;
-        Ok(self)
     }
 
     /// Returns user and password, and refuses one without the other.
@@ -166,7 +140,7 @@ impl SinkCredentials {
     }
 
     /// Returns every text that is given, under its field's name in the API.
-    fn fields(&self) -> impl Iterator<Item = (&'static str, &str)> {
+    pub(super) fn fields(&self) -> impl Iterator<Item = (&'static str, &str)> {
         let Self {
             signing_secrets,
             bearer_token,

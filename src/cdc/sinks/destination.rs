@@ -1,4 +1,4 @@
-//! What a worker and a destination say to each other.
+//! The interface between a sink's worker and its destination.
 //!
 //! A destination takes batches of one lane, in order, and answers when it durably has all of them.
 //! A destination never retries: the worker does, in the same way for all kinds.
@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
-use peat_gateway_state::record::JournalEvent;
+use peat_gateway_state::record::{AnswerHeader, JournalEvent};
 use thiserror::Error;
 
 /// How long connecting to a server may take, name resolution and TLS included.
@@ -18,31 +18,33 @@ pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 /// The [`Delivery::kind`] of the event that an operator sends to try a sink out.
 pub(crate) const TEST_KIND: &str = "test";
+/// The [`Delivery::kind`] of a forwarded audit entry, whose `document` names its chain.
+pub(crate) const AUDIT_KIND: &str = "audit";
 
 /// One event on its way to one sink.
 #[derive(Clone, Debug)]
 pub(crate) struct Delivery {
-    /// Its place in the organisation's order.
+    /// The event's position in the organisation's journal.
     pub(crate) sequence: u64,
     /// What receivers deduplicate by.
     pub(crate) event_id: Hash32,
-    /// Its formation.
+    /// The formation in whose mesh the document lives.
     pub(crate) app: AppId,
-    /// Its document.
+    /// The document that the event belongs to.
     pub(crate) document: DocumentKey,
     /// The event's `kind`, as the body has it.
     pub(crate) kind: &'static str,
-    /// When the leader observed it, Unix ms.
+    /// When the leader observed the event, Unix ms.
     pub(crate) observed_at: u64,
     /// The JSON object, the same at every attempt.
     pub(crate) body: Bytes,
-    /// Whether it is out of the queue's order: a dead letter that is tried again, or a test.
+    /// Whether the event is out of the queue's order: a dead letter that is tried again, or a test.
     pub(crate) is_letter: bool,
     /// The event itself, where the journal doesn't hold it; a dead letter is made of this copy.
     pub(crate) unjournalled: Option<Arc<JournalEvent>>,
 }
 
-/// How a destination wants its events.
+/// A destination's limits on batching and concurrency.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shape {
     /// Documents are spread over this many lanes; 1 keeps the whole sequence in order.
@@ -55,10 +57,10 @@ pub(crate) struct Shape {
     pub(crate) batch_bytes: usize,
 }
 
-/// A destination has a whole batch, durably.
+/// Confirms that a destination has durably stored a whole batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Receipt {
-    /// Events that it had already and recognised.
+    /// Events that the destination recognised as repetitions.
     pub(crate) duplicates: u64,
     /// The HTTP status, where the destination speaks HTTP.
     pub(crate) status: Option<u16>,
@@ -73,7 +75,7 @@ impl Receipt {
     }
 }
 
-/// What a failure says about other events.
+/// The class of a failed attempt, which decides how the worker retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FailureClass {
     /// A passing problem: the lane tries again soon.
@@ -87,7 +89,7 @@ pub(crate) enum FailureClass {
 }
 
 impl FailureClass {
-    /// The word in metrics.
+    /// Returns the class's label in metrics.
     pub(crate) const fn word(self) -> &'static str {
         match self {
             FailureClass::Transient => "transient",
@@ -102,12 +104,14 @@ impl FailureClass {
 #[derive(Clone, Debug, Error)]
 #[error("{reason}")]
 pub(crate) struct Failure {
-    /// What it says about other events.
+    /// Whether the failure is about these events or about the destination as a whole.
     pub(crate) class: FailureClass,
-    /// For people; holds no secret.
+    /// The cause, in words for an operator; holds no secret.
     pub(crate) reason: String,
     /// The HTTP status, where there was an answer.
     pub(crate) status: Option<u16>,
+    /// The headers of the HTTP answer, bounded and without secrets.
+    pub(crate) headers: Option<Vec<AnswerHeader>>,
     /// The destination asked not to be called for this long.
     pub(crate) retry_after: Option<Duration>,
 }
@@ -115,7 +119,7 @@ pub(crate) struct Failure {
 impl Failure {
     /// Builds a failure.
     pub(crate) fn new(class: FailureClass, reason: impl Into<String>) -> Self {
-        Self { class, reason: reason.into(), status: None, retry_after: None }
+        Self { class, reason: reason.into(), status: None, headers: None, retry_after: None }
     }
 
     /// Builds the failure of a destination that takes nothing now.
@@ -129,19 +133,13 @@ impl Failure {
     }
 }
 
-/// Where events go.
+/// Takes a sink's events in batches; each kind of sink has an implementation.
 pub(crate) trait Destination: Send + Sync {
-    /// How it wants its events; the same at every call.
+    /// Returns the destination's limits on batching and concurrency, which never change.
     fn shape(&self) -> Shape;
 
     /// Delivers events of one lane in order; all or, as far as the caller knows, none.
     ///
-    /// Dropping the future leaves open whether they arrived.
+    /// If the future is dropped, the events may or may not have arrived.
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>>;
-}
-
-/// Returns an error's message followed by those of its causes.
-pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
-    let chain = std::iter::successors(Some(error), |error| error.source());
-    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }

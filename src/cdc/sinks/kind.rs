@@ -1,4 +1,5 @@
-//! What each kind of sink has to say about itself. No rule has a default, so the compiler asks a new kind for each.
+//! The traits that each kind of sink implements. No rule has a default, so a new kind must decide
+//! every rule.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -25,7 +26,7 @@ pub(crate) trait Kind {
     /// Checks the settings.
     fn check(&self, node: &NodeSettings) -> Result<(), Invalid>;
 
-    /// Returns the fields of the credentials that this kind takes, without those of TLS.
+    /// Returns the fields of the credentials that this kind takes, without the TLS fields.
     fn credential_fields(&self) -> &'static [&'static str];
 
     /// Whether certificates in the credentials would be used. Else they are refused, so that nobody takes a plain connection
@@ -35,8 +36,9 @@ pub(crate) trait Kind {
     /// Tidies and checks credentials whose fields are all among this kind's.
     fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid>;
 
-    /// Returns who gets the credentials, each with all that protects them on the way. A sink that gains an entry needs its
-    /// credentials again: else whoever may edit the sink could have them sent to a server of their own, or in clear.
+    /// Returns the servers that get the credentials, each with what protects them on the way. A
+    /// sink that gains an entry must be given its credentials again: otherwise an editor of the
+    /// sink could have them sent to another server, or in clear.
     fn servers(&self) -> BTreeSet<String>;
 
     /// Says what an attempt asks of the destination, for the list of attempts. Holds no secret.
@@ -49,7 +51,7 @@ pub(crate) trait Open {
     fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid>;
 }
 
-/// What a destination is built with, besides its settings.
+/// The context for building a destination, besides the sink's settings.
 pub(crate) struct Opening<'o> {
     /// The sink's organisation.
     pub(crate) org: &'o OrgId,
@@ -71,7 +73,7 @@ pub(crate) type Documents =
     Arc<dyn Fn(&AppId, &DocumentKey) -> Result<Option<JournalledEvent>, String> + Send + Sync>;
 
 impl<'o> Opening<'o> {
-    /// Returns what a destination outside of delivery is built with: there is no leader's epoch, and no document.
+    /// Returns the context for a destination outside delivery, which has no epoch and no documents.
     pub(crate) fn for_trial(
         org: &'o OrgId,
         credentials: &'o SinkCredentials,
@@ -83,10 +85,10 @@ impl<'o> Opening<'o> {
     }
 }
 
-/// What the node's configuration says about sinks.
+/// The part of the node's configuration that concerns sinks.
 #[derive(Clone, Debug, Default)]
 pub struct NodeSettings {
-    /// Below it every file sink has its directory, `<org>/<name>`.
+    /// The parent of every file sink's directory, `<org>/<name>`.
     pub file_sink_root: PathBuf,
     /// The brokers of Kafka sinks that name none (`PEAT_CDC_KAFKA_BROKERS`).
     pub kafka_brokers: Option<String>,

@@ -17,6 +17,7 @@
 )]
 
 mod cloudevents;
+mod credential_check;
 pub mod credentials;
 mod destination;
 pub(crate) mod file;
@@ -40,12 +41,13 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+pub(crate) use credential_check::checked_credentials;
 pub(crate) use destination::{
-    Delivery, Destination, Failure, FailureClass, Receipt, Shape, TEST_KIND,
+    AUDIT_KIND, Delivery, Destination, Failure, FailureClass, Receipt, Shape, TEST_KIND,
 };
-pub(crate) use kafka::check_brokers;
 pub use kind::NodeSettings;
 pub(crate) use kind::{Documents, Invalid, Kind, Open, Opening};
+pub(crate) use webhook::fresh_signing_secret;
 
 macro_rules! kinds {
     ($($name:ident($folder:ident::$settings:ident) $(needs $feature:literal)?;)*) => {
@@ -64,7 +66,7 @@ macro_rules! kinds {
                 match self { $(Self::$name(settings) => settings,)* }
             }
 
-            /// Returns the kind's rules, for those that change the settings.
+            /// Returns the kind's rules mutably, for the rules that change settings.
             pub(crate) fn kind_mut(&mut self) -> &mut dyn Kind {
                 match self { $(Self::$name(settings) => settings,)* }
             }

@@ -26,7 +26,7 @@ pub(super) fn parse_with_user(text: &str, schemes: &[&str]) -> Result<Url, Inval
     }
 }
 
-/// As [`parse_with_user`], for servers that take the user's place for a token.
+/// As [`parse_with_user`], but refuses a user name too, because some servers read it as a token.
 pub(super) fn parse(text: &str, schemes: &[&str]) -> Result<Url, Invalid> {
     let url = parse_with_user(text, schemes)?;
     if url.username().is_empty() { Ok(url) } else { Err(holds_credentials()) }
@@ -58,7 +58,7 @@ pub(super) fn user(url: &Url, credentials: &SinkCredentials) -> Option<String> {
     given.or_else(|| Some(decoded(url.username())).filter(|user| !user.is_empty()))
 }
 
-/// Returns a part of a URL without its percent signs.
+/// Percent-decodes a part of a URL.
 pub(super) fn decoded(part: &str) -> String {
     percent_decode_str(part).decode_utf8_lossy().into_owned()
 }
@@ -76,12 +76,12 @@ pub(super) fn origin(text: &str) -> String {
     )
 }
 
-/// Refuses the URL.
+/// Builds an error about the field `url`.
 pub(super) fn refuse(predicate: &str) -> Invalid {
     Invalid::new("url", format!("the URL {predicate}"))
 }
 
-/// The URL stands in clear in the state and in answers.
+/// Builds the error for credentials in a URL, which is stored and shown unsealed.
 fn holds_credentials() -> Invalid {
     refuse("must not hold credentials; use the field credentials")
 }

@@ -14,7 +14,7 @@ pub(super) trait Server: Send + Sync + Sized + 'static {
     /// Most events of one batch.
     const BATCH_EVENTS_MAX: usize;
 
-    /// What is kept from one successful batch to the next.
+    /// The connection that is reused from one successful batch to the next.
     type Connection: Send;
 
     /// Connects and signs in.
@@ -53,7 +53,8 @@ impl<S: Server> Destination for Session<S> {
 
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
         Box::pin(async move {
-            // An attempt that fails or is dropped takes the connection along: nothing of the attempt may be sent later.
+            // A failed or cancelled attempt drops the connection, so that none of its data is sent
+            // later.
             let kept = self.connection.lock().await.take();
             let mut connection = match kept {
                 Some(connection) => connection,

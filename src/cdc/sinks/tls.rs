@@ -58,7 +58,7 @@ impl Tls {
         self.authorities.is_some() || self.identity.is_some()
     }
 
-    /// Returns the settings for libraries that take those of rustls; they offer no application protocol.
+    /// Returns a rustls configuration that offers no application protocol (ALPN).
     pub(super) fn rustls(&self) -> ClientConfig {
         let mut settings = trust::settings(self.authorities.clone());
         settings.alpn_protocols.clear();

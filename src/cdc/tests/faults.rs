@@ -16,7 +16,7 @@ pub(crate) struct Flaky {
     pub(crate) inner: Arc<dyn Destination>,
     pub(crate) journal: Arc<MemoryJournal>,
     pub(crate) random: Mutex<Random>,
-    /// Per cent of attempts that fail before, and as many after.
+    /// Per cent of attempts that fail before delivery; the same share fails after delivery.
     pub(crate) per_cent: u64,
 }
 
@@ -81,7 +81,7 @@ pub(crate) struct Scripted {
     tries: Mutex<BTreeMap<u64, usize>>,
     /// Every attempt, and when it began.
     pub(crate) attempts: Mutex<Vec<(u64, Instant)>>,
-    /// Sequences that were acknowledged, in the order in which they were.
+    /// The acknowledged sequences, in order of acknowledgement.
     pub(crate) delivered: Mutex<Vec<u64>>,
     pub(crate) running: Mutex<(usize, usize)>,
 }

@@ -1,4 +1,4 @@
-//! Dead letters: what is refused gets out of the way of everything else, and nothing is lost or overtaken.
+//! Dead letters: a refused event blocks no other document, and no event is lost or overtaken.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,8 +15,8 @@ use crate::cdc::journal::Journal;
 use crate::cdc::letters::Letters;
 use crate::cdc::logbook::FAILING_MS_MAX;
 use crate::cdc::sinks::{Failure, FailureClass};
-use crate::cdc::unix_ms;
 use crate::cdc::worker::failures::TRIES_MAX;
+use crate::clock::unix_ms;
 
 fn journal() -> (Arc<MemoryJournal>, Sink) {
     let journal = MemoryJournal::new();
@@ -63,7 +63,7 @@ async fn later_events_wait_behind_a_refused_one_and_follow_it_in_order() {
     settles(&journal, &[(2, Refused), (4, Due)]).await;
     journal.append(&documents(&["bad", "b"]));
     settles(&journal, &[(2, Refused), (4, Due), (6, Due)]).await;
-    // Refused once more: only the first is tried.
+    // The first letter is refused again, so the later letters aren't tried.
     journal.redrive(&[]);
     eventually("the first is tried again", async || {
         let attempts = journal.state.lock().unwrap().letters[&2].0.attempts;
@@ -74,7 +74,7 @@ async fn later_events_wait_behind_a_refused_one_and_follow_it_in_order() {
     let run = Run::start(&journal, &sink, Arc::clone(&scripted) as _);
     journal.append(&documents(&["bad"]));
     settles(&journal, &[(2, Refused), (4, Due), (6, Due), (8, Due)]).await;
-    // What stood in front is given up, so the others go on; the sink has learned to take them.
+    // Discarding the first letter releases the later letters, which the destination now accepts.
     switch.store(false, Ordering::SeqCst);
     journal.discard(2);
     settles(&journal, &[]).await;
@@ -132,9 +132,9 @@ fn what_was_delivered_is_told_before_anything_is_set_aside() {
     let events = journal.events(&super::memory::org(), 0).unwrap();
     let [old, new] = [0, 1].map(|at| delivery(&super::memory::org(), &events[at], false));
     let mut letters = Letters::default();
-    letters.set_aside(&new, 1, "no");
+    letters.set_aside(&new, 1, None);
     letters.delivered(old.sequence);
-    // The cluster may have no room for the one before it knows of the other.
+    // The cluster may have room for the new letter only after deleting the delivered letter.
     let first = letters.take_news().unwrap();
     assert_eq!((first.delivered, first.set_aside.len()), (vec![1], 0));
     assert_eq!(letters.take_news().unwrap().set_aside[0].sequence, 2);

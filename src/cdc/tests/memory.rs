@@ -51,7 +51,7 @@ pub(crate) struct State {
     pub(crate) retention_ms: u64,
     /// Rows above which the journal counts as nearly full.
     pub(crate) rows_max: u64,
-    /// Answers of the next commits.
+    /// How many of the next commits fail.
     pub(crate) commit_failures: u32,
     pub(crate) is_fenced: bool,
     pub(crate) commits: u64,
@@ -89,6 +89,9 @@ impl MemoryJournal {
             order: None,
             attempts_max: None,
             halt: None,
+            changed: None,
+            name: None,
+            credentials_set_at: None,
         };
         let mut state = self.state.lock().unwrap();
         state.sinks.insert(sink_id(), sink.clone());
@@ -180,6 +183,7 @@ impl State {
                 state: if was_tried { LetterState::Refused } else { LetterState::Due },
                 attempts: refused.attempts,
                 answer: refused.answer,
+                answer_headers: refused.answer_headers,
                 set_aside_at: 1,
                 refused_at: None,
                 bytes: 1,

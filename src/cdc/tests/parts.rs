@@ -322,7 +322,7 @@ async fn cursor_does_not_pass_an_event_while_the_destination_is_down() {
             let sequence = delivery.sequence;
             let fails = sequence == 2 && !healed.load(Ordering::SeqCst);
             async move {
-                // The third is under way when the second finds the destination down.
+                // Event 3 is under way when event 2 finds the destination down.
                 if sequence == 3 {
                     tokio::time::sleep(Duration::from_millis(200)).await;
                 }

@@ -81,7 +81,7 @@ impl Run {
         Self { stop, closing, worker, committer, _metrics: metrics }
     }
 
-    /// Ends in good order; returns how far it got.
+    /// Stops the worker gracefully, and returns its cursor.
     pub(crate) async fn stop(self) -> Cursor {
         self.stop.cancel();
         let cursor = self.worker.await.unwrap();

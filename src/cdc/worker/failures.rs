@@ -1,4 +1,4 @@
-//! What a worker does after a failed attempt: wait, search the batch, or set the event aside.
+//! Handles a worker's failed attempts: waits, splits the batch, or sets the event aside.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::cdc::sinks::{Delivery, Failure, FailureClass};
 pub(crate) const TRIES_MAX: u32 = 16;
 
 impl<J: Journal> Worker<J> {
-    /// Decides what becomes of a batch that failed.
+    /// Decides whether a failed batch is retried, split or set aside.
     pub(super) fn fail(&mut self, lane: usize, batch: Vec<Delivery>, failure: &Failure) {
         let now = Instant::now();
         let delay = if failure.class == FailureClass::Down {
@@ -66,7 +66,7 @@ impl<J: Journal> Worker<J> {
             FailureClass::Transient | FailureClass::Down => self.policy.transient.delay(failures),
             FailureClass::Rejected | FailureClass::Gone => self.policy.rejected.delay(failures),
         };
-        // The first failure, then ever more seldom: a long outage must not fill the log.
+        // Log at doubling intervals, so that a long outage doesn't flood the log.
         if failures.is_power_of_two() {
             let (org, sink, class) = (&self.sink.org_id, &self.sink.sink_id, failure.class.word());
             tracing::warn!(
@@ -81,8 +81,8 @@ impl<J: Journal> Worker<J> {
         Some(delay)
     }
 
-    /// Whether an event leaves the queue: the destination refuses it as it is, or fails with it again and again while it
-    /// takes others.
+    /// Whether an event becomes a dead letter: the destination rejects the event, or keeps failing
+    /// on this event while accepting others.
     fn is_refused_for_good(&mut self, lane: usize, delivery: &Delivery, failure: &Failure) -> bool {
         let (failures, since) = self.lanes.failures(lane);
         let is_for_good = match failure.class {
@@ -110,17 +110,17 @@ impl<J: Journal> Worker<J> {
         })
     }
 
-    /// Makes a refused event a dead letter, and with it what waits behind it in its document.
+    /// Makes dead letters of a refused event and of the same document's waiting events.
     fn set_aside(&mut self, lane: usize, delivery: &Delivery, failure: &Failure) {
         let attempts = self.lanes.failures(lane).0 + 1;
         let letters = &mut self.desk.letters;
         if delivery.is_letter {
-            letters.refused(delivery.sequence, attempts, &failure.reason);
+            letters.refused(delivery.sequence, attempts, failure);
         } else {
-            letters.set_aside(delivery, attempts, &failure.reason);
+            letters.set_aside(delivery, attempts, Some(failure));
             if letters.holds(delivery) {
                 let behind = self.lanes.withdraw(lane, delivery);
-                behind.iter().for_each(|waiting| letters.set_aside(waiting, 0, ""));
+                behind.iter().for_each(|waiting| letters.set_aside(waiting, 0, None));
             }
         }
         let (org, sink, sequence) = (&self.sink.org_id, &self.sink.sink_id, delivery.sequence);

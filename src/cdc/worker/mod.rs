@@ -38,34 +38,34 @@ use super::metrics::SinkMetrics;
 use super::progress::Progress;
 use super::retry::RetryPolicy;
 use super::sinks::{Delivery, Destination, Failure, Receipt, Shape};
-use super::unix_ms;
+use crate::clock::unix_ms;
 
 /// Progress is handed to the committer at most this often; building it costs more than an
 /// acknowledgement.
 const SUBMIT_INTERVAL: Duration = Duration::from_millis(20);
-/// How long attempts that run may go on after the worker was told to stop. Those that don't end in
-/// time are repeated by the next worker.
+/// How long attempts that run may go on after the worker was told to stop. Attempts that don't end
+/// in time are repeated by the next worker.
 pub(crate) const DRAIN_TIME: Duration = Duration::from_millis(1000);
 /// How often the lag is measured.
 const LAG_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What one worker works with.
+/// Everything that a worker needs to deliver to one sink.
 pub(crate) struct Assignment<J> {
-    /// The cluster.
+    /// The worker's access to the journal and to the cluster's commands.
     pub(crate) journal: Arc<J>,
     /// The sink as it was configured when the worker began.
     pub(crate) sink: Sink,
-    /// Where it goes.
+    /// Where the sink's events are sent.
     pub(crate) destination: Arc<dyn Destination>,
-    /// Where it begins.
+    /// The committed cursor from which the worker goes on.
     pub(crate) cursor: Cursor,
-    /// Its dead letters.
+    /// The sink's dead letters at the worker's start.
     pub(crate) letters: Vec<DeadLetter>,
-    /// Where progress goes.
+    /// The committer's queue, to which the worker submits its progress.
     pub(crate) commits: Arc<Pending>,
-    /// Delays after failures.
+    /// The retry delays for each class of failure.
     pub(crate) policy: RetryPolicy,
-    /// What it counts in.
+    /// The sink's counters and gauges.
     pub(crate) metrics: SinkMetrics,
     /// Where attempts and failures are noted.
     pub(crate) logbook: Arc<Logbook>,
@@ -115,15 +115,15 @@ struct Worker<J> {
     round: Option<u64>,
     /// Bytes of a refused event for which the letters had no room.
     wanted_room: Option<usize>,
-    /// Read but not taken yet.
+    /// Events from the feed that aren't in a lane yet.
     pending: VecDeque<Delivery>,
-    /// Where the batch ends that `pending` is left of.
+    /// The last sequence of the batch that `pending` came from.
     pending_through: u64,
     lanes: Lanes,
     gate: Gate,
     progress: Progress,
     desk: Desk<J>,
-    /// When the destination took something last.
+    /// The time of the last successful delivery.
     delivered_at: Option<Instant>,
     attempts: FuturesUnordered<BoxFuture<'static, Attempt>>,
     parked: FuturesUnordered<BoxFuture<'static, usize>>,
@@ -168,7 +168,8 @@ impl<J: Journal> Worker<J> {
         let mut lag = tokio::time::interval(LAG_INTERVAL);
         lag.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut changes = self.journal.changes();
-        // The letters were read before this: whoever changed them since is heard of here.
+        // The letters were read before the watch began, so they are read again to catch changes in
+        // between.
         self.desk.mark_stale();
         let mut seen = changes.borrow().letters;
         loop {
@@ -224,10 +225,11 @@ impl<J: Journal> Worker<J> {
         }
     }
 
-    /// Moves what was read into the lanes, as far as there is room.
+    /// Moves pending events into the lanes while there is room.
     fn take(&mut self) {
         while let Some(next) = self.pending.front() {
-            // All before it was taken or isn't for this sink: a full cursor may have room then.
+            // Every earlier event was taken or isn't for this sink: a full cursor may have room
+            // then.
             self.progress.pass(next.sequence.saturating_sub(1));
             let letters = &mut self.desk.letters;
             let (is_held, bytes) = (letters.holds(next), next.body.len());
@@ -241,7 +243,7 @@ impl<J: Journal> Worker<J> {
             if !self.progress.is_acknowledged(sequence) && !letters.contains(sequence) {
                 self.progress.take(sequence, delivery.observed_at);
                 if is_held {
-                    letters.set_aside(&delivery, 0, "");
+                    letters.set_aside(&delivery, 0, None);
                 } else {
                     self.lanes.push(delivery);
                 }
@@ -313,7 +315,7 @@ impl<J: Journal> Worker<J> {
         }
     }
 
-    /// Does what the letters ask for.
+    /// Carries out a task from the dead-letter desk.
     fn follow(&mut self, task: Task) {
         match task {
             Task::Acknowledge(sequences) => {
@@ -380,7 +382,7 @@ impl<J: Journal> Worker<J> {
     }
 }
 
-/// Waits until somebody has redriven or discarded letters, and returns when; `None` where nobody will any more.
+/// Waits for a redrive or a discard and returns its time; `None` once the channel is closed.
 async fn letters_changed(changes: &mut watch::Receiver<Changes>, seen: u64) -> Option<u64> {
     changes.wait_for(|now| now.letters != seen).await.ok().map(|now| now.letters)
 }

@@ -1,4 +1,4 @@
-//! Whose habits a mesh node has.
+//! The options that make `mesh-node` imitate a published kind of node.
 
 use clap::{Args, ValueEnum};
 use peat_gateway_mesh::dialect::Dialect;
@@ -9,10 +9,10 @@ use crate::cli::{Exit, Failure};
 /// Arguments that say how the node treats its peers.
 #[derive(Args, Debug)]
 pub(super) struct Imitation {
-    /// Which nodes it behaves like towards its peers
+    /// The kind of published node to imitate
     #[arg(long, value_enum, default_value_t)]
     like: Like,
-    /// How it authenticates; only with `--like peat-mesh-0.6` [default: versioned]
+    /// How the node authenticates; only with `--like peat-mesh-0.6` [default: versioned]
     #[arg(long, value_enum)]
     dialect: Option<Spoken>,
     /// After how many failures in a row it gives a peer up for ever, as CIRCUIT_FAILURE_THRESHOLD says to such nodes; only
@@ -23,7 +23,7 @@ pub(super) struct Imitation {
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
 enum Like {
-    /// No published one: it always reads what arrives, and never gives a peer up
+    /// Unlike published nodes, always reads incoming frames and never gives a peer up
     #[default]
     Gentle,
     /// Applications on peat-mesh 0.6: they offer everything every 5 seconds, and wait for ever on a peer that doesn't read
@@ -35,11 +35,11 @@ enum Like {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Spoken {
-    /// Whoever dials begins with the version, as since 0.8.1
+    /// The dialling side begins with the version, as since 0.8.1
     Versioned,
-    /// Whoever dials begins with nothing, as before 0.8.1: such a node has to be dialled
+    /// The dialling side begins with nothing, as before 0.8.1: such a node has to be dialled
     Unversioned,
-    /// Nobody authenticates
+    /// No handshake, as on nodes without a formation key
     Keyless,
 }
 

@@ -1,4 +1,5 @@
-//! How `mesh-node` becomes a member: it is given the mesh's credentials, or it enrols and keeps what it gets.
+//! How `mesh-node` becomes a member: with the mesh's credentials, or by enrolling and keeping the
+//! result.
 //!
 //! ```text
 //!   STATE/device.key         the key that is certified, and the endpoint's; 32 bytes. Secret
@@ -7,76 +8,70 @@
 //! ```
 //!
 //! Nodes that demand certificates look for one of the peer's endpoint id. So an enrolled node connects with the
-//! key that is certified, and is known by that key. One with credentials has the id that its name gives it.
+//! key that is certified, and is known by that key. A node with credentials derives the id from its name.
 
 use std::fs;
-use std::io::{self, Read as _};
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use clap::Args;
+use clap::{ArgGroup, Args};
 use peat_gateway_mesh::certificate::{MeshCertificate, Tier};
 use peat_gateway_mesh::credentials::Credentials;
 use peat_gateway_mesh::endpoint::{MeshEndpoint, PeerAddress};
-use peat_gateway_mesh::enrollment::{Application, Decision, EnrollmentRequest, TOKEN_BYTES_MAX};
+use peat_gateway_mesh::enrollment::{Application, Decision, EnrollmentRequest};
 use peat_gateway_mesh::identity::{SecretKey, SigningKey};
 use peat_gateway_state::record::renew_after;
 use tokio::time::{sleep, timeout};
 use zeroize::Zeroizing;
 
-use crate::cli::{Exit, Failure, chain};
+use super::enrolling::{ASK_DELAY_MAX, ASK_DELAY_MIN, Membership};
+use super::over_http::OverHttp;
+use crate::cli::{Exit, Failure, chain, proof_files};
+use crate::clock::unix_ms;
 use crate::private_file;
 
-/// Most characters of credentials; their name has at most 65 535 bytes.
-const CREDENTIALS_CHARACTERS_MAX: u64 = 128 * 1024;
-/// First wait before a gateway that didn't answer, or didn't decide, is asked again; doubles.
-const ASK_DELAY_MIN: Duration = Duration::from_millis(500);
-/// Longest such wait.
-const ASK_DELAY_MAX: Duration = Duration::from_secs(10);
 /// How long a node whose certificate is due for renewal, or has expired, waits for another before it goes on without.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// A certificate, and the formation's secret.
-type Membership = (MeshCertificate, Zeroizing<[u8; 32]>);
+/// The same limit where a person must first approve a device code.
+const APPROVAL_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Either credentials, or where and how to enrol.
 #[derive(Args, Debug)]
+#[command(group(ArgGroup::new("enrolling").conflicts_with("credentials").requires_all(["mesh", "formation", "state"])))]
 pub(super) struct Joining {
     /// What `formation credentials` printed: a file, or - for standard input
-    #[arg(long, value_name = "FILE", required_unless_present = "enroll")]
+    #[arg(long, value_name = "FILE", required_unless_present = "enrolling")]
     credentials: Option<PathBuf>,
     /// Enrol here before syncing, `<endpoint id>@address:port`; again for each address where the gateway
-    /// may be. What it gives is kept in --state
-    #[arg(
-        long,
-        value_name = "ID@ADDRESS",
-        conflicts_with = "credentials",
-        requires_all = ["mesh", "formation", "state"]
-    )]
+    /// may be. The gateway's answer is kept in --state
+    #[arg(long, value_name = "ID@ADDRESS", group = "enrolling")]
     enroll: Vec<String>,
-    /// The enrolment token: a file, or - for standard input
-    #[arg(long, value_name = "FILE", requires = "enroll")]
+    /// An enrolment token, or a token of the organisation's provider: a file, or - for standard input
+    #[arg(long, value_name = "FILE", group = "proof", requires = "enrolling")]
     token_file: Option<PathBuf>,
     /// The id of the mesh to enrol in: 8 hexadecimal digits
-    #[arg(long, value_name = "MESH", requires = "enroll")]
+    #[arg(long, value_name = "MESH", requires = "enrolling")]
     mesh: Option<String>,
     /// The formation's id, where it isn't the mesh's name
     #[arg(long, value_name = "APP")]
     formation: Option<String>,
+    #[command(flatten)]
+    over_http: OverHttp,
 }
 
-/// What a member has.
+/// Everything that a node needs to join its mesh.
 pub(super) struct Member {
     pub(super) formation_id: String,
     pub(super) formation_secret: Zeroizing<[u8; 32]>,
-    /// Of nodes that enrolled.
+    /// The key and certificate of a node that enrolled.
     pub(super) certified: Option<Certified>,
 }
 
-/// What an enrolled node has of its own.
+/// An enrolled node's own key and certificate.
 pub(super) struct Certified {
     /// The endpoint's key.
     pub(super) key: SecretKey,
@@ -84,8 +79,16 @@ pub(super) struct Certified {
     pub(super) certificate: MeshCertificate,
 }
 
+/// How a node reaches the gateway to enrol.
+enum Way<'a> {
+    /// By the mesh's own protocol, from this local address.
+    Mesh(PeerAddress, IpAddr),
+    /// By the HTTP API, into this formation.
+    Http(&'a OverHttp, &'a str),
+}
+
 impl Joining {
-    /// Returns what the node joins with. Enrols if it has to, and asks until there is a decision.
+    /// Returns the node's membership. Enrols if necessary, and asks until the gateway has decided.
     ///
     /// # Errors
     /// The credentials or the state can't be used, or the gateway refuses the node.
@@ -116,10 +119,13 @@ impl Joining {
             token: self.token()?,
             timestamp_ms: unix_ms(),
         };
-        let (gateway, kept) = (self.gateway()?, Kept { directory: state.to_owned() });
+        let way = match self.gateway()? {
+            Some(gateway) => Way::Mesh(gateway, bind),
+            None => Way::Http(&self.over_http, formation_id),
+        };
+        let kept = Kept { directory: state.to_owned() };
         let device = kept.device_key()?;
-        let (certificate, formation_secret) =
-            membership(&kept, &device, &gateway, application, bind).await?;
+        let (certificate, formation_secret) = membership(&kept, &device, &way, application).await?;
         Ok(Member {
             formation_id: formation_id.clone(),
             formation_secret,
@@ -132,15 +138,11 @@ impl Joining {
 
     fn token(&self) -> Result<Zeroizing<Vec<u8>>, Failure> {
         let Some(path) = &self.token_file else { return Ok(Zeroizing::default()) };
-        let text = read_text(path, TOKEN_BYTES_MAX as u64).map_err(|error| {
-            let name = path.display();
-            Failure::new(Exit::Usage, format!("could not read the token in {name}: {error}"))
-        })?;
-        Ok(Zeroizing::new(text.trim().as_bytes().to_vec()))
+        Ok(Zeroizing::new(proof_files::text(path)?.as_bytes().to_vec()))
     }
 
     /// All nodes of a gateway have one endpoint id in a mesh; whichever leads answers.
-    fn gateway(&self) -> Result<PeerAddress, Failure> {
+    fn gateway(&self) -> Result<Option<PeerAddress>, Failure> {
         let mut gateway: Option<PeerAddress> = None;
         for text in &self.enroll {
             let unusable =
@@ -155,7 +157,7 @@ impl Joining {
             }
             known.sockets.push(socket);
         }
-        gateway.ok_or_else(|| Failure::new(Exit::Usage, "--enroll names no gateway"))
+        Ok(gateway)
     }
 }
 
@@ -163,9 +165,8 @@ impl Joining {
 async fn membership(
     kept: &Kept,
     device: &SigningKey,
-    gateway: &PeerAddress,
+    way: &Way<'_>,
     application: Application,
-    bind: IpAddr,
 ) -> Result<Membership, Failure> {
     let is_ours = |certificate: &MeshCertificate| {
         let claims = certificate.claims();
@@ -178,8 +179,12 @@ async fn membership(
     if let Some(old) = old.clone().filter(|(certificate, _)| is_fresh(certificate, unix_ms())) {
         return Ok(old);
     }
+    let is_member = old.as_ref().is_some_and(|(certificate, _)| certificate.valid_at(unix_ms()));
     let enrolling = async {
-        let (certificate, secret) = enrol(gateway, &application, device, bind).await?;
+        let (certificate, secret) = match way {
+            Way::Mesh(gateway, bind) => enrol(gateway, &application, device, *bind).await?,
+            Way::Http(http, app) => http.enrol(app, &application, device, is_member).await?,
+        };
         if !is_ours(&certificate) {
             let wrong = "the gateway's certificate is for another node, key or mesh";
             return Err(Failure::new(Exit::Failed, wrong));
@@ -187,9 +192,12 @@ async fn membership(
         kept.keep(&certificate, &secret)?;
         Ok((certificate, secret))
     };
+    let waits_for_person =
+        !is_member && matches!(way, Way::Http(http, _) if http.waits_for_person());
+    let limit = if waits_for_person { APPROVAL_TIMEOUT } else { RENEWAL_TIMEOUT };
     let Some(old) = old else { return enrolling.await };
     // The mesh does without a gateway, and so must its nodes.
-    let reason = match timeout(RENEWAL_TIMEOUT, enrolling).await {
+    let reason = match timeout(limit, enrolling).await {
         Ok(Ok(new)) => return Ok(new),
         Ok(Err(refused)) => refused.message,
         Err(_) => "no decision in time".to_owned(),
@@ -223,7 +231,7 @@ async fn enrol(
         .map_err(|error| Failure::new(Exit::Failed, chain(&error)))?;
     let mut delay = ASK_DELAY_MIN;
     let decided = loop {
-        // Signed anew each time: an old request counts as somebody's repetition.
+        // Each request is signed anew, because the gateway refuses an old signature as a replay.
         let application = Application { timestamp_ms: unix_ms(), ..application.clone() };
         let request = EnrollmentRequest::sign(application, device)
             .map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
@@ -312,31 +320,15 @@ fn random() -> Result<Zeroizing<[u8; 32]>, Failure> {
     Ok(random)
 }
 
-pub(super) fn unix_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-}
-
-fn read_text(path: &Path, characters_max: u64) -> io::Result<Zeroizing<String>> {
-    let mut text = Zeroizing::new(String::new());
-    if path == Path::new("-") {
-        io::stdin().lock().take(characters_max).read_to_string(&mut text)?;
-    } else {
-        fs::File::open(path)?.take(characters_max).read_to_string(&mut text)?;
-    }
-    Ok(text)
-}
-
 fn read_credentials(path: &Path) -> Result<Credentials, Failure> {
     let unusable = |reason: String| {
         let name = path.display();
         Failure::new(Exit::Usage, format!("could not use the credentials in {name}: {reason}"))
     };
-    let text =
-        read_text(path, CREDENTIALS_CHARACTERS_MAX).map_err(|error| unusable(error.to_string()))?;
+    let text = proof_files::text(path)?;
     // The decoder's message would show a byte of the secret.
     let bytes = STANDARD
-        .decode(text.trim())
+        .decode(text.as_str())
         .map(Zeroizing::new)
         .map_err(|_| unusable("not base64".into()))?;
     Credentials::decode(&bytes).map_err(|error| unusable(error.to_string()))
@@ -345,6 +337,8 @@ fn read_credentials(path: &Path) -> Result<Credentials, Failure> {
 #[cfg(test)]
 mod tests {
     use peat_gateway_mesh::certificate::{Claims, Permissions};
+    use peat_gateway_mesh::genesis::Genesis;
+    use peat_gateway_mesh::policy::Policy;
 
     use super::*;
 
@@ -355,6 +349,18 @@ mod tests {
         fs::write(&path, "canary-secret!").unwrap();
         let failure = read_credentials(&path).unwrap_err();
         assert!(!failure.message.contains("canary"), "{}", failure.message);
+    }
+
+    #[test]
+    fn credentials_are_read_as_editors_and_powershell_save_them() {
+        let genesis = Genesis::create("field", Policy::Open, 1, Zeroizing::new([7; 32])).unwrap();
+        let text = format!("\u{feff}{}\r\n", STANDARD.encode(genesis.credentials().encode()));
+        let utf16 = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for bytes in [utf16, text.into_bytes()] {
+            fs::write(&file, bytes).unwrap();
+            assert_eq!(read_credentials(file.path()).unwrap().mesh_id(), genesis.mesh_id());
+        }
     }
 
     #[test]

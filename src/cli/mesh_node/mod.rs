@@ -1,7 +1,9 @@
 //! `mesh-node`: a node of a mesh, as the field has them, that writes documents.
 
+mod enrolling;
 mod habits;
 mod membership;
+mod over_http;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -19,6 +21,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::output::{self, Format};
 use super::{Exit, Failure, chain};
+use crate::clock::unix_ms;
 use crate::config::{Environment, Log, Process};
 use crate::{serve, telemetry};
 use habits::Imitation;
@@ -101,7 +104,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut node =
         MeshNode::start(config).await.map_err(|error| Failure::new(Exit::Failed, chain(&error)))?;
     if let Some(Certified { certificate, .. }) = &member.certified
-        && let Err(error) = certificates::publish(&node, certificate, membership::unix_ms())
+        && let Err(error) = certificates::publish(&node, certificate, unix_ms())
     {
         tracing::warn!(%error, "the other nodes don't learn of this node's certificate");
     }
@@ -141,7 +144,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 
 /// Says when the node goes offline and when it returns.
 struct Absence {
-    /// How long it stays online; `None`: for ever.
+    /// How long the node stays online; `None`: for ever.
     every: Option<Duration>,
     lasts: Duration,
     online: bool,
@@ -192,7 +195,7 @@ impl Writer {
             prefix: arguments.name.clone(),
         };
         let mut changes = workload.changes();
-        // The same seed gives the same changes: those of earlier runs are passed over.
+        // The same seed gives the same changes: the changes of earlier runs are skipped.
         for _ in 0..progress.written {
             changes.next();
         }
@@ -352,7 +355,7 @@ mod tests {
         assert!(absence.next >= begin + 4 * unit);
     }
 
-    /// Admits everybody.
+    /// An enrolment service that certifies every device.
     #[derive(Debug)]
     struct Authority(Genesis);
 

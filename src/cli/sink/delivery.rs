@@ -28,7 +28,7 @@ const OVERVIEW_COLUMNS: &[Column] = &[
     ("REASON", "/reason"),
 ];
 
-/// What one sink's status has besides.
+/// Further fields that are shown of a single sink's status.
 const DETAIL_COLUMNS: &[Column] = &[
     ("WHAT TO DO", "/advice"),
     ("NEXT TRY", "/next_try_at"),

@@ -16,7 +16,7 @@ const CREDS_FILE: &str = "-----BEGIN NATS USER JWT-----";
 
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("kind").args(["file", "webhook", "nats", "kafka", "redis", "postgres"])))]
-pub(super) struct Destination {
+pub(in crate::cli) struct Destination {
     /// NDJSON files in the directory of this name below the node's sink directory
     #[arg(long, value_name = "NAME")]
     file: Option<String>,
@@ -52,13 +52,16 @@ pub(super) struct Destination {
     /// Only documents whose key begins with one of these, separated by commas
     #[arg(long = "key-prefix", value_name = "TEXT", value_delimiter = ',')]
     key_prefixes: Vec<String>,
-    /// What happens behind an event that it refuses: later ones of the document wait (strict, the default) or go on
+    /// After a refused event, later events of the document wait (strict, the default) or go on
     /// (relaxed)
     #[arg(long, value_parser = ["strict", "relaxed"])]
     order: Option<String>,
     /// An event becomes a dead letter after this many failed tries; 0 is the default: after 16, if others got through
     #[arg(long, value_name = "TRIES")]
     attempts_max: Option<u32>,
+    /// What people call the sink; '' removes the name
+    #[arg(long)]
+    name: Option<String>,
     /// File with the sink's credentials, as JSON; or a .creds file of NATS. With the next three it replaces all that are stored
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     credentials_file: Option<PathBuf>,
@@ -73,7 +76,8 @@ pub(super) struct Destination {
     client_key: Option<PathBuf>,
 }
 
-// Each option is the API's field of the same name. The gateway refuses those that belong to another kind.
+// Each option is the API's field of the same name. The gateway refuses options that belong to
+// another kind.
 #[derive(Args, Debug, Serialize)]
 struct KindSettings {
     /// File: begin a new one at this size, as 64MiB
@@ -94,7 +98,7 @@ struct KindSettings {
     /// NATS: add the headers of CloudEvents
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     cloudevents: Option<bool>,
-    /// Kafka: host:port, separated by commas; without it those of PEAT_CDC_KAFKA_BROKERS
+    /// Kafka: host:port, separated by commas; by default PEAT_CDC_KAFKA_BROKERS
     #[arg(long)]
     brokers: Option<String>,
     /// Kafka: the brokers speak TLS
@@ -112,14 +116,14 @@ struct KindSettings {
     /// Redis: the stream keeps about this many entries
     #[arg(long, value_name = "ENTRIES")]
     maxlen: Option<u64>,
-    /// Postgres: the schema of the tables; peat without it
+    /// Postgres: the schema of the tables; by default peat
     #[arg(long, value_name = "NAME")]
     schema: Option<String>,
 }
 
 impl Destination {
-    /// Returns the body of the request. `stored` is the `sink_type` of a sink that is changed: what isn't named of it stays.
-    pub(super) fn body(
+    /// Returns the body of the request. In an update, `stored` is the sink's `sink_type`, and supplies omitted settings.
+    pub(in crate::cli) fn body(
         &self,
         stored: Option<&Value>,
         environment: &dyn Environment,
@@ -129,6 +133,7 @@ impl Destination {
             "filter": self.filter(),
             "order": self.order,
             "attempts_max": self.attempts_max,
+            "name": self.name,
             "credentials": self.credentials(environment)?,
         });
         Ok(given(&body).into())

@@ -12,14 +12,14 @@ use crate::cli::{Call, Exit, Failure, amount, connection, output};
 /// What to do with a sink's dead letters.
 #[derive(Subcommand, Debug)]
 pub(super) enum Verb {
-    /// List them
+    /// List a sink's dead letters
     List {
         /// The sink's id
         sink: String,
         #[command(flatten)]
         which: Which,
     },
-    /// Show one with its event
+    /// Show a dead letter with its event
     Show {
         /// The sink's id
         sink: String,
@@ -31,11 +31,11 @@ pub(super) enum Verb {
         #[command(flatten)]
         chosen: Chosen,
     },
-    /// Give them up for good; what waits behind them is delivered
+    /// Give dead letters up for good; later events of their documents are then delivered
     Discard {
         #[command(flatten)]
         chosen: Chosen,
-        /// Why; it stands in the audit log
+        /// The reason for discarding, for the audit log
         #[arg(long)]
         reason: String,
     },
@@ -44,16 +44,16 @@ pub(super) enum Verb {
 /// Which of a sink's dead letters are meant.
 #[derive(Args, Debug)]
 pub(super) struct Which {
-    /// Only those of this formation
+    /// Only letters of this formation
     #[arg(long, value_name = "APP")]
     formation: Option<String>,
-    /// Only those of the document with this key
+    /// Only letters of the document with this key
     #[arg(long, value_name = "KEY")]
     document: Option<String>,
-    /// Only those with this in the sink's last answer
+    /// Only letters with this in the sink's last answer
     #[arg(long, value_name = "TEXT")]
     answer: Option<String>,
-    /// Only those that left the queue within this time, as 2h or 30m
+    /// Only letters that left the queue within this time, as 2h or 30m
     #[arg(long, value_name = "TIME", value_parser = amount::milliseconds)]
     within: Option<u64>,
 }
@@ -62,14 +62,14 @@ pub(super) struct Which {
 pub(super) struct Chosen {
     /// The sink's id
     sink: String,
-    /// Their places in the journal
+    /// The letters' sequences in the journal
     sequences: Vec<u64>,
     #[command(flatten)]
     which: Which,
-    /// All of them
+    /// All dead letters of the sink
     #[arg(long)]
     all: bool,
-    /// Only count them
+    /// Only count the chosen letters, and change nothing
     #[arg(long)]
     dry_run: bool,
 }
@@ -87,7 +87,7 @@ const COLUMNS: &[Column] = &[
 /// Runs the verb.
 ///
 /// # Errors
-/// What the gateway or the connection refuses.
+/// The gateway refuses a request or can't be reached.
 pub(super) async fn run(
     session: &connection::Session,
     org: &str,
@@ -113,7 +113,8 @@ pub(super) async fn run(
         Verb::Show { sink, sequence } => {
             let show = call(Method::GET, of(&sink, &[&sequence.to_string()]));
             let letter = session.client.call(show).await?.body;
-            let columns = [COLUMNS, &[("EVENT", "/event")]].concat();
+            let columns =
+                [COLUMNS, &[("HEADERS", "/answer_headers"), ("EVENT", "/event")]].concat();
             Ok(output::write(&session.record(&columns, &letter))?)
         }
         Verb::Redrive { chosen } => {

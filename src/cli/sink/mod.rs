@@ -1,7 +1,7 @@
 //! `sink`: where an organisation's changes are delivered.
 
 mod delivery;
-mod destination;
+pub(super) mod destination;
 mod letters;
 
 use clap::{Args, Subcommand};
@@ -9,6 +9,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::output::Column;
+use super::overview::DryRun;
 use super::{Call, Connection, Failure, amount, output};
 use crate::config::Process;
 use destination::Destination;
@@ -36,7 +37,7 @@ docs/operations/sinks.md has a receiver that verifies signatures, and says what 
 pub(super) struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// The organisation
+    /// Id of the organisation
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -85,12 +86,12 @@ enum Verb {
     },
     /// List the organisation's sinks
     List,
-    /// Show one
+    /// Show a sink's settings
     Get {
-        /// Its id
+        /// Id of the sink
         sink: String,
     },
-    /// Change it; what isn't named stays
+    /// Change a sink; what isn't named stays
     Update {
         #[command(flatten)]
         target: Target,
@@ -101,36 +102,46 @@ enum Verb {
     Pause(Target),
     /// Go on from the cursor
     Resume(Target),
-    /// Delete it with its credentials and cursor
-    Delete(Target),
-    /// Show how far it has got
-    Cursor {
-        /// Its id
+    /// Show which credentials a sink has and since when, never their values
+    Credentials {
+        /// The sink's id
         sink: String,
     },
-    /// Show its state, since when and why; without an id, that of all sinks
+    /// Delete a sink with its credentials and cursor
+    Delete {
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        dry_run: DryRun,
+    },
+    /// Show how far a sink has got
+    Cursor {
+        /// Id of the sink
+        sink: String,
+    },
+    /// Show a sink's state, since when and why; without an id, that of all sinks
     Status {
-        /// Its id
+        /// Id of the sink
         sink: Option<String>,
     },
-    /// List its last 100 attempts with their answers
+    /// List a sink's last 100 attempts with their answers
     Attempts {
-        /// Its id
+        /// Id of the sink
         sink: String,
     },
-    /// Send it a test event and show what came back
+    /// Send a sink a test event and show what came back
     Test {
-        /// Its id
+        /// Id of the sink
         sink: String,
     },
-    /// Set its cursor, to repeat events or to skip them
+    /// Set a sink's cursor, to repeat events or to skip them
     Seek {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
         position: Position,
     },
-    /// See, redrive and discard events that it refused
+    /// See, redrive and discard events that a sink refused
     #[command(subcommand)]
     Letters(letters::Verb),
 }
@@ -142,12 +153,13 @@ const COLUMNS: &[Column] = &[
     ("FILTER", "/filter"),
     ("CREATED", "/created_at"),
     ("REVISION", "/revision"),
+    ("NAME", "/name"),
 ];
 
 /// Runs the verb.
 ///
 /// # Errors
-/// What the gateway or the connection refuses.
+/// The gateway refuses a request or can't be reached.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let org = super::required_org(arguments.org.as_deref())?;
@@ -167,6 +179,16 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let sinks = session.client.list(Call::get(&all)).await?;
             return Ok(output::write(&session.rows(COLUMNS, &sinks))?);
         }
+        Verb::Credentials { sink } => {
+            let names = session
+                .client
+                .call(Call::get(&["orgs", org, "sinks", &sink, "credentials"]))
+                .await?
+                .body;
+            return Ok(output::write(
+                &session.record(&[("FIELDS", "/fields"), ("SET", "/set_at")], &names),
+            )?);
+        }
         Verb::Cursor { sink } => return delivery::cursor(&session, org, &sink).await,
         Verb::Status { sink } => return delivery::status(&session, org, sink.as_deref()).await,
         Verb::Attempts { sink } => return delivery::attempts(&session, org, &sink).await,
@@ -179,11 +201,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             };
             order(&target, "seek").body(json!({ "to": to }))
         }
-        Verb::Delete(target) => {
+        Verb::Delete { target, dry_run } => {
             let call = Call::new(Method::DELETE, &["orgs", org, "sinks", &target.sink])
                 .revision(target.if_match);
-            session.client.call(call).await?;
-            return Ok(());
+            return dry_run.delete(&session, call).await;
         }
         Verb::Create { destination, from_earliest, from_snapshot, test } => {
             let mut body = destination.body(None, &Process)?;
@@ -207,7 +228,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let sink = session.client.call(call).await?.body;
     let mut columns = COLUMNS.to_vec();
     if sink.get("signing_secret").is_some() {
-        // The gateway made it and never shows it again.
+        // The gateway shows a signing secret that it has generated only in this answer.
         columns.push(("SIGNING SECRET", "/signing_secret"));
     }
     Ok(output::write(&session.record(&columns, &sink))?)

@@ -1,4 +1,4 @@
-//! What came on the links of a formation, shown to its observation.
+//! Passes the frames from a formation's links to its observation.
 
 use std::collections::{HashSet, VecDeque};
 use std::time::Instant;
@@ -6,8 +6,8 @@ use std::time::Instant;
 use peat_gateway_mesh::frame::FrameKind;
 use peat_gateway_state::space::ReadError;
 
-use crate::mesh::connection::Arrival;
 use crate::mesh::journal::Journal;
+use crate::mesh::link::connection::Arrival;
 use crate::mesh::metrics::Metrics;
 use crate::mesh::observation::Observation;
 use crate::mesh::sighting::{Sighting, sightings};
@@ -30,7 +30,7 @@ pub(super) fn keep_newest_states(frames: &mut VecDeque<Arrival>) {
     *frames = kept;
 }
 
-/// Shows frames to the observation, in order, as long as it has room for what comes of them.
+/// Passes frames to the observation in order, while the observation has room for more events.
 pub(in crate::mesh) fn observe<J: Journal>(
     observation: &mut Observation<J>,
     frames: &mut VecDeque<Arrival>,

@@ -1,59 +1,106 @@
-//! Who is a member of the mesh: links end that their nodes may not have any more, and the others are told.
+//! Enforces membership: ends the links of nodes that are no longer admitted, and tells the other
+//! nodes of revocations.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
 
 use peat_gateway_mesh::announcement;
 use peat_gateway_mesh::frame::Frame;
-use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
+use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval};
 
-use super::Running;
-use crate::mesh::access::Standing;
-use crate::mesh::connection::GivenUp;
+use super::links::Roster;
+use crate::mesh::answer::LinkId;
 use crate::mesh::journal::Journal;
-use crate::mesh::proposer::Broken;
-use crate::mesh::twins::Use;
+use crate::mesh::journal::proposer::{Broken, blocking};
+use crate::mesh::journal::standing::Standing;
+use crate::mesh::link::access::Access;
+use crate::mesh::link::connection::{GivenUp, Ours};
+use crate::mesh::link::troubles::FormationTroubles;
+use crate::mesh::link::twins::{Twins, Use};
 
-/// The revocations of a formation, as mesh nodes are told of them: documents that their own protocol has for that.
+/// How often the access of connected nodes is checked: a revocation must take effect within a second.
+const ACCESS_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A formation's revocations, encoded as the documents that the mesh protocol defines for them.
 #[derive(Default)]
-pub(super) struct Revocations {
-    /// As of which revocation they were read.
+struct Revocations {
+    /// The newest revocation at the time when the list was read.
     known: Option<u64>,
     subjects: BTreeSet<PublicKey>,
-    /// In the order in which they became known.
+    /// The encoded revocations, in the order in which they became known.
     frames: Vec<Frame>,
+    /// How many of the frames each open link was sent.
+    told: HashMap<LinkId, usize>,
 }
 
-impl<J: Journal> Running<J> {
-    /// Looks whether all who have links may have them.
-    pub(super) async fn check_access(&mut self) -> Result<(), Broken> {
-        if self.links.is_empty() {
+/// Watches over one formation's links. Runs beside the observation, so that a large document delays no revocation.
+pub(super) struct Membership<J> {
+    journal: J,
+    place: (OrgId, AppId),
+    access: Access,
+    troubles: FormationTroubles,
+    roster: watch::Receiver<Roster>,
+    twins: Twins,
+    revocations: Revocations,
+}
+
+impl<J: Journal> Membership<J> {
+    /// Creates the checker with an empty list of revocations.
+    pub(super) fn new(
+        journal: J,
+        place: (OrgId, AppId),
+        access: Access,
+        troubles: FormationTroubles,
+        roster: watch::Receiver<Roster>,
+    ) -> Self {
+        let (twins, revocations) = Default::default();
+        Self { journal, place, access, troubles, roster, twins, revocations }
+    }
+
+    /// Checks the links again and again. Returns only when the committed state can't be read.
+    pub(super) async fn enforce(mut self) -> Broken {
+        let mut checks = interval(ACCESS_INTERVAL);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            checks.tick().await;
+            let links = self.roster.borrow().clone();
+            if let Err(broken) = self.check_access(&links).await {
+                return broken;
+            }
+        }
+    }
+
+    /// Checks that every connected node is still admitted.
+    async fn check_access(&mut self, links: &Roster) -> Result<(), Broken> {
+        if links.is_empty() {
             return Ok(());
         }
-        let keys: BTreeSet<_> = self.links.values().map(|open| open.ours.id).collect();
+        let keys: BTreeSet<_> = links.values().map(|open| open.id).collect();
         let judged = self.access.standings(keys.into_iter().collect()).await.map_err(Broken)?;
         for (key, standing) in judged {
             if standing == Standing::Admitted {
                 continue;
             }
-            for open in self.links.values().filter(|open| open.ours.id == key) {
-                self.access.tell(key, standing, open.ours.address);
-                open.ours.close.close(GivenUp::Refused);
+            for open in links.values().filter(|open| open.id == key) {
+                self.access.tell(key, standing, open.address);
+                open.close.close(GivenUp::Refused);
             }
         }
-        let uses: Vec<Use> = self.links.values().map(|open| open.ours.shows()).collect();
+        let uses: Vec<Use> = links.values().map(Ours::shows).collect();
         if let Some(keys) = self.twins.look(&uses, tokio::time::Instant::now()) {
             self.troubles.in_two_places(&keys);
         }
-        self.tell_revocations().await
+        self.tell_revocations(links).await
     }
 
     /// Tells each connected node of the revocations that it wasn't told of yet.
-    async fn tell_revocations(&mut self) -> Result<(), Broken> {
-        let (org, app) = (self.around.proposer.org.clone(), self.app.clone());
-        let (journal, known) = (self.around.proposer.journal.clone(), self.revocations.known);
-        let reading = tokio::task::spawn_blocking(move || journal.revocations(&org, &app, known));
-        let read = reading.await.map_err(|error| Broken(error.to_string()))?;
-        if let Some((newest, all)) = read.map_err(|error| Broken(error.to_string()))? {
+    async fn tell_revocations(&mut self, links: &Roster) -> Result<(), Broken> {
+        let (org, app) = self.place.clone();
+        let (journal, known) = (self.journal.clone(), self.revocations.known);
+        let read = blocking(move || journal.revocations(&org, &app, known)).await?;
+        if let Some((newest, all)) = read {
             self.revocations.known = Some(newest);
             for revoked in all {
                 if self.revocations.subjects.insert(revoked.subject) {
@@ -63,12 +110,13 @@ impl<J: Journal> Running<J> {
                 }
             }
         }
-        let frames = &self.revocations.frames;
-        for open in self.links.values_mut().filter(|open| open.revocations_told < frames.len()) {
-            for frame in &frames[open.revocations_told..] {
-                open.ours.outbox.request(frame.clone());
+        let Revocations { frames, told, .. } = &mut self.revocations;
+        told.retain(|link, _| links.contains_key(link));
+        for (link, open) in links {
+            let before = told.insert(*link, frames.len()).unwrap_or(0);
+            for frame in &frames[before..] {
+                open.outbox.request(frame.clone());
             }
-            open.revocations_told = frames.len();
         }
         Ok(())
     }

@@ -10,12 +10,13 @@ use peat_gateway_state::record::Formation;
 use tokio::time::sleep;
 use zeroize::Zeroizing;
 
-use super::Surroundings;
+use super::surroundings::Surroundings;
+use crate::causes::chain;
 use crate::mesh::journal::Journal;
 
 /// First wait before a formation that could not begin is tried again; doubles.
 const BEGIN_DELAY_MIN: Duration = Duration::from_millis(200);
-/// Longest such wait.
+/// The longest pause before another attempt to open the formation.
 const BEGIN_DELAY_MAX: Duration = Duration::from_secs(5);
 /// How long a formation that begins again waits for the port that it had.
 const PORT_PATIENCE: Duration = Duration::from_secs(10);
@@ -51,10 +52,10 @@ async fn open<J: Journal>(
     let secret = around.proposer.journal.formation_secret(org, app).await?;
     let key =
         FormationKey::from_secret(app.as_str(), &secret).map_err(|error| error.to_string())?;
-    let identity = identity::endpoint_secret(secret.as_slice(), &around.node_name);
+    let identity = identity::endpoint_secret(secret.as_slice(), &around.observer.node_name);
     let endpoint = bind(around, formation, &identity).await.map_err(|error| chain(&error))?;
     if let Some(address) = endpoint.local_addrs().first() {
-        around.ports.note(org, app, address.port());
+        around.observer.ports.note(org, app, address.port());
     }
     Ok((endpoint, key, secret))
 }
@@ -65,13 +66,15 @@ async fn bind<J: Journal>(
     formation: &Formation,
     identity: &SecretKey,
 ) -> Result<MeshEndpoint, BindError> {
-    let bind = around.service.mesh_addresses().bind;
+    let bind = around.observer.service.mesh_addresses().bind;
     let at = |port| MeshEndpoint::bind(identity.clone(), SocketAddr::new(bind.ip(), port));
-    let fixed = around.service.mesh_addresses().port(formation.mesh_slot);
-    let known = fixed.or_else(|| around.ports.last(&around.proposer.org, &formation.app_id));
+    let fixed = around.observer.service.mesh_addresses().port(formation.mesh_slot);
+    let known =
+        fixed.or_else(|| around.observer.ports.last(&around.proposer.org, &formation.app_id));
     if let Some(port) = known {
         let began = Instant::now();
-        // A closed endpoint keeps its port until its last words have been heard, or nobody could hear them.
+        // A closed endpoint holds its port until its connections have finished closing or timed
+        // out.
         loop {
             match at(port).await {
                 Ok(endpoint) => return Ok(endpoint),
@@ -93,10 +96,4 @@ async fn bind<J: Journal>(
         }
         bound => bound,
     }
-}
-
-/// Returns an error with its causes.
-fn chain(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(error.source(), |cause| cause.source());
-    causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
 }

@@ -1,4 +1,4 @@
-//! Sync messages, and what each link and the gateway have said about each document.
+//! Handles sync messages, and keeps an exchange for each link and document.
 
 use std::time::Instant;
 
@@ -6,12 +6,12 @@ use automerge::sync::Message;
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;
 
+use super::exchange::{Announcement, Exchange};
 use super::{Answer, LinkId, LinkState, Observation};
-use crate::mesh::chunks;
-use crate::mesh::exchange::{Announcement, Exchange};
+use crate::mesh::answer::Urgency;
+use crate::mesh::document::chunks;
+use crate::mesh::document::replica::{AbsorbError, Replica, causal_order};
 use crate::mesh::journal::Journal;
-use crate::mesh::outbox::Urgency;
-use crate::mesh::replica::{AbsorbError, Replica, causal_order};
 
 /// Most documents whose exchange is remembered per link. At the limit the link's are forgotten, which costs
 /// larger filters in the next answers.
@@ -20,7 +20,8 @@ const EXCHANGES_MAX: usize = 200_000;
 const REMINDED_MAX: usize = 256;
 
 impl<J: Journal> Observation<J> {
-    /// Makes a question about some document that the node must answer; returns whether there is one.
+    /// Probes a node with a question about one document; returns `false` if no document is
+    /// suitable.
     ///
     /// # Errors
     /// The committed state can't be read: the formation must begin again.
@@ -63,12 +64,12 @@ impl<J: Journal> Observation<J> {
         Ok(true)
     }
 
-    /// Returns of how many documents the node has something that we have asked for.
+    /// Returns the number of documents for which the node still owes requested changes.
     pub(in crate::mesh) fn incomplete(&self, link: LinkId) -> u64 {
         self.links.get(&link).map_or(0, |state| state.incomplete)
     }
 
-    /// Tells a replica all that was ever committed, if it doesn't know.
+    /// Loads the hashes of all committed changes into a replica that lacks them.
     pub(super) fn complete(
         &self,
         document: &DocumentKey,
@@ -119,7 +120,8 @@ impl<J: Journal> Observation<J> {
             Some(AbsorbError::Invalid(reason)) => {
                 tracing::debug!(reason, %document, "a change could not be applied");
                 self.malformed(link);
-                // Automerge may have taken a part of it; what is committed is built again.
+                // Automerge may have applied part of the message, so the replica is rebuilt from
+                // the committed state.
                 self.put_exchange(link, document, exchange);
                 return (replica.newest_ticket > self.committed).then_some(replica);
             }
@@ -179,7 +181,7 @@ impl<J: Journal> Observation<J> {
 }
 
 impl LinkState {
-    /// Forgets what was said of a document.
+    /// Drops the exchange of a document.
     pub(super) fn forget(&mut self, document: &DocumentKey) {
         let forgotten = self.exchanges.remove(document);
         self.incomplete -= u64::from(forgotten.is_some_and(|exchange| exchange.is_incomplete()));

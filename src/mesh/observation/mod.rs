@@ -9,45 +9,47 @@
 //! time is committed, what other links brought included. So no answer, its filter included, speaks of
 //! anything that a quorum doesn't have. (Guarantee 3)
 
+mod exchange;
 mod exchanges;
+mod held;
+mod latest;
 mod refusals;
+mod replicas;
 mod snapshots;
+mod waiting;
 
 use std::collections::{HashMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
-use bytes::Bytes;
 use peat_gateway_state::command::NewEvent;
-use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::record::{EventKind, event_id};
 use peat_gateway_state::space::ReadError;
 
-use crate::mesh::chunks;
-use crate::mesh::event;
-use crate::mesh::exchange::{Exchange, OrphanRoom};
-use crate::mesh::held::Held;
+use crate::mesh::answer::{Answer, LinkId};
+use crate::mesh::document::chunks;
+use crate::mesh::document::event;
+use crate::mesh::document::replica::Replica;
 use crate::mesh::journal::Journal;
-use crate::mesh::latest::Latest;
+use crate::mesh::journal::pipeline::{Item, pieces};
 use crate::mesh::metrics::Metrics;
-use crate::mesh::outbox::Urgency;
-use crate::mesh::pipeline::{Item, pieces};
-use crate::mesh::replica::Replica;
-use crate::mesh::replicas::Replicas;
 use crate::mesh::sighting::Sighting;
-use crate::mesh::waiting::Waiting;
+use exchange::{Exchange, OrphanRoom};
+use held::Held;
+use latest::Latest;
+use replicas::Replicas;
+use waiting::Waiting;
 
-/// Pieces that wait for the pipeline; then nothing more is taken from the links.
+/// Most items that wait for the pipeline. At the limit no frames are taken from the links.
 const ITEMS_LEFT_MAX: usize = 256;
-/// The same for their bytes. The last message may go over it by what one message may have.
+/// Most bytes of the items that wait for the pipeline. The last message may exceed the limit by its
+/// own size.
 const ITEMS_LEFT_BYTES_MAX: usize = 64 << 20;
 /// Collections whose documents nodes remove by themselves after a while. A question about one that is gone would
 /// bring it back, empty.
 const EXPIRING: [&str; 6] =
     ["beacons", "capabilities", "cells", "node_positions", "platforms", "tracks"];
-
-/// A connection to a mesh node, numbered by the formation.
-pub(in crate::mesh) type LinkId = u64;
 
 /// One formation's replicas, exchanges and waiting answers.
 pub(in crate::mesh) struct Observation<J> {
@@ -62,43 +64,36 @@ pub(in crate::mesh) struct Observation<J> {
     held: Held,
     newest_ticket: u64,
     committed: u64,
-    /// Nothing more is taken until this ticket is committed: a replica was dropped that holds what comes before it, and
-    /// can't be built again earlier.
+    /// Input pauses until this ticket is committed, because a dropped replica held uncommitted
+    /// changes and can't be rebuilt earlier.
     settled_first: u64,
     items: VecDeque<Item>,
     items_bytes: usize,
     answers: Vec<Answer>,
     closing: Vec<LinkId>,
     latest: Latest,
-    /// How many changes that weren't known each link has brought.
+    /// The number of new changes from each link.
     news: HashMap<LinkId, u64>,
-}
-
-/// An answer that may be sent.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::mesh) struct Answer {
-    pub(in crate::mesh) link: LinkId,
-    pub(in crate::mesh) document: DocumentKey,
-    /// A sync message.
-    pub(in crate::mesh) payload: Bytes,
-    pub(in crate::mesh) urgency: Urgency,
 }
 
 #[derive(Default)]
 struct LinkState {
+    /// The key of the link's mesh node.
+    peer: Option<PublicKey>,
     exchanges: HashMap<DocumentKey, Exchange>,
-    /// How many of them wait for changes that the node has.
+    /// How many documents wait for changes that the node has.
     incomplete: u64,
     /// A document that the node surely has, to ask about.
     known: Option<DocumentKey>,
     malformed: u32,
-    /// Documents of which it sent what isn't taken.
+    /// Documents for which the node sent something that was refused.
     refused: Held,
     orphan_room: OrphanRoom,
 }
 
 impl<J: Journal> Observation<J> {
-    /// Begins with nothing in memory; everything is read from the journal when a node mentions it.
+    /// Creates an empty observation. A document is loaded from the journal when a node first
+    /// mentions it.
     pub(in crate::mesh) fn new(org: OrgId, app: AppId, journal: J, metrics: Metrics) -> Self {
         Self {
             org,
@@ -122,25 +117,32 @@ impl<J: Journal> Observation<J> {
         }
     }
 
-    /// A link is there.
+    /// Begins the state of a new link.
     pub(in crate::mesh) fn connect(&mut self, link: LinkId) {
         let orphan_room = self.orphan_room.of_another_link();
         self.links.insert(link, LinkState { orphan_room, ..LinkState::default() });
     }
 
-    /// A link is gone; what it was owed is forgotten.
+    /// Names the mesh node of a link, so that the link's changes are stored with their sender.
+    pub(in crate::mesh) fn identify(&mut self, link: LinkId, peer: PublicKey) {
+        if let Some(state) = self.links.get_mut(&link) {
+            state.peer = Some(peer);
+        }
+    }
+
+    /// Forgets a closed link, and the answers that waited for that link.
     pub(in crate::mesh) fn disconnect(&mut self, link: LinkId) {
         self.links.remove(&link);
         self.waiting.forget_link(link);
         self.latest.forget_link(link);
     }
 
-    /// Takes how many changes that weren't known each link has brought since this was asked last.
+    /// Returns and resets the number of new changes from each link.
     pub(in crate::mesh) fn take_news(&mut self) -> HashMap<LinkId, u64> {
         std::mem::take(&mut self.news)
     }
 
-    /// Takes what a node said.
+    /// Processes one sighting from a link.
     ///
     /// # Errors
     /// The committed state can't be read: the formation must begin again.
@@ -160,7 +162,7 @@ impl<J: Journal> Observation<J> {
         };
         let Some(state) = self.links.get_mut(&link) else { return Ok(()) };
         let is_held = state.refused.contains(&document, now) || self.held.contains(&document, now);
-        // Deleting a document is how its node solves this, and it says so only once.
+        // A tombstone is still taken: deletion mends a held document, and a node announces a deletion only once.
         if is_held && !matches!(sighting, Sighting::Tombstone { .. }) {
             return Ok(());
         }
@@ -181,7 +183,8 @@ impl<J: Journal> Observation<J> {
                 }
                 sighting
             }
-            // Nodes repeat all their tombstones. A replica for each would push those of the living documents out of memory.
+            // Nodes repeat all their tombstones. A replica for each would push the replicas of live
+            // documents out of memory.
             Sighting::Tombstone { ref payload, .. } => {
                 let hash = event::tombstone_hash(payload);
                 let id = event_id(&self.org, &self.app, &document, EventKind::Tombstone, &hash);
@@ -195,7 +198,7 @@ impl<J: Journal> Observation<J> {
         self.take_about(link, &document, sighting, now)
     }
 
-    /// Takes what a node said of a document that isn't left alone.
+    /// Processes a sighting of a document that isn't on hold.
     fn take_about(
         &mut self,
         link: LinkId,
@@ -204,8 +207,8 @@ impl<J: Journal> Observation<J> {
         now: Instant,
     ) -> Result<(), ReadError> {
         let Some(replica) = self.replica(document, now)? else { return Ok(()) };
-        // Automerge applies what strangers send. Should it panic, the replica, perhaps half changed, is gone with
-        // the closure.
+        // Automerge may panic on untrusted input. The closure owns the replica, so a half-changed
+        // replica is dropped.
         let taken = catch_unwind(AssertUnwindSafe(|| {
             self.take_with(link, document, replica, sighting, now)
         }));
@@ -220,7 +223,7 @@ impl<J: Journal> Observation<J> {
         Ok(())
     }
 
-    /// Takes a document's replica out, or builds it; `None` where it can't be built.
+    /// Takes a document's replica out of the cache, or builds one; `None` where building fails.
     fn replica(
         &mut self,
         document: &DocumentKey,
@@ -239,7 +242,8 @@ impl<J: Journal> Observation<J> {
         }
     }
 
-    /// Everything up to `ticket` is journalled (or its documents were reported failed before).
+    /// Releases the answers that waited for `ticket`. Every item up to that ticket is journalled or
+    /// was reported as failed.
     pub(in crate::mesh) fn committed(&mut self, ticket: u64) {
         self.committed = self.committed.max(ticket);
         while let Some(answer) = self.waiting.take(self.committed) {
@@ -247,12 +251,13 @@ impl<J: Journal> Observation<J> {
         }
     }
 
-    /// A document can't be journalled: it is left unanswered, with an alarm, and tried again later.
+    /// Puts a document that can't be journalled on hold, with an alarm.
     pub(in crate::mesh) fn failed(&mut self, document: &DocumentKey, reason: &str, now: Instant) {
         self.hold(document, reason, now);
     }
 
-    /// The replica isn't what is committed: it is built again, and the links that use it close.
+    /// Drops a replica that differs from the committed state, and closes the links that use the
+    /// document.
     pub(in crate::mesh) fn diverged(&mut self, document: &DocumentKey) {
         self.replicas.take(document);
         let involved: Vec<LinkId> = self
@@ -266,19 +271,19 @@ impl<J: Journal> Observation<J> {
         self.closing.extend(involved);
     }
 
-    /// Takes the next piece for the pipeline, in order.
+    /// Takes the next item for the pipeline, in order.
     pub(in crate::mesh) fn next_item(&mut self) -> Option<Item> {
         let item = self.items.pop_front()?;
         self.items_bytes -= item.bytes;
         Some(item)
     }
 
-    /// Whether pieces for the pipeline are left.
+    /// Whether items are waiting for the pipeline.
     pub(in crate::mesh) fn has_items(&self) -> bool {
         !self.items.is_empty()
     }
 
-    /// Whether further sightings may be taken: with too many pieces left, they must wait.
+    /// Whether further sightings may be processed now.
     pub(in crate::mesh) fn has_room(&self) -> bool {
         self.committed >= self.settled_first
             && self.items.len() < ITEMS_LEFT_MAX
@@ -369,6 +374,7 @@ impl<J: Journal> Observation<J> {
                 app: self.app.clone(),
                 document: document.clone(),
                 ticket: self.newest_ticket,
+                sender: self.links.get(&link).and_then(|state| state.peer),
                 events,
                 bytes,
             });

@@ -1,18 +1,19 @@
-//! What isn't taken: on one link, or of a document at all.
+//! Refuses a document's changes, from one link or from all links.
 
 use std::time::Instant;
 
 use peat_gateway_state::ids::DocumentKey;
 
 use super::{LinkId, Observation};
-use crate::mesh::chunks::ChunkError;
+use crate::mesh::document::chunks::ChunkError;
 use crate::mesh::journal::Journal;
 
-/// After as many frames without sense a link is closed.
+/// A link is closed after this many malformed frames.
 pub(in crate::mesh) const MALFORMED_MAX: u32 = 100;
 
 impl<J: Journal> Observation<J> {
-    /// Takes nothing of what a node sent. What is too large is an alarm; the document's other nodes go on.
+    /// Refuses a node's message, with an alarm if the message is too large. Other links keep
+    /// syncing the document.
     pub(super) fn refuse(
         &mut self,
         link: LinkId,
@@ -28,7 +29,8 @@ impl<J: Journal> Observation<J> {
         self.malformed(link);
     }
 
-    /// Leaves the document alone on a link whose changes spoilt the replica. It is built again for the others.
+    /// Puts the document on hold for a link whose changes spoilt the replica. Other links get a
+    /// rebuilt replica.
     pub(super) fn spoilt(
         &mut self,
         link: LinkId,
@@ -38,11 +40,11 @@ impl<J: Journal> Observation<J> {
     ) {
         self.leave_alone(link, document, reason, now);
         self.settled_first = self.newest_ticket;
-        // The next replica may not have all that they name as shared. Answers that wait stay true.
+        // The next replica may not have all that the exchanges name as shared. Answers that wait stay true.
         self.links.values_mut().for_each(|state| state.forget(document));
     }
 
-    /// Takes nothing of the document from this link for a while.
+    /// Puts the document on hold for this link only.
     pub(super) fn leave_alone(
         &mut self,
         link: LinkId,

@@ -1,4 +1,4 @@
-//! Whole documents that nodes send: those of latest-only collections.
+//! Snapshots: the whole documents that nodes send in latest-only collections.
 
 use std::time::Instant;
 
@@ -6,27 +6,27 @@ use peat_gateway_state::ids::{DocumentKey, Hash32};
 use peat_gateway_state::record::{EventKind, event_id};
 use peat_gateway_state::space::ReadError;
 
+use super::latest::LARGE_BYTES;
 use super::{LinkId, Observation};
+use crate::clock::unix_ms;
+use crate::mesh::document::replica::Replica;
+use crate::mesh::document::{chunks, event};
 use crate::mesh::journal::Journal;
-use crate::mesh::latest::LARGE_BYTES;
-use crate::mesh::peers::unix_ms;
-use crate::mesh::replica::Replica;
 use crate::mesh::sighting::Sighting;
-use crate::mesh::{chunks, event};
 
-/// How long a deleted document stays deleted whatever nodes send of it: they may not have heard of the deletion yet.
-/// Who has it afterwards has it again, and with it the mesh.
+/// How long a deleted document stays deleted whatever nodes send, because they may not have heard
+/// of the deletion yet. A later snapshot revives the document, as between mesh nodes.
 const REVIVAL_PATIENCE_MS: u64 = 10_000;
-/// The cluster's version that takes events of what is new only, and deleted documents back.
+/// The first cluster version that accepts incremental snapshots and revives deleted documents.
 const EXTENSIONS_VERSION: u16 = 5;
 
 impl<J: Journal> Observation<J> {
-    /// Returns when a state that waits may be read; `None` where none waits.
+    /// Returns when the next deferred snapshot may be read; `None` if there is none.
     pub(in crate::mesh) fn rests_until(&self) -> Option<Instant> {
         self.latest.due()
     }
 
-    /// Takes a state that has waited long enough, if there is one.
+    /// Processes the next deferred snapshot, if one is due.
     ///
     /// # Errors
     /// As [`Observation::take`].
@@ -40,8 +40,8 @@ impl<J: Journal> Observation<J> {
         Ok(())
     }
 
-    /// Whether a saved document has nothing that isn't committed or on its way there. Its heads tell, so that it isn't
-    /// loaded: nodes send again and again what nobody has changed.
+    /// Whether all changes of a snapshot are committed or pending. Only the heads are read, because
+    /// nodes often resend unchanged documents.
     pub(super) fn is_known(&self, document: &DocumentKey, saved: &[u8]) -> Result<bool, ReadError> {
         let Some(heads) = chunks::heads(saved) else { return Ok(false) };
         if let Some(replica) = self.replicas.peek(document)
@@ -68,7 +68,7 @@ impl<J: Journal> Observation<J> {
             match self.revivable(document, replica, now)? {
                 Ok(deleted) => replica = deleted,
                 Err(replica) => {
-                    // Whoever still has it then is asked again later.
+                    // The node is asked again later, in case it still has the document then.
                     *self.news.entry(link).or_default() += 1;
                     return Ok(Some(replica));
                 }
@@ -111,7 +111,7 @@ impl<J: Journal> Observation<J> {
         Ok(Some(replica))
     }
 
-    /// Returns a deleted document's replica if a node that still has it brings it back; else the inner error.
+    /// Returns the replica of a deleted document that a node's snapshot revives; else the inner error.
     ///
     /// Published nodes take a snapshot of a document that they have deleted, so one node that missed the deletion
     /// revives it on all others. The gateway shows what the mesh has.
@@ -125,7 +125,7 @@ impl<J: Journal> Observation<J> {
         if !is_committed || self.journal.version() < EXTENSIONS_VERSION {
             return Ok(Err(replica));
         }
-        // Only the committed state says when it was deleted, and as which event.
+        // Only the committed state has the time and position of the deletion.
         let Some(stored) = self.replica(document, now)? else { return Ok(Err(replica)) };
         let (_, deleted_at) = stored.loaded();
         let is_late = unix_ms().saturating_sub(deleted_at) > REVIVAL_PATIENCE_MS;

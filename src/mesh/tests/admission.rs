@@ -1,4 +1,4 @@
-//! What devices are told that ask over the mesh's own protocol: the same as over HTTP.
+//! Devices that enrol over the mesh protocol get the same decisions as over HTTP.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -15,9 +15,9 @@ use peat_gateway_state::record::{self, EnrollmentPolicy};
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
+use crate::clock::unix_ms;
 use crate::keys::{Kek, Keyring};
-use crate::mesh::admission::Desk;
-use crate::mesh::peers::unix_ms;
+use crate::mesh::link::admission::Desk;
 use crate::service::enrollment::certificates::Revoking;
 use crate::service::enrollment::proof::{Proof, Purpose, statement};
 use crate::service::enrollment::requests::Approval;
@@ -25,7 +25,7 @@ use crate::service::enrollment::tokens::NewToken;
 use crate::service::enrollment::{Admission, Applicant};
 use crate::service::formations::NewFormation;
 use crate::service::memory::Memory;
-use crate::service::{Call, Error, Kind, Principal, Service, Settings, refusals};
+use crate::service::{Call, Caller, Error, Kind, Service, Settings, refusals};
 
 /// A gateway with one formation.
 struct Gateway {
@@ -35,10 +35,11 @@ struct Gateway {
 
 fn call() -> Call {
     Call {
-        principal: Principal::Admin,
+        caller: Caller::Admin,
         source: "127.0.0.1".to_owned(),
         request_id: "test".to_owned(),
         idempotency: None,
+        reason: None,
         consistency: Consistency::default(),
     }
 }
@@ -106,12 +107,12 @@ impl Gateway {
         self.desk.enroll(request, Some(address(device))).await.decision
     }
 
-    /// What a device is told over the mesh.
+    /// Enrols a device over the mesh protocol, and returns the decision.
     async fn asked(&self, device: u8, token: &str) -> Decision {
         self.decides(device, self.application(device, token)).await
     }
 
-    /// What it is told over HTTP.
+    /// Enrols a device as the HTTP route does, and returns the result.
     async fn asked_over_http(&self, device: u8, token: &str) -> Result<Admission, Error> {
         let (node_id, timestamp_ms) = (format!("unit-{device}"), unix_ms());
         let text = statement(Purpose::Enroll, "acme", "alpha", timestamp_ms, &node_id);
@@ -123,6 +124,7 @@ impl Gateway {
             node_id,
             tier: Some(record::Tier::Edge),
             token: Some(Zeroizing::new(token.to_owned())).filter(|token| !token.is_empty()),
+            vouching: Default::default(),
             source: address(device).ip().to_string(),
             request_id: "test".to_owned(),
         };
@@ -137,7 +139,7 @@ async fn in_a_strict_formation_a_device_waits_for_an_operator_and_learns_what_wa
     let service = &gateway.service;
     assert_eq!(gateway.asked(1, "").await, Decision::Pending);
     assert_eq!(gateway.asked(2, "").await, Decision::Pending);
-    // However it asks, it is one request.
+    // Asking over the mesh and over HTTP makes one request.
     assert!(matches!(gateway.asked_over_http(1, "").await, Ok(Admission::Waiting(_))));
     let waiting = service.enrollment_requests(&call(), "acme", "alpha", None, 10).await.unwrap();
     assert_eq!(waiting.value.items.len(), 2);
@@ -215,7 +217,8 @@ async fn who_says_what_is_not_true_is_soon_not_heard_and_stands_in_the_audit_log
     let stopped = CancellationToken::new();
     stopped.cancel();
     refusals::record(gateway.service.clone(), stopped).await;
-    let written = gateway.service.cluster_audit(&call(), None, 100).await.unwrap().value.entries;
+    let written =
+        gateway.service.audit(&call(), None, Default::default(), 100).await.unwrap().value.entries;
     let counts: BTreeMap<_, _> = written
         .iter()
         .filter(|entry| entry.target == "peat/enroll/1 acme/alpha")

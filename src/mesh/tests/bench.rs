@@ -1,4 +1,4 @@
-//! What tests of the observation begin with.
+//! The fixture for tests of the observation.
 
 use std::time::{Duration, Instant};
 
@@ -13,16 +13,17 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::fake_journal::FakeJournal;
+use crate::mesh::answer::LinkId;
+use crate::mesh::journal::pipeline::{self, Job, Notice};
+use crate::mesh::journal::proposer::{Broken, Proposer};
 use crate::mesh::metrics::Metrics;
-use crate::mesh::observation::{LinkId, Observation};
-use crate::mesh::pipeline::{self, Job, Notice};
-use crate::mesh::proposer::{Broken, Proposer};
+use crate::mesh::observation::Observation;
 use crate::mesh::sighting::Sighting;
 
 /// The first link's number.
 pub(super) const LINK: LinkId = 1;
-/// How long something may take that must happen.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+/// How long an expected event may take on a busy machine.
+pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 
 /// An observation and its pipeline over a journal in memory.
 pub(super) struct Bench {
@@ -49,7 +50,7 @@ impl Bench {
         Self::over(FakeJournal::new())
     }
 
-    /// Begins as the next leader does, with what is journalled.
+    /// Begins with an existing journal, as a new leader does.
     pub(super) fn over(journal: FakeJournal) -> Self {
         let metrics = Metrics::register(&Registry::new()).unwrap();
         let org = OrgId::from_trusted("acme");
@@ -64,26 +65,26 @@ impl Bench {
         Self { journal, observation, jobs, notices, notices_in, pipeline, proposer }
     }
 
-    /// Brings everything that `document` has, in one message.
+    /// Sends all changes of `document` in one message.
     pub(super) fn push(&mut self, key: &str, document: &Automerge) {
         self.say(LINK, key, everything(document));
     }
 
-    /// Gives what a link says to the observation.
+    /// Passes a link's sync message to the observation.
     pub(super) fn say(&mut self, link: LinkId, key: &str, message: Message) {
         let sighting =
             Sighting::Sync { key: key.into(), payload: message.encode().into(), is_listed: false };
         self.observation.take(link, sighting, Instant::now()).unwrap();
     }
 
-    /// Gives what the observation has to the pipeline.
+    /// Submits the observation's pending items to the pipeline.
     pub(super) async fn submit(&mut self) {
         while let Some(item) = self.observation.next_item() {
             self.jobs.send(Job { item, notices: self.notices.clone() }).await.unwrap();
         }
     }
 
-    /// Takes notices until an item is settled; returns those before it.
+    /// Takes notices until an item is settled; returns the earlier notices.
     pub(super) async fn settled(&mut self) -> Vec<Notice> {
         let mut seen = Vec::new();
         loop {
@@ -116,7 +117,7 @@ impl Bench {
     }
 }
 
-/// Returns a document of as many changes.
+/// Returns a document with `edits` changes.
 pub(super) fn written(edits: usize) -> Automerge {
     let mut document = Automerge::new();
     document.set_actor(ActorId::random());

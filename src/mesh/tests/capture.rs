@@ -15,10 +15,10 @@ use prometheus::Registry;
 use serde::Deserialize;
 
 use super::fake_journal::FakeJournal;
+use crate::mesh::document::replica::materialize;
 use crate::mesh::journal::Journal;
 use crate::mesh::metrics::Metrics;
 use crate::mesh::observation::Observation;
-use crate::mesh::replica::materialize;
 use crate::mesh::sighting::{Sighting, sightings};
 
 const LINK: u64 = 1;
@@ -96,6 +96,7 @@ fn commit(observation: &mut Observation<FakeJournal>, journal: &FakeJournal, org
                 app_id: item.app,
                 document: item.document,
                 events: item.events.into_iter().map(SequencedEvent::Inline).collect(),
+                sender: None,
             }],
             rows: RowForm::Shared,
         };
@@ -143,7 +144,7 @@ fn answers_to_recorded_nodes_name_the_recorded_heads_and_the_documents_become_th
         assert!(!theirs.is_empty(), "the capture holds answers");
         for (key, theirs) in &theirs {
             let ours = &ours[key];
-            // Captures end where they were cut: the last answer may be missing there, not here.
+            // A capture may have been cut before its last answer, so we may have more answers.
             assert!(ours.len() >= theirs.len(), "{key}: an answer is missing");
             for (ours, theirs) in ours.iter().zip(theirs) {
                 assert_eq!((&ours.heads, &ours.need), (&theirs.heads, &theirs.need), "{key}");

@@ -1,4 +1,4 @@
-//! Answers and commits, through the real pipeline: never before, never instead.
+//! Through the real pipeline, a mesh node gets an answer only after its changes are committed.
 
 use std::time::Instant;
 
@@ -12,10 +12,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::bench::{Bench, LINK, PATIENCE, app, key, written};
 use super::fake_journal::Mode;
-use crate::mesh::compaction;
+use crate::mesh::document::replica::materialize;
 use crate::mesh::journal::Journal;
-use crate::mesh::pipeline::Notice;
-use crate::mesh::replica::materialize;
+use crate::mesh::journal::compaction;
+use crate::mesh::journal::pipeline::Notice;
 use crate::mesh::sighting::Sighting;
 
 #[tokio::test]

@@ -14,19 +14,20 @@ use peat_gateway_state::{Actor, Command, Outcome, Refusal, RefusalKind, VERSION,
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
-use crate::mesh::access::Standing;
-use crate::mesh::journal::{Journal, StoredDocument};
+use crate::mesh::document::stored::StoredDocument;
+use crate::mesh::journal::Journal;
+use crate::mesh::journal::standing::Standing;
 
 /// The formation secret of every formation.
 pub(super) const SECRET: [u8; 32] = [7; 32];
 
-/// What becomes of proposals.
+/// How the journal treats proposals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
     Decides,
     /// Nothing is decided until the mode changes.
     Blocks,
-    /// Nobody learns what happened, and nothing did.
+    /// Proposals have no effect, and report an unknown outcome.
     Unknown,
     /// The document is over its quota.
     OverQuota(DocumentKey),
@@ -169,7 +170,12 @@ impl Journal for FakeJournal {
     }
 
     fn actor(&self) -> Actor {
-        Actor { principal: "test".into(), source: String::new(), request_id: String::new() }
+        Actor {
+            principal: "test".into(),
+            source: String::new(),
+            request_id: String::new(),
+            method: None,
+        }
     }
 
     fn version(&self) -> u16 {

@@ -1,4 +1,4 @@
-//! What is too large is left alone on the link that brought it, and nothing else waits for that.
+//! An oversized change is ignored on the link that brought it, and delays no other link or document.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,8 +10,8 @@ use peat_gateway_mesh::frame::{Frame, FrameKind};
 use tokio::sync::Semaphore;
 
 use super::bench::{Bench, LINK, app, everything, key, written};
-use crate::mesh::connection::Arrival;
 use crate::mesh::formation::observe;
+use crate::mesh::link::connection::Arrival;
 use crate::mesh::sighting::Sighting;
 
 /// A document whose second change has more patches than the journal takes: each names a long key.
@@ -39,7 +39,7 @@ async fn changes_with_endless_patches_are_left_alone_and_the_document_s_other_no
     bench.push("docs:a", &after);
     assert!(!bench.observation.has_items(), "the link is left alone for a while");
 
-    // Another node has only what fits, and adds something.
+    // Another node lacks the oversized change, and adds a small change.
     bench.observation.connect(2);
     let mut other = before.with_actor(ActorId::random());
     other.transact::<_, _, automerge::AutomergeError>(|tx| tx.put(ROOT, "n", 1)).unwrap();

@@ -1,6 +1,6 @@
 //! The running observer against patient nodes, over QUIC on loopback.
 
-use std::net::UdpSocket;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use peat_gateway_mesh::endpoint::PeerAddress;
@@ -41,7 +41,7 @@ async fn five_hundred_documents_updates_and_deletions_arrive_and_a_failover_repe
     observer.holds(&node_a, "after it was offline").await;
     observer.stop().await;
 
-    // Another leader: all that is committed stays, what is new arrives, nothing is journalled twice.
+    // Under a new leader, committed events stay, new changes arrive, and nothing is journalled twice.
     let events = journal.stored.lock().unwrap().events.len();
     put(&node_a, "docs:after-failover".into(), 1);
     let observer = Observer::start(journal.clone(), vec![static_peer("node-a", &node_a)]);
@@ -106,7 +106,7 @@ async fn an_unknown_outcome_closes_the_links_and_everything_arrives_afterwards()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_formation_is_found_at_its_port_whenever_it_begins_again() {
-    let bind = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
     let observer = Observer::start_at(bind, FakeJournal::new(), Vec::new());
     let id = identity::endpoint_id(&SECRET, "gateway");
     let gateway = PeerAddress { id, sockets: vec![bind] };

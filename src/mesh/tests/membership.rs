@@ -36,7 +36,7 @@ async fn a_revoked_node_is_out_within_a_second_and_the_others_are_told() {
     put(&lost, "docs:late".into(), 2);
     observer.stop().await;
 
-    // The next leader doesn't let it in either, and tells whoever comes.
+    // The next leader also refuses the revoked node, and tells every node that connects.
     let other = node("other", |_| {}).await;
     put(&other, "docs:other".into(), 3);
     let peers = vec![static_peer("lost", &lost), static_peer("other", &other)];
@@ -45,8 +45,8 @@ async fn a_revoked_node_is_out_within_a_second_and_the_others_are_told() {
     let told = format!("revocations:{}", hex::encode(key.0));
     wait("the news of the revocation", || other.documents().contains_key(&told)).await;
     assert_eq!(other.documents()[&told].json["reason"], "lost");
+    wait("the refusal of the revoked node", || observer.metrics.nodes_refused.get() == 1).await;
     assert!(!observer.documents().contains_key("docs:late"));
-    assert_eq!(observer.metrics.nodes_refused.get(), 1);
     observer.stop().await;
     lost.stop().await;
     other.stop().await;

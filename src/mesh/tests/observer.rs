@@ -20,23 +20,23 @@ use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
 use super::fake_journal::{FakeJournal, SECRET};
-use crate::api::Notices;
 use crate::keys::{Kek, Keyring};
+use crate::mesh::document::replica::materialize;
 use crate::mesh::journal::Journal;
+use crate::mesh::journal::proposer::Proposer;
+use crate::mesh::link::peers::Peers;
+use crate::mesh::link::ports::Ports;
+use crate::mesh::link::troubles::Troubles;
 use crate::mesh::metrics::Metrics;
 use crate::mesh::organization::Organization;
-use crate::mesh::peers::Peers;
-use crate::mesh::ports::Ports;
-use crate::mesh::proposer::Proposer;
-use crate::mesh::replica::materialize;
-use crate::mesh::troubles::Troubles;
+use crate::notices::Notices;
 use crate::service::memory::Memory;
 use crate::service::mesh_address::MeshAddresses;
 use crate::service::{Service, Settings};
 
 /// How long anything may take on a busy machine.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
-/// The formation.
+/// The id of the formation that the tests observe.
 pub(super) const APP: &str = "alpha";
 
 /// A leader's observer of one formation.
@@ -49,7 +49,7 @@ pub(super) struct Observer {
     pub(super) formations: watch::Sender<Vec<Formation>>,
 }
 
-/// Nobody enrols here: how the gateway decides is tested with the service.
+/// Returns a service without formations. No device enrols in these tests.
 fn service(bind: SocketAddr) -> Service {
     let keyring = Keyring::local(Kek::from_bytes(&[9; 32]));
     let mesh = MeshAddresses { bind, advertise: Vec::new() };
@@ -87,6 +87,7 @@ impl Observer {
             documents: 0,
             enrollment: None,
             mesh_slot: Some(0),
+            changed: None,
         };
         let (formations, receiver) = watch::channel(vec![formation]);
         let metrics = Metrics::register(&Registry::new()).unwrap();
@@ -94,11 +95,14 @@ impl Observer {
         let shutdown = CancellationToken::new();
         let organization = Organization {
             proposer: Proposer { org: org(), journal: journal.clone(), metrics: metrics.clone() },
-            node_name: "gateway".into(),
-            peers: peers.clone(),
-            ports: Ports::default(),
-            troubles: Troubles::new(Notices::default(), metrics.nodes_refused.clone()),
-            service: service(bind),
+            observer: crate::mesh::Observer {
+                metrics: metrics.clone(),
+                node_name: "gateway".into(),
+                peers: peers.clone(),
+                ports: Ports::default(),
+                troubles: Troubles::new(Notices::default(), metrics.nodes_refused.clone()),
+                service: service(bind),
+            },
         };
         let task = tokio::spawn(organization.run(receiver, shutdown.clone()));
         Self { journal, metrics, peers, shutdown, task, formations }

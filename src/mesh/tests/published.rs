@@ -1,6 +1,6 @@
 //! The running observer against nodes with the habits of published ones, over QUIC on loopback.
 
-use std::net::UdpSocket;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use peat_gateway_mesh::dialect::Dialect;
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::fake_journal::{FakeJournal, Mode, SECRET};
 use super::observer::{Observer, PATIENCE, app, node, org, put, static_peer};
 
-/// More documents than a node may have streams open, and than answers once had room.
+/// More documents than a node may have streams open, and than a former queue of answers held.
 const BACKLOG: u64 = 3_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -23,7 +23,7 @@ fn peat_mesh(dialect: Dialect) -> Habits {
 
 fn put_all(node: &MeshNode, documents: u64) {
     for number in 0..documents {
-        // Every third is of a collection of which only the latest state counts.
+        // Every third document is in a latest-only collection.
         let collection = if number % 3 == 0 { "platforms" } else { "docs" };
         put(node, format!("{collection}:{number}"), number);
     }
@@ -57,7 +57,7 @@ async fn backlog_larger_than_all_queues_arrives_and_its_progress_is_shown() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn device_that_dials_keeps_its_link_whoever_leads() {
-    let bind = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
     let journal = FakeJournal::new();
     let first = Observer::start_at(bind, journal.clone(), Vec::new());
     let gateway =
@@ -118,11 +118,11 @@ async fn nodes_that_authenticate_otherwise_are_joined_if_they_are_named() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whoever_waits_for_an_answer_to_its_challenge_gets_none_unless_an_operator_named_it() {
-    let bind = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
     let observer = Observer::start_at(bind, FakeJournal::new(), Vec::new());
     let gateway =
         PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };
-    // It calls, says nothing, and would accept a call.
+    // The node calls, says nothing, and would accept a call.
     let adapt = |config: &mut NodeConfig| {
         config.habits = peat_mesh(Dialect::Unversioned);
         config.peers = vec![gateway];
@@ -180,7 +180,7 @@ async fn mesh_where_nothing_happens_costs_its_nodes_next_to_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_that_offers_everything_again_and_again_doesn_t_give_the_gateway_up() {
-    // More patient than it is by itself, for busy machines.
+    // The node tolerates more failures than by default, because the machine may be busy.
     let habits = PeatMesh { pushes: true, failures_max: 30, ..PeatMesh::default() };
     let node = node("node-a", |config| config.habits = Habits::PeatMesh(habits)).await;
     put_all(&node, 150);

@@ -8,7 +8,7 @@ use peat_gateway_state::command::EventBody;
 use peat_gateway_state::record::EventKind;
 
 use super::bench::{Bench, LINK, app, key, written};
-use crate::mesh::peers::unix_ms;
+use crate::clock::unix_ms;
 use crate::mesh::sighting::Sighting;
 
 const KEY: &str = "platforms:unit-1";
@@ -65,7 +65,7 @@ async fn document_that_is_known_by_its_heads_is_not_loaded_whoever_leads() {
     show(&mut bench, document.save());
     journal(&mut bench).await;
     for payload in [document.save(), old.clone()] {
-        // The heads tell: what follows them is never read.
+        // The heads identify the document, so the damaged bytes after them are never read.
         let mut torn = payload.clone();
         let end = torn.len() - 20;
         torn[end..].fill(0);
@@ -102,7 +102,7 @@ async fn deleted_document_that_a_node_still_has_is_there_again() {
     deleted_at(&bench, unix_ms());
     show(&mut bench, document.save());
     assert!(!bench.observation.has_items());
-    // It has had the time.
+    // The node has had time to hear of the deletion.
     deleted_at(&bench, unix_ms() - 60_000);
     show(&mut bench, document.save());
     journal(&mut bench).await;
@@ -110,7 +110,7 @@ async fn deleted_document_that_a_node_still_has_is_there_again() {
     let is_deleted =
         |bench: &Bench| bench.journal.stored.lock().unwrap().documents[&(app(), key(KEY))].deleted;
     assert!(!is_deleted(&bench));
-    // Nodes repeat what they have and what they have deleted, for ever.
+    // Nodes resend their documents and tombstones for ever.
     let events = bench.journal.stored.lock().unwrap().events.len();
     show(&mut bench, document.save());
     bench.observation.take(LINK, tombstone, Instant::now()).unwrap();

@@ -13,11 +13,12 @@ use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use prometheus::Registry;
 
 use super::fake_journal::FakeJournal;
-use crate::mesh::chunks;
+use crate::mesh::answer::Answer;
+use crate::mesh::document::chunks;
+use crate::mesh::document::replica::materialize;
 use crate::mesh::journal::Journal;
 use crate::mesh::metrics::Metrics;
-use crate::mesh::observation::{Answer, Observation};
-use crate::mesh::replica::materialize;
+use crate::mesh::observation::Observation;
 use crate::mesh::sighting::Sighting;
 
 const SEEDS: u64 = 300;
@@ -54,7 +55,7 @@ struct Node {
     link: u64,
     /// Changes sent since the last failover.
     sent: Vec<ChangeHash>,
-    /// Changes that it had once.
+    /// Changes that the node once had and then lost.
     lost: BTreeSet<ChangeHash>,
 }
 
@@ -146,7 +147,7 @@ impl World {
         self.speak(to);
     }
 
-    /// Lets a node send what it has to say, now.
+    /// Sends a node's next sync message, if there is one.
     fn speak(&mut self, node: usize) {
         let state = &mut self.nodes[node];
         let Some(message) = state.document.generate_sync_message(&mut state.state) else { return };
@@ -166,7 +167,7 @@ impl World {
         self.speak(node);
     }
 
-    /// Another node leads: only what is committed is left.
+    /// Simulates a new leader, which knows only the committed changes.
     fn failover(&mut self) {
         self.observation =
             Observation::new(org(), self.app.clone(), self.journal.clone(), self.metrics.clone());
@@ -187,6 +188,7 @@ impl World {
                     app_id: item.app,
                     document: item.document,
                     events: item.events.into_iter().map(SequencedEvent::Inline).collect(),
+                    sender: None,
                 }],
                 rows: RowForm::Shared,
             };
@@ -244,7 +246,7 @@ impl World {
         }
     }
 
-    /// No relaying: nothing in an answer that the node didn't have.
+    /// Checks that an answer relays nothing: it names only changes that the node had.
     fn check_answer(&self, node: usize, message: &Message) {
         assert!(message.changes.is_empty(), "an answer carried changes");
         assert!(message.flags.is_none(), "an answer carried flags");
@@ -258,7 +260,7 @@ impl World {
         }
     }
 
-    /// No promise before its commit.
+    /// Checks that an answer acknowledges only committed changes.
     fn check_committed(&self, message: &Message) {
         let committed = self.journal.hashes(&self.app, &self.document);
         let last_sync = message.have.iter().flat_map(|have| &have.last_sync);
@@ -332,7 +334,7 @@ fn lost_messages_without_a_reconnect_are_asked_for_again_and_end_in_silence() {
         let mut world = World::new(seed, &[Kind::Stock]);
         world.edit(0);
         world.run_to_quiet();
-        // What the node believes to have sent is lost, and then it goes on.
+        // The node's message is lost unnoticed, and the node makes another change.
         world.edit(0);
         world.to_gateway.clear();
         world.edit(0);
@@ -378,7 +380,7 @@ fn a_node_in_sync_is_confirmed_once_and_then_left_alone() {
     world.run_to_quiet();
     let before = world.delivered;
     assert!(before <= 4, "heads, request, change, confirmation; not {before}");
-    // It begins with a fresh state, at once and later.
+    // The node begins with a fresh state, at once and later.
     for (wait, delivered) in [(Duration::ZERO, 1), (Duration::from_secs(5), 2)] {
         world.now += wait;
         world.nodes[0].state = State::new();

@@ -1,85 +1,77 @@
-//! A device asks to become a node of a mesh.
+//! Decides a device's request to join a mesh.
 
+use peat_gateway_identity::Polled;
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::command::{Entitlement, IssueCertificate, RequestEnrollment};
-use peat_gateway_state::ids::{MeshNodeId, PublicKey};
+use peat_gateway_state::ids::{MeshNodeId, PublicKey, ScopedId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{
     Certificate, EnrollmentPolicy, EnrollmentRequest, EnrollmentToken, Formation, FormationStatus,
-    Tier,
+    Grantee, Tier,
 };
 use peat_gateway_state::{Actor, Command, EntryPosition, Envelope, Outcome, apply, codec, query};
-use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
 use super::attempts::Asker;
-use super::authority::{Mesh, Sealed, Wanted, now_ms};
+use super::authority::{Mesh, Sealed, Wanted};
 use super::proof::{Claim, Proof, Purpose};
-use super::{Place, check_new_name, node_id, tokens};
+use super::tokens::{token_refused, usable_token};
+use super::{Applicant, Evidence, Place, check_new_name, node_id, vouching};
+use crate::clock::unix_ms;
 use crate::service::{Error, Kind, Reply, Service, Snapshot, unexpected};
 
-/// The tier of whom neither a token nor an operator gives another.
+/// A device's tier unless a token or an operator sets another.
 pub(super) const OPEN_TIER: Tier = Tier::Tactical;
-/// The permissions of who is admitted without a token or an operator's word: none.
+/// The permissions of a device that is admitted without a token or an operator's word: none.
 const OPEN_PERMISSIONS: u8 = 0;
-
-/// A device that asks, having proved that it holds the key.
-pub struct Applicant {
-    /// The organisation's id.
-    pub org: String,
-    /// The formation's id.
-    pub app: String,
-    /// The key that is to be certified.
-    pub key: PublicKey,
-    /// The node id that it wants.
-    pub node_id: String,
-    /// The tier that it wants: shown to the operator, where one decides.
-    pub tier: Option<Tier>,
-    /// What it shows, where it shows something.
-    pub token: Option<Zeroizing<String>>,
-    /// Its address without port.
-    pub source: String,
-    /// The request's id, for logs and the audit log.
-    pub request_id: String,
-}
 
 impl<'a> From<&'a Applicant> for Asker<'a> {
     fn from(applicant: &'a Applicant) -> Self {
-        let Applicant { org, app, key, node_id, token, source, .. } = applicant;
-        Self { source, org, app, node_id, key: *key, token: token.as_deref().map(String::as_str) }
+        let Applicant { org, app, key, node_id, source, .. } = applicant;
+        Self { source, org, app, node_id, key: *key, applicant: Some(applicant) }
     }
 }
 
-/// What became of it.
+/// The result of an enrolment that wasn't refused.
 pub enum Admission {
-    /// It is enrolled.
+    /// The device has its certificate.
     Enrolled(Box<Enrolled>),
-    /// An operator has to decide; ask again later with the same key. Denied, where `denied` says why.
+    /// The request waits for an operator, or was denied if `denied` is set. A waiting device asks
+    /// again with the same key.
     Waiting(Box<EnrollmentRequest>),
+    /// Nobody has approved the device's code at the provider yet.
+    Unapproved {
+        /// Whether the provider wants five more seconds between requests.
+        slow_down: bool,
+    },
 }
 
-/// What a new node of a mesh gets. Secret where it has the formation secret: no `Debug`.
+/// A new mesh node's certificate and the details of its mesh. May hold the formation secret, so
+/// there is no `Debug`.
 pub struct Enrolled {
-    /// Its certificate.
+    /// The certificate for the device's key.
     pub certificate: Certificate,
-    /// The mesh.
+    /// The id of the mesh that the device was admitted to.
     pub mesh_id: String,
-    /// Who signs the mesh's certificates.
+    /// The public key that signs the mesh's certificates.
     pub authority: PublicKey,
-    /// Admits it to the mesh, where the formation gives it this way.
+    /// The secret for the mesh's handshake, where the formation shares it with enrolled devices.
     pub formation_secret: Option<Zeroizing<[u8; 32]>>,
-    /// When to renew, Unix ms; `None` where it never expires.
+    /// When to renew, Unix ms; `None` where the certificate never expires.
     pub renew_after: Option<u64>,
 }
 
-/// What is to be done about an applicant.
+/// The next step for an applicant, as decided from one view of the state.
 enum Plan {
-    /// It is enrolled already: its answer was lost, or an operator approved it.
+    /// The device is enrolled already: its answer was lost, or an operator approved it.
     Answer(Box<Certificate>),
-    /// The same, and most of its certificate's time is over. The mesh's own protocol has no other way to renew.
+    /// The device is enrolled, and most of its certificate's time is over. The mesh's own protocol
+    /// has no other way to renew.
     Renew(Box<Certificate>),
     Issue(Box<Wanted>, Entitlement),
-    /// It is to be noted that it waits for an operator.
+    /// The identity provider checks the evidence, and the admission rules decide.
+    AskProvider(Evidence),
+    /// Propose this command, which notes that the device waits for an operator.
     Request(Box<Envelope>),
     Wait(Box<EnrollmentRequest>),
 }
@@ -99,8 +91,8 @@ impl Service {
         self.bounded(Asker::from(&applicant), self.admit(&applicant, Some(claim))).await
     }
 
-    /// Enrols a device, notes its request, or answers again what was decided. Where two thirds of its certificate's time
-    /// are over, it gets another one, which uses up nothing.
+    /// Enrols a device, records its request, or repeats an earlier decision. A certificate that is
+    /// past two thirds of its validity is renewed, which uses up nothing.
     ///
     /// # Errors
     /// `not_found`, `invalid_node_id`, `formation_suspended`, `node_id_taken`, `key_taken`, `key_revoked`;
@@ -110,8 +102,8 @@ impl Service {
         self.bounded(Asker::from(&applicant), self.admit(&applicant, None)).await
     }
 
-    /// Proposes a device's command. What `apply` refuses stands in the log and in the audit log for ever, so where the
-    /// source was refused a short while ago, only what would be done is proposed.
+    /// Proposes a device's command. Refusals by `apply` stay in the audit log for ever, so a
+    /// recently refused source's command is proposed only if it is expected to succeed.
     pub(super) async fn propose_for_device(
         &self,
         envelope: &Envelope,
@@ -123,7 +115,7 @@ impl Service {
         self.propose_envelope(envelope).await
     }
 
-    /// Nobody whose claim isn't true learns anything, or has anything signed.
+    /// Decides an enrolment. `claim` is checked before any state is revealed or anything is signed.
     async fn admit(
         &self,
         applicant: &Applicant,
@@ -131,20 +123,23 @@ impl Service {
     ) -> Result<Reply<Admission>, Error> {
         let place = Place::parse(&applicant.org, &applicant.app)?;
         let node = node_id(&applicant.node_id)?;
-        // What this node has applied is enough to propose on: `apply` decides. But it may be behind, so nobody
-        // is refused, and nothing secret is shown, by less than the newest state.
-        let mut prepared = {
-            let snapshot = self.read_here().await?;
-            self.prepare(&snapshot, &place, &node, applicant)
+        // The local state is enough for a proposal, because `apply` decides. This node may be
+        // behind, though, so refusing a device or showing a secret takes the newest state.
+        let local = if vouching::shows_foreign_proof(applicant) {
+            // Providers are always taken from the newest state, so a local plan would be thrown away.
+            None
+        } else {
+            self.prepare(&self.read_here().await?, &place, &node, applicant).ok()
         };
-        if !matches!(prepared, Ok((Plan::Issue(..), ..))) {
-            if let Some(claim) = claim.take() {
-                self.busy.run(move |_| claim.check(now_ms())).await?;
+        let (plan, formation, sealed, index) = match local {
+            Some(prepared @ (Plan::Issue(..), ..)) => prepared,
+            _ => {
+                if let Some(claim) = claim.take() {
+                    self.busy.run(move |_| claim.check(unix_ms())).await?;
+                }
+                self.prepare(&self.read_newest(0).await?, &place, &node, applicant)?
             }
-            let snapshot = self.read_newest(0).await?;
-            prepared = self.prepare(&snapshot, &place, &node, applicant);
-        }
-        let (plan, formation, sealed, index) = prepared?;
+        };
         match plan {
             Plan::Answer(certificate) => {
                 let (mesh, _) = self.sign(sealed, None, None).await?;
@@ -159,32 +154,73 @@ impl Service {
             Plan::Wait(request) => Ok(Reply { value: Admission::Waiting(request), index }),
             Plan::Request(envelope) => self.request(&envelope).await,
             Plan::Issue(wanted, entitlement) => {
-                let principal = match &entitlement {
-                    Entitlement::Token { token_id, .. } => format!("token/{token_id}"),
-                    _ => "anonymous".to_owned(),
-                };
-                let (mesh, signed) = self.sign(sealed, Some(*wanted), claim).await?;
-                let command = Command::IssueCertificate(IssueCertificate {
-                    org_id: place.org.clone(),
-                    app_id: place.app.clone(),
-                    certificate: signed.ok_or_else(|| Error::internal("nothing was signed"))?,
-                    entitlement,
-                });
-                let envelope = Envelope::new(actor(applicant, principal), command);
-                let reply = self.propose_for_device(&envelope).await.map_err(as_device_sees_it)?;
-                let formation = match formation.enrollment_settings().shares_secret {
-                    // Somebody may have ended that, and this node not have heard of it.
-                    true => place.formation(&self.read_since(reply.index).await?)?,
-                    false => formation,
-                };
-                match reply.value {
-                    Outcome::Certificate(certificate) => {
-                        let value = enrolled(*certificate, mesh, &formation);
-                        Ok(Reply { value, index: reply.index })
-                    }
-                    other => Err(unexpected(&other)),
-                }
+                self.issue_to(applicant, (&place, formation, sealed), *wanted, entitlement, claim)
+                    .await
             }
+            Plan::AskProvider(evidence) => {
+                let unapproved =
+                    |slow_down| Ok(Reply { value: Admission::Unapproved { slow_down }, index });
+                let vouched =
+                    match Box::pin(self.vouched(&place, applicant, evidence, index)).await? {
+                        Polled::Done(vouched) => vouched,
+                        Polled::Pending => return unapproved(false),
+                        Polled::SlowDown => return unapproved(true),
+                    };
+                let (allowance, entitlement) = self.judge(&place, &formation, vouched).await?;
+                let usual_ms = formation.enrollment_settings().certificate_validity_ms;
+                let wanted = Wanted {
+                    subject: applicant.key,
+                    node_id: node,
+                    tier: allowance.tier,
+                    permissions: allowance.permissions,
+                    validity_ms: allowance.certificate_validity_ms.unwrap_or(usual_ms),
+                };
+                self.issue_to(applicant, (&place, formation, sealed), wanted, entitlement, claim)
+                    .await
+            }
+        }
+    }
+
+    /// Signs a certificate and proposes it. A `claim` that isn't checked yet is checked before signing.
+    async fn issue_to(
+        &self,
+        applicant: &Applicant,
+        (place, formation, sealed): (&Place, Formation, Sealed),
+        wanted: Wanted,
+        entitlement: Entitlement,
+        claim: Option<Claim>,
+    ) -> Result<Reply<Admission>, Error> {
+        let actor = match &entitlement {
+            Entitlement::Token { token_id, .. } => actor(applicant, format!("token/{token_id}")),
+            Entitlement::Provider { voucher, .. } => {
+                let provider =
+                    ScopedId { org: Some(place.org.clone()), id: voucher.idp_id.clone() };
+                let person = Grantee::person(provider, &voucher.name).to_string();
+                Actor { method: Some(voucher.method.clone()), ..actor(applicant, person) }
+            }
+            _ => actor(applicant, "anonymous".to_owned()),
+        };
+        let (mesh, signed) = self.sign(sealed, Some(wanted), claim).await?;
+        let command = Command::IssueCertificate(IssueCertificate {
+            org_id: place.org.clone(),
+            app_id: place.app.clone(),
+            certificate: signed.ok_or_else(|| Error::internal("nothing was signed"))?,
+            entitlement,
+        });
+        let envelope = Envelope::new(actor, command);
+        let reply = self.propose_for_device(&envelope).await.map_err(as_device_sees_it)?;
+        let formation = match formation.enrollment_settings().shares_secret {
+            // An operator may have stopped the sharing of the secret since this node's earlier
+            // view.
+            true => place.formation(&self.read_since(reply.index).await?)?,
+            false => formation,
+        };
+        match reply.value {
+            Outcome::Certificate(certificate) => {
+                let value = enrolled(*certificate, mesh, &formation);
+                Ok(Reply { value, index: reply.index })
+            }
+            other => Err(unexpected(&other)),
         }
     }
 
@@ -212,7 +248,7 @@ impl Service {
             Outcome::EnrollmentRequest(request) => {
                 Ok(Reply { value: Admission::Waiting(request), index: reply.index })
             }
-            // It was approved in this moment: the device learns it when it asks again.
+            // The request was approved just now; the device gets its certificate by asking again.
             Outcome::Certificate(_) => Err(Error::new(
                 Kind::Unavailable,
                 "approved_meanwhile",
@@ -226,10 +262,11 @@ impl Service {
 /// Returns what `apply` would decide in this view, without anything being written.
 ///
 /// # Errors
-/// What it would refuse. That stands in no log, so whoever counts refusals counts it.
+/// The refusal that `apply` would give. No audit entry is written for it, so the caller must count
+/// the refusal.
 fn foresee(snapshot: &Snapshot, envelope: &Envelope) -> Result<Outcome, Error> {
     // A client's command doesn't look at the term.
-    let position = EntryPosition { index: snapshot.index() + 1, term: 0, time_ms: now_ms() };
+    let position = EntryPosition { index: snapshot.index() + 1, term: 0, time_ms: unix_ms() };
     let mut rows = Overlay::new(snapshot.reader());
     let applied = apply(&mut rows, &position, &codec::encode(envelope)).map_err(Error::internal)?;
     match applied.outcome {
@@ -249,7 +286,7 @@ fn plan(
     let Place { org, app } = place;
     let (reader, key) = (snapshot.reader(), &applicant.key);
     // The cluster's clock stands still while nothing is written.
-    let now = query::clock(reader)?.now.max(now_ms());
+    let now = query::clock(reader)?.now.max(unix_ms());
     let own = query::certificate(reader, org, app, node)?.filter(|own| own.subject == *key);
     if let Some(own) = own.filter(|own| own.is_valid_at(now)) {
         let is_due = own.is_due_at(now);
@@ -261,6 +298,9 @@ fn plan(
         return Err(Error::new(Kind::Forbidden, code::KEY_REVOKED, detail));
     }
     check_new_name(node)?;
+    if let Some(evidence) = vouching::evidence(snapshot, place, formation, applicant)? {
+        return Ok(Plan::AskProvider(evidence));
+    }
     let wanted = |tier, permissions, validity_ms| {
         let (subject, node_id) = (*key, node.clone());
         Box::new(Wanted { subject, node_id, tier, permissions, validity_ms })
@@ -277,7 +317,7 @@ fn plan(
             });
             let envelope = Envelope::new(actor(applicant, "anonymous".to_owned()), command);
             Ok(match foresee(snapshot, &envelope)? {
-                // It waits already, or was denied. However often it asks, nothing is written.
+                // The device already waits or was denied, and asking again writes nothing.
                 Outcome::EnrollmentRequest(request) if request.revision <= snapshot.index() => {
                     Plan::Wait(request)
                 }
@@ -302,30 +342,8 @@ fn plan(
     }
 }
 
-/// Finds the token that was shown. Which of the reasons against it holds isn't said.
-pub(super) fn usable_token(
-    snapshot: &Snapshot,
-    place: &Place,
-    shown: &str,
-    now: u64,
-) -> Result<EnrollmentToken, Error> {
-    let token = match tokens::Shown::parse(shown) {
-        Some(shown) => query::token(snapshot.reader(), &place.org, &shown.token_id)?
-            .filter(|token| token.secret_hash.0.ct_eq(&shown.secret_hash.0).into()),
-        None => None,
-    };
-    token
-        .filter(|token| token.app_id == place.app && token.is_usable_at(now))
-        .ok_or_else(token_refused)
-}
-
-fn token_refused() -> Error {
-    let detail =
-        "the enrollment token is unknown, revoked, used up or out of time; ask for a new one";
-    Error::new(Kind::Unauthenticated, code::TOKEN_REFUSED, detail)
-}
-
-/// A token that was used up since it was looked at is refused like one that was used up before.
+/// Gives a token that `apply` refused the same error as a token that was refused before the
+/// proposal.
 fn as_device_sees_it(error: Error) -> Error {
     if error.code == code::TOKEN_REFUSED {
         Error { audited: error.audited, ..token_refused() }
@@ -336,7 +354,7 @@ fn as_device_sees_it(error: Error) -> Error {
 
 fn actor(applicant: &Applicant, principal: String) -> Actor {
     let Applicant { source, request_id, .. } = applicant;
-    Actor { principal, source: source.clone(), request_id: request_id.clone() }
+    Actor { principal, source: source.clone(), request_id: request_id.clone(), method: None }
 }
 
 fn enrolled(certificate: Certificate, mesh: Mesh, formation: &Formation) -> Admission {

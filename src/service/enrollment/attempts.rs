@@ -1,4 +1,5 @@
-//! How often somebody may be refused: who guesses tokens, or floods a formation, is soon not listened to.
+//! Limits on refused enrolments: a source that guesses tokens or floods a formation is soon turned
+//! away unheard.
 //!
 //! Many devices share one address behind a router, and one of them must not shut the others out. So a device is heard
 //! whatever was refused before if it shows a token that is good, or asks with a key that has a certificate.
@@ -11,9 +12,9 @@ use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::query;
 use peat_gateway_state::record::source_network;
 
-use super::Place;
-use super::admission::usable_token;
-use super::authority::now_ms;
+use super::tokens::usable_token;
+use super::{Applicant, Place};
+use crate::clock::unix_ms;
 use crate::service::{Error, Kind, Service};
 
 /// The time over which refusals are counted.
@@ -24,7 +25,7 @@ const PER_SOURCE_MAX: u32 = 30;
 const PER_ORGANIZATION_MAX: u32 = 3000;
 /// Most addresses and organisations that are counted at once; further ones share one count.
 const COUNTED_MAX: usize = 16_384;
-/// Who found no place of their own.
+/// The key shared by all sources that found no room in the table.
 const OTHERS: &str = "";
 
 /// Refusals on this node within the present window.
@@ -60,7 +61,7 @@ impl Window {
 }
 
 impl Attempts {
-    /// Refuses who was refused too often in this window.
+    /// Refuses a source that was refused too often in this window.
     ///
     /// # Errors
     /// `too_many_attempts`, with nothing said about what was asked.
@@ -100,26 +101,28 @@ impl Attempts {
     }
 }
 
-/// A device that asks, as far as it decides whether it is heard.
+/// The facts about a device that decide whether its request is heard.
 pub(super) struct Asker<'a> {
-    /// Its address without port.
+    /// The device's address without port, by which refusals are counted.
     pub(super) source: &'a str,
     pub(super) org: &'a str,
     pub(super) app: &'a str,
-    /// The node id that it has or wants.
+    /// The node id that the device has or wants.
     pub(super) node_id: &'a str,
     pub(super) key: PublicKey,
-    pub(super) token: Option<&'a str>,
+    /// The whole request, unless it is a renewal.
+    pub(super) applicant: Option<&'a Applicant>,
 }
 
 impl Service {
-    /// Counts a device that was refused before its request came here: who sends what can't be read, or isn't signed, is
-    /// soon not heard, as who guesses tokens.
+    /// Counts a device whose request was refused before reaching the service. Unreadable and
+    /// unsigned requests count like wrong tokens.
     pub fn device_refused(&self, source: &str, org: &str) {
         self.attempts.refused(source, org);
     }
 
-    /// Bounds how often somebody may be refused.
+    /// Runs a device's request under the limits on refusals, and counts the request if it is
+    /// refused.
     pub(super) async fn bounded<T>(
         &self,
         asker: Asker<'_>,
@@ -132,7 +135,7 @@ impl Service {
             return Err(too_many);
         }
         let done = work.await;
-        // What is the gateway's own trouble, such as too much at once, isn't held against who asks.
+        // The gateway's own failures, such as overload, don't count against the device.
         let refused = |error: &Error| {
             !matches!(error.kind, Kind::UnknownOutcome | Kind::Internal)
                 && error.retry_after_seconds().is_none()
@@ -143,13 +146,19 @@ impl Service {
         done
     }
 
-    /// Whether a device shows a token that is good, or a key that has a certificate, as far as this node has heard. That it
-    /// holds the key is checked later.
+    /// Whether a device shows a valid token or a certified key, by this node's state. Possession of
+    /// the key is checked later.
     async fn is_known(&self, asker: &Asker<'_>) -> bool {
+        if let Some(applicant) = asker.applicant
+            && matches!(Box::pin(self.shows_signed_proof(applicant)).await, Ok(true))
+        {
+            return true;
+        }
         let Ok(place) = Place::parse(asker.org, asker.app) else { return false };
         let Ok(snapshot) = self.read_here().await else { return false };
-        let now = now_ms();
-        if asker.token.is_some_and(|shown| usable_token(&snapshot, &place, shown, now).is_ok()) {
+        let now = unix_ms();
+        let token = asker.applicant.and_then(|applicant| applicant.token.as_deref());
+        if token.is_some_and(|shown| usable_token(&snapshot, &place, shown, now).is_ok()) {
             return true;
         }
         let node = MeshNodeId::from_trusted(asker.node_id);

@@ -1,7 +1,5 @@
-//! Signing with a formation's root of trust, which is opened for that moment only: for one signature, or for as long as
-//! others of the same formation wait.
-
-use std::time::{SystemTime, UNIX_EPOCH};
+//! Signs certificates with a formation's root of trust, which stays unsealed only while signatures
+//! of that formation are queued.
 
 use peat_gateway_mesh::certificate::Permissions;
 use peat_gateway_mesh::genesis::Genesis;
@@ -13,29 +11,30 @@ use zeroize::Zeroizing;
 
 use super::proof::Claim;
 use super::{Place, tier_on_wire};
+use crate::clock::unix_ms;
 use crate::keys::{Binding, SecretKind};
 use crate::service::{Error, Service, Snapshot, binding, seal_domain};
 
-/// A certificate is valid from so long before it is issued, ms: clocks of devices are slow at times.
-const BACKDATED_MS: u64 = 60_000;
+/// Certificates are backdated by this many ms, because a device's clock may be slow.
+pub(super) const BACKDATED_MS: u64 = 60_000;
 
-/// What a certificate is to say.
+/// The contents of a certificate that is to be signed.
 #[derive(Clone, Debug)]
 pub(super) struct Wanted {
     pub(super) subject: PublicKey,
     pub(super) node_id: MeshNodeId,
     pub(super) tier: Tier,
     pub(super) permissions: u8,
-    /// 0 is for ever.
+    /// How long the certificate is valid; 0 is for ever.
     pub(super) validity_ms: u64,
 }
 
-/// What members of a mesh are told of it.
+/// The details of a mesh that an enrolled device gets.
 #[derive(Clone)]
 pub(super) struct Mesh {
     pub(super) mesh_id: String,
     pub(super) authority: PublicKey,
-    /// Admits to the mesh. Secret.
+    /// The secret that admits a node to the mesh.
     pub(super) formation_secret: Zeroizing<[u8; 32]>,
 }
 
@@ -43,7 +42,7 @@ pub(super) struct Mesh {
 #[derive(Default)]
 pub(in crate::service) struct Opened(Option<(Sealed, Genesis, Mesh)>);
 
-/// A formation's sealed genesis with what it is bound to, taken from one view.
+/// A formation's sealed genesis and the values of its binding, taken from one view.
 #[derive(PartialEq, Eq)]
 pub(super) struct Sealed {
     place: Place,
@@ -71,23 +70,24 @@ impl Sealed {
 }
 
 impl Service {
-    /// Opens a genesis and signs what is wanted, if the claim of who asks is true. What is opened is kept no longer than
-    /// others wait for a signature.
+    /// Checks the caller's claim, opens a genesis and signs the wanted certificate. The genesis
+    /// stays open only while further signatures are queued.
     ///
     /// # Errors
-    /// Those of [`Claim::check`]; `key_provider_unavailable`: nothing is used up. `invalid_node_id`.
+    /// The errors of [`Claim::check`]; `key_provider_unavailable`: nothing is used up.
+    /// `invalid_node_id`.
     pub(super) async fn sign(
         &self,
         sealed: Sealed,
         wanted: Option<Wanted>,
         claim: Option<Claim>,
     ) -> Result<(Mesh, Option<SignedCertificate>), Error> {
-        // A provider that takes long, or doesn't answer, holds up nobody else's signature.
+        // Fetch the data key first, so that a slow key provider doesn't block a signing thread.
         self.keyring.keep_warm(&sealed.binding(), &sealed.genesis.envelope).await?;
         let keyring = self.keyring.clone();
         let runtime = tokio::runtime::Handle::current();
         let signing = self.busy.run(move |desk| {
-            claim.map_or(Ok(()), |claim| claim.check(now_ms()))?;
+            claim.map_or(Ok(()), |claim| claim.check(unix_ms()))?;
             if desk.0.as_ref().is_none_or(|(of, ..)| *of != sealed) {
                 let (binding, mesh_id) = (sealed.binding(), &sealed.mesh_id);
                 let opening = keyring.open_genesis(&binding, &sealed.genesis.envelope, mesh_id);
@@ -109,7 +109,7 @@ impl Service {
 
 fn sign(genesis: &Genesis, wanted: Wanted) -> Result<SignedCertificate, Error> {
     let Wanted { subject, node_id, tier, permissions, validity_ms } = wanted;
-    let now = now_ms();
+    let now = unix_ms();
     let expires_at = if validity_ms == 0 { 0 } else { now.saturating_add(validity_ms) };
     let issued_at = now.saturating_sub(BACKDATED_MS);
     let certificate = genesis
@@ -132,10 +132,4 @@ fn sign(genesis: &Genesis, wanted: Wanted) -> Result<SignedCertificate, Error> {
         issuer: PublicKey(certificate.issuer_key()),
         encoded: certificate.encode(),
     })
-}
-
-/// This node's clock, Unix ms. `apply` refuses a certificate whose node is ahead of the cluster.
-pub(in crate::service) fn now_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
 }

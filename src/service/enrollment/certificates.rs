@@ -10,59 +10,61 @@ use peat_gateway_state::record::{Certificate, Formation, Revocation, Tier};
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, query};
 
 use super::attempts::Asker;
-use super::authority::{Mesh, Sealed, Wanted, now_ms};
+use super::authority::{Mesh, Sealed, Wanted};
 use super::proof::{Claim, Proof, Purpose};
-use super::{Place, check_new_name, node_id, tier_from_wire};
-use crate::service::access::{Operation, authorize};
+use super::{Place, check_new_name, node_id, tier_from_wire, validity};
+use crate::clock::unix_ms;
+use crate::service::access::{Operation, Resource, authorize};
 use crate::service::meant::check_validity;
 use crate::service::{Call, Error, Page, Reply, Service, unexpected};
 
-/// What an operator has certified.
+/// An operator's request to certify a key.
 #[derive(Clone, Debug)]
 pub struct NewCertificate {
-    /// The node id; another key's is refused.
+    /// The node id to certify, which must not belong to another key.
     pub node_id: String,
-    /// The key.
+    /// The public key to certify.
     pub key: PublicKey,
-    /// Its tier.
+    /// The tier that the certificate grants.
     pub tier: Tier,
-    /// Its permissions, as bits on the mesh's wire.
+    /// The permissions to certify, as bits on the mesh's wire.
     pub permissions: u8,
-    /// How long it is valid, ms; 0 is for ever, `None` as long as the formation's are.
+    /// How long the certificate is valid, ms; 0 is for ever, and `None` takes the formation's
+    /// setting.
     pub validity_ms: Option<u64>,
 }
 
-/// A holder's wish to have its certificate renewed.
+/// A device's request to renew its certificate.
 #[derive(Clone, Debug)]
 pub struct Renewal {
     /// The organisation's id.
     pub org: String,
     /// The formation's id.
     pub app: String,
-    /// The certificate that it has.
+    /// The certificate that the device has.
     pub certificate: Vec<u8>,
-    /// That it holds the certificate's key.
+    /// The device's proof of holding the certificate's key.
     pub proof: Proof,
-    /// Its address without port.
+    /// The device's address without port, by which refusals are counted.
     pub source: String,
     /// The request's id, for logs and the audit log.
     pub request_id: String,
 }
 
-/// Whose certificate is revoked, and what goes with it.
+/// The details of a revocation: its reason, its key, and whether the node is ejected.
 #[derive(Clone, Debug, Default)]
 pub struct Revoking {
-    /// For the record.
+    /// The operator's reason, which is kept with the revocation.
     pub reason: String,
-    /// Whether all that the key signed is revoked too, and what those signed.
+    /// Whether the certificates that the key signed are revoked too, transitively.
     pub eject: bool,
-    /// A key that has the node id, or had it; `None` is the one that has it.
+    /// A present or former key of the node id; `None` means the present key.
     pub key: Option<PublicKey>,
 }
 
 impl Service {
-    /// Returns a formation's certificates by node id, those after `after`; expired and revoked ones are among
-    /// them for 30 days.
+    /// Returns a formation's certificates by node id, starting behind `after`; expired and revoked
+    /// ones are among them for 30 days.
     ///
     /// # Errors
     /// `not_found` where there is no such formation.
@@ -91,11 +93,11 @@ impl Service {
         within_ms: u64,
         limit: usize,
     ) -> Result<Reply<Vec<Certificate>>, Error> {
-        authorize(call.principal, Operation::ReadCertificate)?;
+        authorize(&call.caller, Operation::ReadCertificate, Resource::Formation(org, app))?;
         let place = Place::parse(org, app)?;
         let snapshot = self.read(call).await?;
         place.formation(&snapshot)?;
-        let now = now_ms();
+        let now = unix_ms();
         let until = now.saturating_add(within_ms);
         let Place { org, app } = &place;
         let value = query::certificates_expiring(snapshot.reader(), org, app, now, until, limit)?;
@@ -113,7 +115,7 @@ impl Service {
         app: &str,
         node: &str,
     ) -> Result<Reply<Certificate>, Error> {
-        authorize(call.principal, Operation::ReadCertificate)?;
+        authorize(&call.caller, Operation::ReadCertificate, Resource::Formation(org, app))?;
         let place = Place::parse(org, app)?;
         let snapshot = self.read(call).await?;
         place.formation(&snapshot)?;
@@ -124,7 +126,7 @@ impl Service {
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Certifies a key on an operator's word, or certifies it anew.
+    /// Issues or reissues a key's certificate at an operator's request.
     ///
     /// # Errors
     /// `invalid_node_id`, `node_id_taken`, `key_taken`, `key_revoked`, `quota_exceeded`,
@@ -136,7 +138,7 @@ impl Service {
         app: &str,
         new: NewCertificate,
     ) -> Result<Reply<Certificate>, Error> {
-        authorize(call.principal, Operation::IssueCertificate)?;
+        authorize(&call.caller, Operation::IssueCertificate, Resource::Formation(org, app))?;
         let place = Place::parse(org, app)?;
         let node_id = node_id(&new.node_id)?;
         check_validity("/certificate_validity_ms", new.validity_ms)?;
@@ -163,7 +165,7 @@ impl Service {
     /// Registers a certificate that a mesh node with the permission to enrol has signed in the field.
     ///
     /// # Errors
-    /// `invalid_certificate`, `issuer_refused`, and those of [`Service::issue_certificate`].
+    /// `invalid_certificate`, `issuer_refused`, and the errors of [`Service::issue_certificate`].
     pub async fn register_certificate(
         &self,
         call: &Call,
@@ -171,7 +173,7 @@ impl Service {
         app: &str,
         encoded: Vec<u8>,
     ) -> Result<Reply<Certificate>, Error> {
-        authorize(call.principal, Operation::IssueCertificate)?;
+        authorize(&call.caller, Operation::IssueCertificate, Resource::Formation(org, app))?;
         let place = Place::parse(org, app)?;
         let found = read(&encoded)?;
         let claims = found.claims();
@@ -197,20 +199,20 @@ impl Service {
         certificate(self.propose(call, command).await?)
     }
 
-    /// Renews a certificate for who holds its key, once two thirds of its time are over. Who asks earlier, or again
-    /// because the answer was lost, gets the newest that there is, and nothing is written.
+    /// Renews a certificate for the holder of its key, once two thirds of its time are over. An
+    /// early or repeated request gets the newest existing certificate, and writes nothing.
     ///
     /// # Errors
     /// `invalid_certificate`, `proof_refused`, `proof_out_of_time`, `not_found`, `certificate_revoked`,
     /// `certificate_expired`, `too_many_attempts`, `key_provider_unavailable`.
     pub async fn renew_certificate(&self, renewal: Renewal) -> Result<Reply<Certificate>, Error> {
         let Renewal { org, app, certificate, source, .. } = &renewal;
-        // One that can't be read is nobody's; `renew` refuses it.
+        // An unreadable certificate names no key, and is refused by `renew`.
         let presented = MeshCertificate::decode(certificate).ok();
         let claims = presented.as_ref().map(MeshCertificate::claims);
         let key = PublicKey(claims.map_or([0; 32], |claims| claims.subject_key));
         let node_id = claims.map_or("", |claims| claims.node_id.as_str());
-        let asker = Asker { source, org, app, node_id, key, token: None };
+        let asker = Asker { source, org, app, node_id, key, applicant: None };
         self.bounded(asker, self.renew(&renewal)).await
     }
 
@@ -221,7 +223,7 @@ impl Service {
         let claims = presented.claims();
         let key = PublicKey(claims.subject_key);
         let claim = Claim::new(proof, Purpose::Renew, (org, app), &claims.node_id, key);
-        self.busy.run(move |_| claim.check(now_ms())).await?;
+        self.busy.run(move |_| claim.check(unix_ms())).await?;
         let node = node_id(&claims.node_id)?;
         let (formation, current, sealed, index) = {
             let snapshot = self.read_newest(0).await?;
@@ -232,7 +234,7 @@ impl Service {
             let sealed = Sealed::of(&place, &formation, &snapshot)?;
             (formation, current, sealed, snapshot.index())
         };
-        let now = now_ms();
+        let now = unix_ms();
         if current.is_valid_at(now) && !current.is_due_at(now) {
             return Ok(Reply { value: current, index });
         }
@@ -241,7 +243,8 @@ impl Service {
         Ok(renewed)
     }
 
-    /// Signs another certificate for the holder of one, who asks from an address with a request's id, and proposes it.
+    /// Signs and proposes the successor of `current`. The source and the request id are for the
+    /// audit log.
     pub(super) async fn renew_current(
         &self,
         place: Place,
@@ -250,13 +253,14 @@ impl Service {
         current: Certificate,
         (source, request_id): (&str, &str),
     ) -> Result<(Mesh, Reply<Certificate>), Error> {
+        let validity_ms = validity::of_renewal(&self.read_here().await?, formation, &current)?;
         let Certificate { subject, node_id, tier, permissions, serial, .. } = current;
         let actor = Actor {
             principal: format!("device/{node_id}"),
             source: source.to_owned(),
             request_id: request_id.to_owned(),
+            method: None,
         };
-        let validity_ms = formation.enrollment_settings().certificate_validity_ms;
         let wanted = Wanted { subject, node_id, tier, permissions, validity_ms };
         let (mesh, signed) = self.sign(sealed, Some(wanted), None).await?;
         let command = Command::RenewCertificate(RenewCertificate {
@@ -283,7 +287,7 @@ impl Service {
         node: &str,
         revoking: Revoking,
     ) -> Result<Reply<(Option<Certificate>, u32)>, Error> {
-        authorize(call.principal, Operation::RevokeCertificate)?;
+        authorize(&call.caller, Operation::RevokeCertificate, Resource::Formation(org, app))?;
         let Place { org: org_id, app: app_id } = Place::parse(org, app)?;
         let node_id = MeshNodeId::from_trusted(node);
         let Revoking { reason, eject, key: subject } = revoking;
@@ -298,7 +302,7 @@ impl Service {
         }
     }
 
-    /// Returns the revoked keys of a formation, those after `after`.
+    /// Returns the revoked keys of a formation, starting behind `after`.
     ///
     /// # Errors
     /// `not_found` where there is no such formation.
@@ -316,7 +320,7 @@ impl Service {
     }
 }
 
-/// Reads a certificate that somebody sent, and checks that its issuer signed it.
+/// Decodes a certificate from a request, and checks the issuer's signature.
 fn read(encoded: &[u8]) -> Result<MeshCertificate, Error> {
     let invalid = |detail: String| Error::field(code::INVALID_CERTIFICATE, "/certificate", detail);
     let certificate =

@@ -1,4 +1,4 @@
-//! Enrolment: how devices become nodes of a mesh, and what operators do about it.
+//! Enrolment: how devices become nodes of a mesh, and how operators control admission.
 //!
 //! ```text
 //!   device ── key, node id, proof, token? ──► admission ── may it? (view of this node) ──► sign ──► propose
@@ -7,26 +7,36 @@
 //!                                             request ◄── approve, deny ── operator          `apply` decides
 //! ```
 //!
-//! HTTP and the mesh's own protocol come here with the same [`Applicant`]. What is checked before the proposal
-//! keeps refusals out of the log; what only one place can decide, `apply` decides again.
+//! HTTP and the mesh's own protocol both pass an [`Applicant`]. Checks before the proposal keep
+//! refusals out of the log, and `apply` repeats the checks that concurrent requests could
+//! invalidate.
 //!
 //! * [`admission`]: a device asks. * [`requests`]: an operator approves or denies.
 //! * [`certificates`]: the inventory, renewal, revocation. * [`tokens`]: what a token is and how it is shown.
 //! * [`authority`]: signing with a formation's genesis. * [`proof`]: that a device has its key.
+//! * [`vouching`]: proofs of identity providers. * [`rules`], [`rulebook`]: what such a proof gets.
 //! * [`attempts`]: how often somebody may be refused.
 
 pub mod admission;
+mod applicant;
 mod attempts;
 mod authority;
 pub mod certificates;
+pub mod inbox;
 mod own;
 pub mod proof;
 pub mod requests;
+mod rulebook;
+pub mod rules;
 pub mod tokens;
+mod validity;
+pub mod vouching;
 
-pub use admission::{Admission, Applicant, Enrolled};
+pub use admission::{Admission, Enrolled};
+pub use applicant::{Applicant, Evidence, Vouching};
 pub(super) use attempts::Attempts;
-pub(super) use authority::{Opened, now_ms};
+pub(super) use authority::Opened;
+pub(super) use rulebook::Rulebooks;
 
 use peat_gateway_mesh::certificate as wire;
 use peat_gateway_state::ids::MeshNodeId;
@@ -62,7 +72,7 @@ fn tier_on_wire(tier: Tier) -> wire::Tier {
     }
 }
 
-/// Returns the tier that the mesh's own protocol means.
+/// Converts a tier of the mesh protocol into the state's type.
 pub fn tier_from_wire(tier: wire::Tier) -> Tier {
     match tier {
         wire::Tier::Enterprise => Tier::Enterprise,

@@ -1,13 +1,14 @@
-//! The gateway's own certificate in a mesh, for nodes that talk to nobody who has none.
+//! The gateway's own certificate in a mesh, for nodes that accept only certified peers.
 
 use peat_gateway_state::command::Entitlement;
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::{Certificate, Tier, permission};
 use peat_gateway_state::{Actor, Envelope, query};
 
-use super::authority::{Sealed, Wanted, now_ms};
+use super::authority::{Sealed, Wanted};
 use super::certificates::{certificate, issue};
 use super::{Place, node_id};
+use crate::clock::unix_ms;
 use crate::service::{Error, Reply, Service};
 
 impl Service {
@@ -25,7 +26,7 @@ impl Service {
         let node = node_id(&self.settings.mesh_node_name)?;
         let snapshot = self.read_newest(0).await?;
         let found = query::certificate(snapshot.reader(), &place.org, &place.app, &node)?;
-        Ok(found.filter(|found| found.subject == key && found.is_valid_at(now_ms())))
+        Ok(found.filter(|found| found.subject == key && found.is_valid_at(unix_ms())))
     }
 
     /// Returns a valid certificate of the gateway's key in a mesh: the present one, or a new one where there is none or
@@ -42,7 +43,7 @@ impl Service {
         actor: Actor,
     ) -> Result<Certificate, Error> {
         let current = self.own_certificate(org, app, key).await?;
-        if let Some(current) = current.filter(|current| !current.is_due_at(now_ms())) {
+        if let Some(current) = current.filter(|current| !current.is_due_at(unix_ms())) {
             return Ok(current);
         }
         let place = Place::parse(org, app)?;
@@ -56,7 +57,7 @@ impl Service {
             subject: key,
             node_id: node_id(&self.settings.mesh_node_name)?,
             tier: Tier::Enterprise,
-            // It relays nothing; nodes want some permission to be there.
+            // The gateway relays nothing; nodes want some permission to be there.
             permissions: permission::RELAY | permission::EMERGENCY,
             validity_ms,
         };

@@ -1,4 +1,4 @@
-//! Proof that who asks over HTTP has the key that is to be certified.
+//! Proof that a device that asks over HTTP has the key that is to be certified.
 //!
 //! The device signs one line of text with its Ed25519 key:
 //!
@@ -17,15 +17,15 @@ use peat_gateway_state::ids::PublicKey;
 
 use crate::service::{Error, Kind};
 
-/// How far a proof's time may be from the gateway's, ms: 10 minutes. An older one may be a repetition.
+/// Most ms between a proof's time and the gateway's: 10 minutes. An older proof may be a replay.
 pub const AGE_MAX_MS: u64 = 10 * 60 * 1000;
 
-/// What a device proves.
+/// The action that a device's signature asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// That it wants to be enrolled.
+    /// The device wants to be enrolled.
     Enroll,
-    /// That it wants its certificate renewed.
+    /// The device wants its certificate renewed.
     Renew,
 }
 
@@ -34,7 +34,7 @@ pub enum Purpose {
 pub struct Proof {
     /// Unix time in ms by the device's clock.
     pub timestamp_ms: u64,
-    /// Over [`statement`].
+    /// The Ed25519 signature of the text that [`statement`] returns.
     pub signature: [u8; 64],
 }
 
@@ -47,7 +47,8 @@ pub fn statement(purpose: Purpose, org: &str, app: &str, timestamp_ms: u64, node
     format!("peat-gateway {purpose} {org}/{app} {timestamp_ms} {node}")
 }
 
-/// What a device says that it signed: to be checked where a thread may be busy.
+/// A device's unchecked signature with the signed statement. The check belongs on a thread for busy
+/// work.
 pub(super) struct Claim {
     statement: String,
     key: PublicKey,
@@ -66,7 +67,7 @@ impl Claim {
         Self { statement, key, proof: proof.clone() }
     }
 
-    /// Checks the signature, and that it is of now.
+    /// Checks the signature and its timestamp.
     ///
     /// # Errors
     /// `proof_refused`, or `proof_out_of_time` with the gateway's time, so that the device can sign again.
@@ -82,7 +83,7 @@ impl Claim {
     }
 }
 
-/// Checks that something was signed now.
+/// Checks that a signature's timestamp is close to the gateway's time.
 ///
 /// # Errors
 /// `proof_out_of_time` with the gateway's time, so that the device can sign again.

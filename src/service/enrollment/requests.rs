@@ -1,34 +1,38 @@
-//! Operators decide on devices that wait.
+//! Use cases that list, approve and deny waiting devices.
 
-use peat_gateway_state::command::{DenyEnrollment, Entitlement, IssueCertificate};
+use peat_gateway_state::command::{
+    DenyEnrollment, Entitlement, IssueCertificate, ReopenEnrollment,
+};
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{Certificate, EnrollmentRequest, Tier};
-use peat_gateway_state::{Command, Outcome, query};
+use peat_gateway_state::{Command, Outcome, codec, query};
 
 use super::Place;
 use super::admission::OPEN_TIER;
 use super::authority::{Sealed, Wanted};
 use super::certificates::certificate;
-use crate::service::access::{Operation, authorize};
+use crate::service::access::{Operation, Resource, authorize};
 use crate::service::meant::check_validity;
-use crate::service::{Call, Error, Kind, Page, Reply, Service, unexpected};
+use crate::service::{Call, Error, Kind, Page, Reply, Service, Snapshot, unexpected};
 
-/// What an operator certifies. Of what the device asked for, only the node id counts, and only as it was seen.
+/// The terms of an operator's approval. Only the node id comes from the device's request, and must
+/// be the id that the operator saw.
 #[derive(Clone, Debug, Default)]
 pub struct Approval {
     /// The node id that the operator saw; where the device waits under another one, it isn't approved.
     pub node_id: String,
-    /// Its tier; `None` is that of a device, whatever it asked for.
+    /// The tier to certify; `None` is an ordinary device's tier, whatever the device asked for.
     pub tier: Option<Tier>,
-    /// Its permissions, as bits on the mesh's wire.
+    /// The permissions to certify, as bits on the mesh's wire.
     pub permissions: u8,
     /// How long its certificate is valid, ms; 0 is for ever, `None` as long as the formation's are.
     pub validity_ms: Option<u64>,
 }
 
 impl Service {
-    /// Returns the devices that wait in a formation or were denied, by key, those after `after`.
+    /// Returns the devices that wait in a formation or were denied, by key, starting behind
+    /// `after`.
     ///
     /// # Errors
     /// `not_found` where there is no such formation.
@@ -45,7 +49,7 @@ impl Service {
         self.page_of_formation(asked, (org, app), page, query::enrollment_requests).await
     }
 
-    /// Admits a device that waits. It gets its certificate when it asks again.
+    /// Admits a waiting device. The device's next request returns the certificate.
     ///
     /// # Errors
     /// `request_not_found`; `precondition_failed` where the device waits under another node id; `quota_exceeded`,
@@ -58,7 +62,7 @@ impl Service {
         key: &str,
         approval: Approval,
     ) -> Result<Reply<Certificate>, Error> {
-        authorize(call.principal, Operation::DecideEnrollment)?;
+        authorize(&call.caller, Operation::DecideEnrollment, Resource::Formation(org, app))?;
         let place = Place::parse(org, app)?;
         let subject = public_key(key)?;
         check_validity("/certificate_validity_ms", approval.validity_ms)?;
@@ -67,6 +71,12 @@ impl Service {
             let formation = place.formation(&snapshot)?;
             let Place { org, app } = &place;
             let request = query::enrollment_request(snapshot.reader(), org, app, &subject)?;
+            // An approval removes its request, so a retry would find none.
+            if request.is_none()
+                && let Some(kept) = kept_certificate(&snapshot, call)?
+            {
+                return Ok(Reply { value: kept, index: snapshot.index() });
+            }
             let request = request.ok_or_else(|| no_request(key))?;
             if request.node_id.as_str() != approval.node_id {
                 let detail = format!(
@@ -99,7 +109,7 @@ impl Service {
         certificate(self.propose(call, command).await?)
     }
 
-    /// Denies a device that waits. It is told when it asks again, for 7 days.
+    /// Denies a waiting device. For 7 days, the device's requests are answered with the denial.
     ///
     /// # Errors
     /// `request_not_found`, `invalid_reason`.
@@ -111,16 +121,52 @@ impl Service {
         key: &str,
         reason: String,
     ) -> Result<Reply<EnrollmentRequest>, Error> {
-        authorize(call.principal, Operation::DecideEnrollment)?;
+        authorize(&call.caller, Operation::DecideEnrollment, Resource::Formation(org, app))?;
         let Place { org, app } = Place::parse(org, app)?;
         let subject = public_key(key)?;
         let command =
             Command::DenyEnrollment(DenyEnrollment { org_id: org, app_id: app, subject, reason });
+        self.change_request(call, command).await
+    }
+
+    /// Takes a denial back, so that the device waits again.
+    ///
+    /// # Errors
+    /// `request_not_found`, `too_many_requests`, `version_not_enabled`.
+    pub async fn reopen_enrollment(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        key: &str,
+    ) -> Result<Reply<EnrollmentRequest>, Error> {
+        authorize(&call.caller, Operation::DecideEnrollment, Resource::Formation(org, app))?;
+        let Place { org, app } = Place::parse(org, app)?;
+        let command = ReopenEnrollment { org_id: org, app_id: app, subject: public_key(key)? };
+        self.change_request(call, Command::ReopenEnrollment(command)).await
+    }
+
+    async fn change_request(
+        &self,
+        call: &Call,
+        command: Command,
+    ) -> Result<Reply<EnrollmentRequest>, Error> {
         let reply = self.propose(call, command).await?;
         match reply.value {
             Outcome::EnrollmentRequest(value) => Ok(Reply { value: *value, index: reply.index }),
             other => Err(unexpected(&other)),
         }
+    }
+}
+
+/// Returns the certificate with which the same request was answered before.
+fn kept_certificate(snapshot: &Snapshot, call: &Call) -> Result<Option<Certificate>, Error> {
+    let Some(asked) = &call.idempotency else { return Ok(None) };
+    let kept = query::idempotency_record(snapshot.reader(), &call.actor().principal, &asked.key)?;
+    let kept = kept.filter(|kept| kept.request_digest == asked.request_digest);
+    match kept.map(|kept| codec::decode(&kept.outcome)).transpose().map_err(Error::internal)? {
+        Some(Outcome::Certificate(certificate)) => Ok(Some(*certificate)),
+        _ => Ok(None),
     }
 }
 

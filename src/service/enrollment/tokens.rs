@@ -2,20 +2,22 @@
 
 use peat_gateway_state::command::{CreateToken, DeleteToken, RevokeToken};
 use peat_gateway_state::ids::{Hash32, TokenId};
+use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{EnrollmentToken, Tier};
 use peat_gateway_state::{Command, Outcome, query};
 use sha2::{Digest, Sha256};
+use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
 use super::Place;
-use crate::service::access::{Operation, authorize};
+use crate::service::access::{Operation, Resource, authorize};
 use crate::service::meant::{check_end, check_validity};
 use crate::service::{
-    Call, Error, Page, Reply, Service, existing_organization, org_id, unexpected,
+    Call, Error, Kind, Page, Reply, Service, Snapshot, existing_organization, org_id, unexpected,
 };
 
 /// How every token begins, so that scanners of repositories and logs can find one that leaked.
-const PREFIX: &str = "peat_";
+pub(super) const PREFIX: &str = "peat_";
 /// Bytes of randomness in a secret.
 const SECRET_BYTES: usize = 20;
 
@@ -24,30 +26,31 @@ pub fn is_token(text: &str) -> bool {
     Shown::parse(text).is_some()
 }
 
-/// What a new token is made of.
+/// The request to create an enrolment token.
 #[derive(Clone, Debug)]
 pub struct NewToken {
-    /// The formation.
+    /// The formation that the token admits devices to.
     pub app_id: String,
-    /// Shown to people.
+    /// A text by which operators recognise the token.
     pub label: String,
-    /// How many keys it may certify.
+    /// How many keys the token may certify.
     pub max_uses: Option<u32>,
-    /// Unix time in ms from which it isn't honoured any more.
+    /// Unix time in ms from which the token isn't honoured any more.
     pub expires_at: Option<u64>,
-    /// The tier of those whom it admits.
+    /// The tier of the certificates that the token gives.
     pub tier: Tier,
-    /// Their permissions, as bits on the mesh's wire.
+    /// The permissions of the certificates that the token gives, as bits on the mesh's wire.
     pub permissions: u8,
-    /// How long their certificates are valid, ms.
+    /// The validity of the certificates that the token gives, ms.
     pub certificate_validity_ms: Option<u64>,
 }
 
-/// A token as it is after its creation.
+/// A new token, with the secret that is shown only once.
 pub struct MadeToken {
-    /// What is stored.
+    /// The token's stored record.
     pub token: EnrollmentToken,
-    /// What a device shows. `None` in the answer to a retry: it was shown before and is stored nowhere.
+    /// The token's text for devices. `None` in the answer to a retry, because the text is stored
+    /// nowhere.
     pub secret: Option<Zeroizing<String>>,
 }
 
@@ -58,7 +61,7 @@ pub(super) struct Shown {
 }
 
 impl Shown {
-    /// Reads a token; `None` where it is none of this gateway's form.
+    /// Parses a token; `None` if the text isn't in this gateway's format.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (token_id, secret) = text.trim().strip_prefix(PREFIX)?.split_once('_')?;
         let token_id = TokenId::parse(token_id).ok()?;
@@ -71,7 +74,7 @@ fn hash(secret: &str) -> Hash32 {
 }
 
 impl Service {
-    /// Makes a token. Its secret stands in this answer only.
+    /// Creates a token. Only this answer contains the secret.
     ///
     /// # Errors
     /// `organization_not_found`, `formation_not_found`, `invalid_token`, `implausible_value`, `quota_exceeded`.
@@ -81,7 +84,7 @@ impl Service {
         org: &str,
         new: NewToken,
     ) -> Result<Reply<MadeToken>, Error> {
-        authorize(call.principal, Operation::CreateToken)?;
+        authorize(&call.caller, Operation::CreateToken, Resource::Formation(org, &new.app_id))?;
         let Place { org, app } = Place::parse(org, &new.app_id)?;
         check_end("/expires_at", new.expires_at)?;
         check_validity("/certificate_validity_ms", new.certificate_validity_ms)?;
@@ -112,7 +115,7 @@ impl Service {
         }))
     }
 
-    /// Returns a formation's tokens by id, those after `after`. No secret is among it.
+    /// Returns a formation's tokens by id, starting behind `after`, without their secrets.
     ///
     /// # Errors
     /// `not_found` where there is no such formation.
@@ -139,7 +142,7 @@ impl Service {
         org: &str,
         token: &str,
     ) -> Result<Reply<EnrollmentToken>, Error> {
-        authorize(call.principal, Operation::ReadToken)?;
+        self.authorize_for_token(call, Operation::ReadToken, org, token).await?;
         let (org, token_id) = (org_id(org)?, token_id(token)?);
         let snapshot = self.read(call).await?;
         existing_organization(&snapshot, &org)?;
@@ -148,7 +151,7 @@ impl Service {
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Ends a token: it admits nobody from then on. Those whom it admitted stay.
+    /// Ends a token: it admits nobody from then on. Enrolled devices keep their certificates.
     ///
     /// # Errors
     /// `not_found`.
@@ -158,7 +161,7 @@ impl Service {
         org: &str,
         id: &str,
     ) -> Result<Reply<EnrollmentToken>, Error> {
-        authorize(call.principal, Operation::RevokeToken)?;
+        self.authorize_for_token(call, Operation::RevokeToken, org, id).await?;
         let command = RevokeToken { org_id: org_id(org)?, token_id: token_id(id)? };
         token(self.propose(call, Command::RevokeToken(command)).await?)
     }
@@ -168,10 +171,30 @@ impl Service {
     /// # Errors
     /// `not_found`.
     pub async fn delete_token(&self, call: &Call, org: &str, id: &str) -> Result<Reply<()>, Error> {
-        authorize(call.principal, Operation::DeleteToken)?;
+        self.authorize_for_token(call, Operation::DeleteToken, org, id).await?;
         let command = DeleteToken { org_id: org_id(org)?, token_id: token_id(id)? };
         let reply = self.propose(call, Command::DeleteToken(command)).await?;
         Ok(reply.map(|_| ()))
+    }
+
+    /// A token's path names no formation, so a role for one formation is held against the formation of the stored token.
+    async fn authorize_for_token(
+        &self,
+        call: &Call,
+        operation: Operation,
+        org: &str,
+        id: &str,
+    ) -> Result<(), Error> {
+        let own = call.caller.formations(operation, org);
+        if !own.is_empty() {
+            let token =
+                query::token(self.read(call).await?.reader(), &org_id(org)?, &token_id(id)?)?;
+            // A token that is gone is "not found", or the request is the retry of its deletion.
+            if token.is_none_or(|token| own.contains(&token.app_id)) {
+                return Ok(());
+            }
+        }
+        authorize(&call.caller, operation, Resource::Organization(org))
     }
 }
 
@@ -184,6 +207,29 @@ fn token(reply: Reply<Outcome>) -> Result<Reply<EnrollmentToken>, Error> {
         Outcome::Token(value) => Ok(Reply { value: *value, index: reply.index }),
         other => Err(unexpected(&other)),
     }
+}
+
+/// Looks up a presented token. The error doesn't reveal why a token is unusable.
+pub(super) fn usable_token(
+    snapshot: &Snapshot,
+    place: &Place,
+    shown: &str,
+    now: u64,
+) -> Result<EnrollmentToken, Error> {
+    let token = match Shown::parse(shown) {
+        Some(shown) => query::token(snapshot.reader(), &place.org, &shown.token_id)?
+            .filter(|token| token.secret_hash.0.ct_eq(&shown.secret_hash.0).into()),
+        None => None,
+    };
+    token
+        .filter(|token| token.app_id == place.app && token.is_usable_at(now))
+        .ok_or_else(token_refused)
+}
+
+pub(super) fn token_refused() -> Error {
+    let detail =
+        "the enrollment token is unknown, revoked, used up or out of time; ask for a new one";
+    Error::new(Kind::Unauthenticated, code::TOKEN_REFUSED, detail)
 }
 
 #[cfg(test)]

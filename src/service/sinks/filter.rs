@@ -1,4 +1,4 @@
-//! What a sink's filter may name.
+//! Checks the names in a sink's filter.
 
 use peat_gateway_state::ids::{OrgId, SinkId};
 use peat_gateway_state::query;
@@ -7,8 +7,8 @@ use peat_gateway_state::record::SinkFilter;
 use crate::service::{Call, Error, Service};
 
 impl Service {
-    /// Refuses a filter that lets nothing through, because what it names can't be. A formation that a sink's filter names
-    /// already may have been deleted since.
+    /// Refuses a filter with a name that can never match. A formation already in the sink's filter
+    /// is accepted even if it has been deleted since.
     pub(super) async fn check_filter(
         &self,
         call: &Call,
@@ -29,7 +29,7 @@ impl Service {
         let snapshot = self.read_newest(call.consistency.min_index).await?;
         let reader = snapshot.reader();
         if query::organization(reader, org)?.is_none() {
-            // `apply` says so, or gives the answer that it gave before.
+            // `apply` refuses the request, or repeats its earlier answer to a retry.
             return Ok(());
         }
         let stored = sink.map(|sink| query::sink(reader, org, sink)).transpose()?.flatten();

@@ -1,25 +1,26 @@
-//! Dead letters: events that a sink's destination refused, seen, delivered again and given up.
+//! Use cases that list, redrive and discard dead letters: events that a sink's destination refused.
 
 use peat_gateway_state::command::{DiscardLetters, RedriveLetters};
-use peat_gateway_state::record::{DeadLetter, LetterChoice, LetterState};
+use peat_gateway_state::record::{AuditAction, DeadLetter, LetterChoice, LetterState};
 use peat_gateway_state::{Command, Outcome, query};
 
 use super::{existing_sink, sink_id};
-use crate::service::access::{Operation, authorize};
+use crate::service::access::{Operation, Resource, authorize};
 use crate::service::journal::{Event, shown};
 use crate::service::{Call, Error, Page, Reply, Service, org_id, unexpected};
 
-/// A dead letter with what the sink is to get.
+/// A dead letter together with its event.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OpenedLetter {
-    /// The letter.
+    /// The letter's record, with its state and attempts.
     pub letter: DeadLetter,
-    /// Its event.
+    /// The event that a redrive would deliver.
     pub event: Event,
 }
 
 impl Service {
-    /// Returns a sink's dead letters by sequence, those that are meant and come after `after`.
+    /// Returns the dead letters of a sink that match `choice`, by sequence, starting behind
+    /// `after`.
     ///
     /// # Errors
     /// `not_found`.
@@ -31,11 +32,11 @@ impl Service {
         after: Option<u64>,
         limit: usize,
     ) -> Result<Reply<Page<DeadLetter>>, Error> {
-        authorize(call.principal, Operation::ReadSink)?;
+        authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         let (org, sink) = (org_id(org)?, sink_id(sink)?);
         let snapshot = self.read(call).await?;
         existing_sink(&snapshot, &org, &sink)?;
-        // A sink has a limited number of them.
+        // Reading all letters is safe, because their number per sink is bounded.
         let mut letters = query::letters(snapshot.reader(), &org, &sink, after, usize::MAX)?;
         letters.retain(|letter| choice.matches(letter));
         Ok(Reply { value: Page::cut(letters, limit), index: snapshot.index() })
@@ -51,9 +52,10 @@ impl Service {
         (org, sink): (&str, &str),
         sequence: u64,
     ) -> Result<Reply<OpenedLetter>, Error> {
-        authorize(call.principal, Operation::ReadSink)?;
-        // It shows what a document holds.
-        authorize(call.principal, Operation::ReadJournal)?;
+        authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
+        // A letter shows a document's content, so the caller must also be allowed to read the
+        // journal.
+        authorize(&call.caller, Operation::ReadJournal, Resource::Organization(org))?;
         let (org, sink) = (org_id(org)?, sink_id(sink)?);
         let snapshot = self.read(call).await?;
         existing_sink(&snapshot, &org, &sink)?;
@@ -62,11 +64,13 @@ impl Service {
         let Some((letter, event)) = letter.zip(event) else {
             return Err(Error::not_found("dead letter", &sequence.to_string()));
         };
+        let target = format!("sink/{org}/{sink}/{sequence}: {}/{}", letter.app_id, letter.document);
+        self.note_access(call, snapshot.reader(), Some(&org), AuditAction::ReadLetter, target)?;
         let value = OpenedLetter { letter, event: shown(&org, event)? };
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Has refused letters delivered again, and returns how many; with `dry_run` it only counts them.
+    /// Redrives refused letters and returns their number. `dry_run` only counts.
     ///
     /// # Errors
     /// `not_found`, `version_not_enabled`.
@@ -77,7 +81,7 @@ impl Service {
         choice: LetterChoice,
         dry_run: bool,
     ) -> Result<Reply<u64>, Error> {
-        authorize(call.principal, Operation::UpdateSink)?;
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(of.0))?;
         if dry_run {
             return self
                 .count(call, of, &choice, |letter| letter.state == LetterState::Refused)
@@ -88,7 +92,7 @@ impl Service {
         counted(self.propose(call, Command::RedriveLetters(command)).await?)
     }
 
-    /// Gives letters up for good, and returns how many; with `dry_run` it only counts them.
+    /// Discards letters for good and returns their number. `dry_run` only counts.
     ///
     /// # Errors
     /// `not_found`, `invalid_reason`, `version_not_enabled`.
@@ -100,7 +104,7 @@ impl Service {
         reason: String,
         dry_run: bool,
     ) -> Result<Reply<u64>, Error> {
-        authorize(call.principal, Operation::UpdateSink)?;
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(of.0))?;
         if dry_run {
             return self.count(call, of, &choice, |_| true).await;
         }

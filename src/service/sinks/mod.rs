@@ -2,68 +2,73 @@
 
 mod filter;
 pub mod letters;
-mod sealing;
+pub(super) mod sealing;
 pub mod status;
 mod trial;
 
 use peat_gateway_state::command::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
-use peat_gateway_state::ids::{OrgId, SinkId};
+use peat_gateway_state::ids::{NAME_BYTES_MAX, OrgId, SinkId};
 use peat_gateway_state::record::{DeliveryOrder, Sink, SinkFilter, SinkKind, SinkStart};
 use peat_gateway_state::{Command, Outcome, query};
 
 use crate::cdc::sinks::SinkType;
 use crate::cdc::sinks::credentials::{SecretText, SinkCredentials};
-use crate::service::access::{Operation, authorize};
+use crate::hidden::is_hidden;
+use crate::service::access::{Operation, Resource, authorize};
 use crate::service::{Call, Error, Page, Reply, Service, Snapshot, org_id, unexpected};
 use sealing::complete;
 
-/// What a new sink is made of.
+/// The request to create a sink.
 #[derive(Clone, Debug)]
 pub struct NewSink {
-    /// Where and how.
+    /// The kind of destination, with its settings.
     pub sink_type: SinkKind,
-    /// Which events.
+    /// Selects the events that the sink gets.
     pub filter: SinkFilter,
-    /// Where it begins.
+    /// Decides which event the sink gets first.
     pub start: SinkStart,
-    /// What it needs to get in, and signs with.
+    /// The secrets with which the sink authenticates and signs.
     pub credentials: Option<SinkCredentials>,
-    /// What happens behind an event that it refuses; `None` is strict.
+    /// Whether a document's later events wait behind a refused event; `None` is strict.
     pub order: Option<DeliveryOrder>,
     /// After how many failed tries an event becomes a dead letter.
     pub attempts_max: Option<u32>,
+    /// The sink's display name.
+    pub name: Option<String>,
 }
 
-/// What to change in a sink; `None` stays.
+/// Changes to a sink. A field that is `None` keeps its value.
 #[derive(Clone, Debug, Default)]
 pub struct SinkChanges {
     /// Starts or stops delivery.
     pub enabled: Option<bool>,
     /// Another destination of the same kind.
     pub sink_type: Option<SinkKind>,
-    /// Which events, from now on.
+    /// The filter for events from now on.
     pub filter: Option<SinkFilter>,
-    /// All credentials anew; only a signing secret that isn't given stays.
+    /// Replaces all credentials, except that an omitted signing secret is kept.
     pub credentials: Option<SinkCredentials>,
-    /// What happens behind an event that it refuses.
+    /// Whether a document's later events wait behind a refused event.
     pub order: Option<DeliveryOrder>,
     /// After how many failed tries an event becomes a dead letter; 0 takes the limit away.
     pub attempts_max: Option<u32>,
+    /// A new name; an empty one removes the name.
+    pub name: Option<String>,
 }
 
-/// Where a sink is to go on.
+/// The position from which a sink resumes after a seek.
 #[derive(Clone, Copy, Debug)]
 pub enum Seek {
-    /// At a place that `apply` finds.
+    /// A position that `apply` resolves.
     To(SeekTarget),
-    /// With the journal's first event that was observed at this Unix time in ms or later.
+    /// The journal's first event that was observed at this Unix time in ms or later.
     Time(u64),
 }
 
-/// A sink that was written, and the signing secret if it was made for it: shown this once.
+/// A written sink. A signing secret that the gateway generated is shown only here.
 #[derive(Clone, Debug)]
 pub struct WrittenSink {
-    /// The sink.
+    /// The sink's record as it was committed.
     pub sink: Sink,
     /// The secret that a webhook's receiver verifies with.
     pub signing_secret: Option<SecretText>,
@@ -82,9 +87,9 @@ impl Service {
         org: &str,
         mut new: NewSink,
     ) -> Result<Reply<WrittenSink>, Error> {
-        authorize(call.principal, Operation::CreateSink)?;
+        authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         let org_id = org_id(org)?;
-        let settings = self.checked_type(&new.sink_type, &mut new.credentials)?;
+        let settings = self.checked_type(call, org, &new.sink_type, &mut new.credentials)?;
         self.check_filter(call, &org_id, None, &new.filter).await?;
         let (credentials, made) = complete(new.credentials, Vec::new(), &settings)?;
         let sink_id = SinkId::from_trusted(ulid::Ulid::generate().to_string());
@@ -101,6 +106,7 @@ impl Service {
             credentials: sealed,
             order: new.order,
             attempts_max: new.attempts_max,
+            name: checked_name(new.name)?.filter(|name| !name.is_empty()),
         });
         let Reply { value: sink, index } = sink(self.propose(call, command).await?)?;
         let signing_secret = match made {
@@ -111,7 +117,7 @@ impl Service {
         Ok(Reply { value: WrittenSink { sink, signing_secret }, index })
     }
 
-    /// Returns an organisation's sinks by id, those after `after`.
+    /// Returns an organisation's sinks by id, starting behind `after`.
     ///
     /// # Errors
     /// `not_found` where there is no such organisation.
@@ -132,7 +138,7 @@ impl Service {
     /// # Errors
     /// `not_found`.
     pub async fn sink(&self, call: &Call, org: &str, sink: &str) -> Result<Reply<Sink>, Error> {
-        authorize(call.principal, Operation::ReadSink)?;
+        authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         let (org, sink) = (org_id(org)?, sink_id(sink)?);
         let snapshot = self.read(call).await?;
         let value = existing_sink(&snapshot, &org, &sink)?;
@@ -153,11 +159,11 @@ impl Service {
         expected_revision: Option<u64>,
         mut changes: SinkChanges,
     ) -> Result<Reply<WrittenSink>, Error> {
-        authorize(call.principal, Operation::UpdateSink)?;
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         let (org_id, sink_id) = (org_id(org)?, sink_id(sink_text)?);
         let settings = changes
             .sink_type
-            .map(|given| self.checked_type(&given, &mut changes.credentials))
+            .map(|given| self.checked_type(call, org, &given, &mut changes.credentials))
             .transpose()?;
         let mut command = UpdateSink {
             org_id: org_id.clone(),
@@ -169,13 +175,15 @@ impl Service {
             credentials: None,
             order: changes.order,
             attempts_max: changes.attempts_max,
+            name: checked_name(changes.name)?,
         };
         let mut made = None;
         if let Some(filter) = &command.filter {
             self.check_filter(call, &org_id, Some(&sink_id), filter).await?;
         }
         if command.sink_type.is_some() || changes.credentials.is_some() {
-            // Where the sink is gone, `apply` says so, or gives the answer that it gave before.
+            // If the sink is gone, `apply` refuses the request or repeats its earlier answer to a
+            // retry.
             let stored = self.stored(call, &org_id, &sink_id).await?;
             if let Some(stored) = stored {
                 let (sealed, secret) = self
@@ -200,7 +208,7 @@ impl Service {
         expected_revision: Option<u64>,
         seek: Seek,
     ) -> Result<Reply<Sink>, Error> {
-        authorize(call.principal, Operation::UpdateSink)?;
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(of.0))?;
         let (org_id, sink_id) = (org_id(of.0)?, sink_id(of.1)?);
         let to = match seek {
             Seek::To(target) => target,
@@ -224,12 +232,23 @@ impl Service {
         sink: &str,
         expected_revision: Option<u64>,
     ) -> Result<Reply<()>, Error> {
-        authorize(call.principal, Operation::DeleteSink)?;
+        authorize(&call.caller, Operation::DeleteSink, Resource::Organization(org))?;
         let command =
             DeleteSink { org_id: org_id(org)?, sink_id: sink_id(sink)?, expected_revision };
         let reply = self.propose(call, Command::DeleteSink(command)).await?;
         Ok(reply.map(|_| ()))
     }
+}
+
+/// Returns a sink's name without the spaces around it.
+fn checked_name(given: Option<String>) -> Result<Option<String>, Error> {
+    let Some(name) = given.as_deref().map(str::trim) else { return Ok(None) };
+    if name.len() > NAME_BYTES_MAX || name.chars().any(|one| one.is_control() || is_hidden(one)) {
+        let detail =
+            format!("a sink's name may have {NAME_BYTES_MAX} bytes and no invisible characters");
+        return Err(Error::field("invalid_name", "/name", detail));
+    }
+    Ok(Some(name.to_owned()))
 }
 
 fn sink_id(text: &str) -> Result<SinkId, Error> {

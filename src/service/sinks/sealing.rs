@@ -1,4 +1,4 @@
-//! What a sink's settings and credentials go through before they are proposed.
+//! Checks a sink's settings and seals its credentials before a proposal.
 
 use peat_gateway_state::command::DELIVERY_FROM;
 use peat_gateway_state::ids::{OrgId, SinkId};
@@ -6,18 +6,46 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{SealedSecret, Sink, SinkKind};
 
-use crate::cdc::sinks::credentials::{SecretText, SinkCredentials, fresh_signing_secret};
-use crate::cdc::sinks::{Invalid, SinkType};
+use super::{existing_sink, sink_id};
+use crate::cdc::sinks::credentials::{SecretText, SinkCredentials};
+use crate::cdc::sinks::{Invalid, SinkType, checked_credentials, fresh_signing_secret};
 use crate::keys::SecretKind;
-use crate::service::{Call, Error, Kind, Service, binding, seal_domain};
+use crate::service::access::{Operation, Resource, authorize};
+use crate::service::{Call, Error, Kind, Reply, Service, binding, org_id, seal_domain};
 
 impl Service {
-    /// Tidies and checks a sink's settings. A password among them moves to the credentials.
-    pub(super) fn checked_type(
+    /// Returns the names of a sink's credentials, and when they were written (Unix ms) where that is known.
+    ///
+    /// # Errors
+    /// `not_found`; `key_provider_unavailable`, because the names are sealed with the values.
+    pub async fn sink_credential_names(
         &self,
+        call: &Call,
+        (org, sink): (&str, &str),
+    ) -> Result<Reply<(Vec<&'static str>, Option<u64>)>, Error> {
+        authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
+        let (stored, index) = {
+            let snapshot = self.read(call).await?;
+            let sink = existing_sink(&snapshot, &org_id(org)?, &sink_id(sink)?)?;
+            let sealed = query::sink_credentials(snapshot.reader(), &sink.org_id, &sink.sink_id)?;
+            (Stored { sink, sealed, seal_domain: seal_domain(&snapshot)? }, snapshot.index())
+        };
+        let names = self.open(&stored).await?.unwrap_or_default().names();
+        Ok(Reply { value: (names, stored.sink.credentials_set_at), index })
+    }
+
+    /// Tidies and checks a sink's settings. A password among them moves to the credentials.
+    pub(in crate::service) fn checked_type(
+        &self,
+        call: &Call,
+        org: &str,
         given: &SinkKind,
         credentials: &mut Option<SinkCredentials>,
     ) -> Result<SinkType, Error> {
+        // Only webhooks are kept from private addresses: a broker may name any other server, and files fill the node's disk.
+        if given.name() != "Webhook" {
+            authorize(&call.caller, Operation::ReachInside, Resource::Organization(org))?;
+        }
         let refuse = |invalid| {
             refusal(code::INVALID_SINK_TYPE, &format!("/sink_type/{}", given.name()), invalid)
         };
@@ -42,7 +70,8 @@ impl Service {
         Ok(Some(Stored { sink, sealed, seal_domain: seal_domain(&snapshot)? }))
     }
 
-    /// Seals what an update makes of the stored credentials; `None` where they stay.
+    /// Seals the credentials that result from an update; `None` if the stored credentials are
+    /// unchanged.
     pub(super) async fn new_credentials(
         &self,
         call: &Call,
@@ -57,7 +86,8 @@ impl Service {
             if !kind.stays_with_servers_of(&before)
                 && old.as_ref().is_some_and(SinkCredentials::are_sent)
             {
-                // Else whoever may change a sink, but doesn't know its token, could have it sent to them.
+                // Otherwise an editor of the sink who doesn't know its token could have the token
+                // sent to a server of their own.
                 return Err(Error::field(
                     "credentials_required",
                     "/credentials",
@@ -148,7 +178,7 @@ impl Service {
     }
 }
 
-/// A sink as an update finds it.
+/// A stored sink with its sealed credentials.
 pub(super) struct Stored {
     pub(super) sink: Sink,
     sealed: Option<SealedSecret>,
@@ -157,12 +187,12 @@ pub(super) struct Stored {
 
 /// Checks credentials for a sink. A sink that signs gets its secret: the given one, else the old one, else a new one, which is
 /// returned too.
-pub(super) fn complete(
+pub(in crate::service) fn complete(
     given: Option<SinkCredentials>,
     old_secrets: Vec<SecretText>,
     settings: &SinkType,
 ) -> Result<(Option<SinkCredentials>, Option<SecretText>), Error> {
-    let checked = given.unwrap_or_default().checked(settings.kind());
+    let checked = checked_credentials(given.unwrap_or_default(), settings.kind());
     let mut credentials =
         checked.map_err(|invalid| refusal("invalid_credentials", "/credentials", invalid))?;
     let mut made = None;

@@ -8,9 +8,10 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::{existing_sink, sink_id};
+use crate::cdc::SinkState;
 use crate::cdc::logbook::FAILING_MS_MAX;
-use crate::cdc::{SinkState, unix_ms};
-use crate::service::access::{Operation, authorize};
+use crate::clock::unix_ms;
+use crate::service::access::{Operation, Resource, authorize};
 use crate::service::{Call, Error, Reply, Service, org_id};
 
 /// How far a sink has got.
@@ -24,16 +25,16 @@ pub struct Progress {
     pub lag: u64,
 }
 
-/// How delivery to a sink goes. The leader reports every two seconds.
+/// A sink's delivery state and backlog. The leader reports every two seconds.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct SinkStatus {
-    /// The sink.
+    /// The id of the sink that this status describes.
     pub sink_id: String,
-    /// The state in one word.
+    /// Whether the sink is delivering, or why it isn't.
     pub state: SinkState,
     /// Unix time in ms since which the sink is in this state; null for a pause from before cluster version 6.
     pub since: Option<u64>,
-    /// What the destination answered last, where it fails or refuses.
+    /// The last answer of a failing or refusing destination.
     pub reason: Option<String>,
     /// The HTTP status of the last failure, where there was one.
     pub status: Option<u16>,
@@ -43,17 +44,19 @@ pub struct SinkStatus {
     pub next_try_at: Option<u64>,
     /// Unix time in ms at which a waiting sink is switched off.
     pub off_at: Option<u64>,
-    /// Whether the sink is getting documents as they are, before it goes on with the journal.
+    /// Whether the sink is getting current documents before returning to the journal.
     pub catching_up: bool,
-    /// Events that the sink hasn't acknowledged; not all of them need match its filter.
+    /// The number of events that the sink hasn't acknowledged, which may include events outside its
+    /// filter.
     pub behind_events: u64,
-    /// Age of the oldest such event that the journal holds.
+    /// The age in seconds of the oldest unacknowledged event that the journal holds.
     pub behind_seconds: u64,
-    /// Refused events and those that wait behind them. After a redrive this falls to 0, under whichever leader.
+    /// The number of refused events and events that wait behind them. A successful redrive brings
+    /// the number to 0, even if the leader changes.
     pub dead_letters: u64,
-    /// The dead letters that wait for an operator's decision.
+    /// The number of dead letters that wait for an operator's decision.
     pub refused_letters: u64,
-    /// Documents that have dead letters.
+    /// The number of documents that have dead letters.
     pub documents_waiting: u64,
 }
 
@@ -104,7 +107,7 @@ impl Service {
         (org, sink): (&str, &str),
         read: fn(&dyn Reader, &Sink) -> Result<T, ReadError>,
     ) -> Result<Reply<T>, Error> {
-        authorize(call.principal, Operation::ReadSink)?;
+        authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         let (org, sink) = (org_id(org)?, sink_id(sink)?);
         let snapshot = self.read(call).await?;
         let sink = existing_sink(&snapshot, &org, &sink)?;

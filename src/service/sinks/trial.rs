@@ -2,16 +2,17 @@
 
 use std::time::Instant;
 
+use peat_gateway_state::audit::destination;
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::query;
-use peat_gateway_state::record::{Attempt, SinkFilter};
+use peat_gateway_state::record::{Attempt, AuditAction, SinkFilter};
 
 use super::sealing::complete;
 use super::{NewSink, sink_id};
 use crate::cdc::sinks::credentials::SinkCredentials;
 use crate::cdc::sinks::{Failure, Opening, SinkType};
 use crate::cdc::{logbook, test_event};
-use crate::service::access::{Operation, authorize};
+use crate::service::access::{Operation, Resource, authorize};
 use crate::service::{Call, Error, Reply, Service, existing_organization, org_id};
 
 impl Service {
@@ -24,13 +25,13 @@ impl Service {
         call: &Call,
         (org, sink): (&str, &str),
     ) -> Result<Reply<Attempt>, Error> {
-        authorize(call.principal, Operation::UpdateSink)?;
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         let org = org_id(org)?;
         let stored = self.stored(call, &org, &sink_id(sink)?).await?;
         let stored = stored.ok_or_else(|| Error::not_found("sink", sink))?;
         let settings = SinkType::read(&stored.sink.sink_type).map_err(Error::internal)?;
         let credentials = self.open(&stored).await?;
-        self.send_test(call, &org, &settings, credentials, &stored.sink.filter).await
+        self.send_test(call, (&org, sink), &settings, credentials, &stored.sink.filter).await
     }
 
     /// Checks a sink as its creation would and sends it a test event; saves nothing.
@@ -43,24 +44,27 @@ impl Service {
         org: &str,
         mut new: NewSink,
     ) -> Result<Reply<Attempt>, Error> {
-        authorize(call.principal, Operation::CreateSink)?;
+        authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         let org = org_id(org)?;
-        let settings = self.checked_type(&new.sink_type, &mut new.credentials)?;
+        let settings =
+            self.checked_type(call, org.as_str(), &new.sink_type, &mut new.credentials)?;
         self.check_filter(call, &org, None, &new.filter).await?;
         let (credentials, _) = complete(new.credentials, Vec::new(), &settings)?;
-        self.send_test(call, &org, &settings, credentials, &new.filter).await
+        self.send_test(call, (&org, "new"), &settings, credentials, &new.filter).await
     }
 
     async fn send_test(
         &self,
         call: &Call,
-        org: &OrgId,
+        (org, sink): (&OrgId, &str),
         settings: &SinkType,
         credentials: Option<SinkCredentials>,
         filter: &SinkFilter,
     ) -> Result<Reply<Attempt>, Error> {
         let snapshot = self.read_newest(call.consistency.min_index).await?;
         existing_organization(&snapshot, org)?;
+        let target = format!("sink/{org}/{sink}: {}", destination(&settings.stored()));
+        self.note_access(call, snapshot.reader(), Some(org), AuditAction::TestSink, target)?;
         // A real formation, so that the event goes to a topic or subject that real events use.
         let first = query::formations(snapshot.reader(), org, None, 1)?
             .pop()

@@ -1,4 +1,4 @@
-//! The audit log, as somebody reads it who looks for one formation.
+//! Searching the audit log for one formation.
 
 use ed25519_dalek::SigningKey;
 use peat_gateway_state::ids::PublicKey;
@@ -54,11 +54,20 @@ async fn follow(service: &Service, app: &str, limit: usize) -> Vec<AuditEntry> {
     let mut entries = Vec::new();
     let mut before = None;
     loop {
-        let page = service.audit(&call(), "acme", Some(app), before, limit).await.unwrap().value;
+        let page = service
+            .audit(
+                &call(),
+                Some("acme"),
+                Search { app: Some(app.into()), before, ..Search::default() },
+                limit,
+            )
+            .await
+            .unwrap()
+            .value;
         assert!(page.entries.len() <= limit);
         entries.extend(page.entries);
-        before = page.next_before;
-        if before.is_none() {
+        before = Some(page.left.end);
+        if page.left.is_empty() {
             return entries;
         }
     }
@@ -80,4 +89,26 @@ async fn the_log_of_a_formation_has_its_certificates_and_tokens_and_nobody_elses
         }
     }
     assert!(follow(&service, "gamma", 100).await.is_empty());
+}
+
+#[tokio::test]
+async fn a_count_reads_a_bounded_part_of_the_chain_and_says_where_to_go_on() {
+    let (service, _) = service().await;
+    for app in ["alpha", "beta"] {
+        live_through(&service, app).await;
+    }
+    let count = async |search, scanned_max| {
+        let reply = service.count_audit(&call(), Some("acme"), search, scanned_max).await;
+        reply.map(|reply| (reply.value.matches, reply.value.before)).unwrap()
+    };
+    let all = service.audit(&call(), Some("acme"), Search::default(), 100).await.unwrap();
+    let last = all.value.entries.len() as u64;
+    assert_eq!(count(Search::default(), 1).await, (last, None));
+    assert_eq!(count(Search { after: Some(u64::MAX), ..Search::default() }, 1).await, (0, None));
+
+    let alpha = |before| Search { app: Some("alpha".into()), before, ..Search::default() };
+    assert_eq!(count(alpha(None), last).await, (5, None));
+    // The newest five entries are beta's.
+    assert_eq!(count(alpha(None), 7).await, (2, Some(last - 6)));
+    assert_eq!(count(alpha(Some(last - 6)), last).await, (3, None));
 }

@@ -3,6 +3,8 @@
 mod deciding;
 mod renewing;
 
+use std::sync::atomic::Ordering;
+
 use ed25519_dalek::{Signer, SigningKey};
 use peat_gateway_mesh::bundle::CertificateBundle;
 use peat_gateway_mesh::certificate::MeshCertificate;
@@ -16,7 +18,7 @@ use crate::keys::{Kek, Keyring};
 use crate::service::enrollment::certificates::{NewCertificate, Renewal, Revoking};
 use crate::service::enrollment::proof::{Proof, Purpose, statement};
 use crate::service::enrollment::tokens::NewToken;
-use crate::service::enrollment::{Admission, Applicant, Enrolled};
+use crate::service::enrollment::{Admission, Applicant, Enrolled, Evidence};
 use crate::service::formations::{EnrollmentChanges, FormationChanges, NewFormation};
 
 fn key(number: u8) -> SigningKey {
@@ -45,6 +47,7 @@ fn applicant(number: u8, node: &str, token: Option<&str>) -> Applicant {
         node_id: node.to_owned(),
         tier: Some(Tier::Edge),
         token: token.map(|token| Zeroizing::new(token.to_owned())),
+        vouching: Default::default(),
         source: format!("192.0.2.{number}"),
         request_id: "test".to_owned(),
     }
@@ -54,6 +57,7 @@ fn enrolled(admission: Admission) -> Enrolled {
     match admission {
         Admission::Enrolled(enrolled) => *enrolled,
         Admission::Waiting(request) => panic!("it waits: {request:?}"),
+        Admission::Unapproved { .. } => panic!("no device code was shown"),
     }
 }
 
@@ -117,7 +121,7 @@ async fn a_device_with_a_token_gets_what_it_needs_to_join_the_mesh() {
     let grounds = &first.certificate.grounds;
     assert!(matches!(grounds, Grounds::Token(id) if id.as_str() == token_id), "{grounds:?}");
     assert!(first.renew_after.unwrap() > now_ms());
-    // Its answer was lost: the same key gets the same again, another one nothing.
+    // If the answer was lost, the same key gets the same certificate again. Another key is refused.
     let again = service.enroll(applicant(1, "drone-1", Some(&secret))).await.unwrap();
     assert_eq!(enrolled(again.value).certificate, first.certificate);
     let other = service.enroll(applicant(2, "drone-2", Some(&secret))).await;
@@ -180,7 +184,7 @@ async fn who_guesses_tokens_is_soon_not_heard_and_shuts_no_neighbour_out() {
         codes.push(code_of(service.enroll(applicant(1, "drone", Some("peat_A_b"))).await));
     }
     assert_eq!(codes.last().map(String::as_str), Some("too_many_attempts"));
-    // Behind the same address.
+    // A neighbour shares the guessing device's address.
     let neighbour =
         || Applicant { source: "192.0.2.1".to_owned(), ..applicant(2, "neighbour", Some(&secret)) };
     let first = enrolled(service.enroll(neighbour()).await.unwrap().value);
@@ -218,7 +222,8 @@ async fn a_device_that_is_refused_again_and_again_leaves_one_entry_in_the_audit_
     for _ in 0..10 {
         assert_eq!(code_of(service.enroll(applicant(2, "hq", None)).await), "node_id_taken");
     }
-    let audit = service.audit(&call(), "acme", None, None, 100).await.unwrap().value.entries;
+    let audit =
+        service.audit(&call(), Some("acme"), Search::default(), 100).await.unwrap().value.entries;
     assert_eq!(audit.iter().filter(|entry| entry.result == "node_id_taken").count(), 1);
 }
 
@@ -247,11 +252,11 @@ async fn the_genesis_of_a_deleted_formation_does_not_open_in_its_successor() {
 #[tokio::test]
 async fn the_gateways_own_trouble_is_not_held_against_a_device() {
     let (service, cluster) = formation(EnrollmentPolicy::Open).await;
-    cluster.has_no_leader.store(true, std::sync::atomic::Ordering::Relaxed);
+    cluster.has_no_leader.store(true, Ordering::Relaxed);
     for _ in 0..40 {
         assert_eq!(code_of(service.enroll(applicant(1, "drone", None)).await), "unavailable");
     }
-    cluster.has_no_leader.store(false, std::sync::atomic::Ordering::Relaxed);
+    cluster.has_no_leader.store(false, Ordering::Relaxed);
     enrolled(service.enroll(applicant(1, "drone", None)).await.unwrap().value);
 }
 
@@ -322,4 +327,15 @@ async fn a_certificate_signed_in_the_field_is_registered_and_goes_with_its_issue
     let revoked = service.revocations(&call, "acme", "alpha", None, 10).await.unwrap().value.items;
     assert_eq!(revoked.len(), 2);
     assert_eq!(code_of(service.certificate(&call, "acme", "alpha", "ghost").await), "not_found");
+}
+
+#[tokio::test]
+async fn formation_and_providers_are_looked_up_with_one_linearizable_read() {
+    let (service, memory) = formation(EnrollmentPolicy::Controlled).await;
+    let mut device = applicant(1, "a", None);
+    device.vouching.shown = Some(Evidence::Token("opaque".to_owned()));
+    memory.linearizable_reads.store(0, Ordering::Relaxed);
+    let refusal = service.enroll(device).await.err().unwrap();
+    assert!(refusal.detail.contains("no enabled oidc provider"), "{refusal}");
+    assert_eq!(memory.linearizable_reads.load(Ordering::Relaxed), 1);
 }

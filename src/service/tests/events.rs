@@ -13,7 +13,6 @@ use super::super::formations::NewFormation;
 use super::super::journal::Followed;
 use super::super::sinks::NewSink;
 use super::*;
-use crate::service::documents::Form;
 
 const KEY: &str = "tracks:a/b:c";
 
@@ -41,6 +40,7 @@ fn change(cluster: &Memory, document: &mut AutoCommit, value: i64) {
         app_id: app_id("alpha").unwrap(),
         document: DocumentKey::parse(KEY).unwrap(),
         events,
+        sender: None,
     };
     let outcome = cluster.lead(Command::AppendChanges(AppendChanges {
         fence: cluster.fence(),
@@ -70,17 +70,22 @@ async fn documents_are_made_from_their_changes_when_they_are_read() {
     for value in 1..=3 {
         change(&cluster, &mut document, value);
     }
-    let listed = service.documents(&call(), "acme", "alpha", None, 10).await.unwrap().value;
+    let listed = service
+        .documents(&call(), ("acme", "alpha"), Selection::default(), Position::ByKey(None), 10)
+        .await
+        .unwrap()
+        .value;
     assert_eq!(listed.items[0].doc_id.as_str(), KEY);
-    let view = service.document(&call(), "acme", "alpha", KEY, Form::Said).await.unwrap().value;
+    let view =
+        service.document(&call(), "acme", "alpha", KEY, Reading::default()).await.unwrap().value;
     assert_eq!(view.content, json!({"value": 3}));
     assert_eq!((view.document_sequence, view.heads.len()), (3, 1));
     assert_eq!(
-        code_of(service.document(&call(), "acme", "alpha", "no", Form::Said).await),
+        code_of(service.document(&call(), "acme", "alpha", "no", Reading::default()).await),
         "not_found"
     );
     assert_eq!(
-        code_of(service.document(&call(), "acme", "beta", KEY, Form::Said).await),
+        code_of(service.document(&call(), "acme", "beta", KEY, Reading::default()).await),
         "not_found"
     );
 }
@@ -97,6 +102,7 @@ async fn the_journal_is_read_in_pages_and_lag_is_counted() {
         credentials: None,
         order: None,
         attempts_max: None,
+        name: None,
     };
     let sink: SinkId = service.create_sink(&call(), "acme", new).await.unwrap().value.sink.sink_id;
     let mut document = AutoCommit::new();
@@ -139,19 +145,28 @@ async fn a_follower_sees_what_is_journalled_after_it_began() {
 #[tokio::test]
 async fn audit_is_filtered_by_formation_and_refusals_are_written_once() {
     let (service, _) = with_formation().await;
-    let of_alpha = service.audit(&call(), "acme", Some("alpha"), None, 10).await.unwrap().value;
+    let of_alpha = service
+        .audit(&call(), Some("acme"), Search { app: Some("alpha".into()), ..Search::default() }, 10)
+        .await
+        .unwrap()
+        .value;
     assert_eq!(of_alpha.entries.len(), 1);
     assert_eq!(of_alpha.entries[0].target, "formation/acme/alpha");
-    let all = service.audit(&call(), "acme", None, None, 1).await.unwrap().value;
-    let before = all.next_before.unwrap();
-    let rest = service.audit(&call(), "acme", None, Some(before), 10).await.unwrap().value;
-    assert_eq!((rest.entries.len(), rest.next_before), (1, None));
+    let all = service.audit(&call(), Some("acme"), Search::default(), 1).await.unwrap().value;
+    let before = all.left.end;
+    let rest = service
+        .audit(&call(), Some("acme"), Search { before: Some(before), ..Search::default() }, 10)
+        .await
+        .unwrap()
+        .value;
+    assert_eq!((rest.entries.len(), rest.left.is_empty()), (1, true));
     let refusal = RefusalRecord {
         org_id: None,
         actor: Actor {
             principal: "anonymous".to_owned(),
             source: "127.0.0.1".to_owned(),
             request_id: String::new(),
+            method: None,
         },
         target: "GET /orgs".to_owned(),
         code: "unauthenticated".to_owned(),
@@ -160,7 +175,8 @@ async fn audit_is_filtered_by_formation_and_refusals_are_written_once() {
     for _ in 0..2 {
         service.record_refusals("batch", vec![refusal.clone()]).await.unwrap();
     }
-    let entries = service.cluster_audit(&call(), None, 100).await.unwrap().value.entries;
+    let entries =
+        service.audit(&call(), None, Default::default(), 100).await.unwrap().value.entries;
     let counted: Vec<_> =
         entries.iter().filter(|entry| entry.target == "GET /orgs").map(|e| e.count).collect();
     assert_eq!(counted, [3]);

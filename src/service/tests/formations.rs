@@ -76,9 +76,11 @@ async fn a_formation_is_suspended_changed_resumed_and_deleted() {
     assert_eq!(suspended.enrollment_policy, EnrollmentPolicy::Controlled);
     let late = service.update_formation(&call(), "acme", "alpha", revision, suspend).await;
     assert_eq!(code_of(late), "precondition_failed");
-    assert!(service.peers(&call(), "acme", "alpha").await.unwrap().value.is_empty());
+    assert!(
+        service.peers(&call(), ("acme", "alpha"), None, 9).await.unwrap().value.items.is_empty()
+    );
     service.delete_formation(&call(), "acme", "alpha", None).await.unwrap();
-    assert_eq!(code_of(service.peers(&call(), "acme", "alpha").await), "not_found");
+    assert_eq!(code_of(service.peers(&call(), ("acme", "alpha"), None, 9).await), "not_found");
     assert_eq!(code_of(service.mesh_credentials(&call(), "acme", "alpha").await), "not_found");
 }
 
@@ -161,10 +163,10 @@ async fn credentials_are_shown_only_with_their_audit_entry() {
     let (service, cluster) = service().await;
     service.create_formation(&call(), "acme", new("alpha")).await.unwrap();
     service.mesh_credentials(&call(), "acme", "alpha").await.unwrap();
-    let page = service.audit(&call(), "acme", None, None, 1).await.unwrap().value;
+    let page = service.audit(&call(), Some("acme"), Search::default(), 1).await.unwrap().value;
     assert_eq!(page.entries[0].action, AuditAction::ExportCredentials);
     assert_eq!(page.entries[0].target, "formation/acme/alpha");
-    // A read alone would do without a leader.
+    // A stale read needs no leader, but auditing the export does.
     cluster.has_no_leader.store(true, Ordering::Relaxed);
     let stale =
         Call { consistency: Consistency { stale: true, ..Consistency::default() }, ..call() };

@@ -32,7 +32,7 @@ async fn rotating_moves_to_the_configured_key_and_says_so() {
     let after = service.keys(&call()).await.unwrap().value;
     assert_eq!(after.sealing, before.configured);
     assert!(after.rewrap.is_some_and(|rewrap| rewrap.finished_at.is_none()));
-    // Asked again it goes on, and no other one begins.
+    // A second request returns the running rotation, and begins no other.
     assert_eq!(service.rotate_keys(&call(), 70).await.unwrap().value, begun);
 }
 

@@ -13,6 +13,9 @@ use peat_gateway_cluster::Consistency;
 use peat_gateway_state::command::{Idempotency, QuotaChanges};
 use peat_gateway_state::ids::Hash32;
 
+use super::audit::search::Search;
+use super::documents::Reading;
+use super::documents::listing::{Position, Selection};
 use super::memory::Memory;
 use super::*;
 use crate::keys::Kek;
@@ -29,10 +32,11 @@ async fn service() -> (Service, Arc<Memory>) {
 
 fn call() -> Call {
     Call {
-        principal: Principal::Admin,
+        caller: Caller::Admin,
         source: "127.0.0.1".to_owned(),
         request_id: "test".to_owned(),
         idempotency: None,
+        reason: None,
         consistency: Consistency::default(),
     }
 }
@@ -64,10 +68,10 @@ async fn an_organisation_is_created_read_changed_and_deleted() {
     assert_eq!(code_of(stale), "precondition_failed");
     service.delete_organization(&call(), "acme", None).await.unwrap();
     assert_eq!(code_of(service.organization(&call(), "acme").await), "not_found");
-    // Its audit chain outlives it, and one that never was has none.
-    let report = service.verify_audit(&call(), "acme").await.unwrap().value;
-    assert!(report.broken.is_none() && report.entries >= 4, "{report:?}");
-    assert_eq!(code_of(service.verify_audit(&call(), "other").await), "not_found");
+    // The audit chain outlives the organisation; an organisation that never existed has none.
+    let report = service.verify_audit(&call(), Some("acme")).await.unwrap().value;
+    assert!(matches!(report, query::AuditVerdict::Intact(head) if head.number >= 4), "{report:?}");
+    assert_eq!(code_of(service.verify_audit(&call(), Some("other")).await), "not_found");
 }
 
 #[tokio::test]
@@ -88,7 +92,7 @@ async fn listings_come_in_pages() {
 #[tokio::test]
 async fn every_use_case_refuses_who_is_unknown() {
     let (service, _) = service().await;
-    let nobody = Call { principal: Principal::Anonymous, ..call() };
+    let nobody = Call { caller: Caller::Anonymous, ..call() };
     let codes = [
         code_of(service.organizations(&nobody, None, 1).await),
         code_of(service.organization(&nobody, "acme").await),
@@ -96,17 +100,27 @@ async fn every_use_case_refuses_who_is_unknown() {
         code_of(service.formations(&nobody, "acme", None, 1).await),
         code_of(service.mesh_credentials(&nobody, "acme", "alpha").await),
         code_of(service.delete_formation(&nobody, "acme", "alpha", None).await),
-        code_of(service.peers(&nobody, "acme", "alpha").await),
-        code_of(service.documents(&nobody, "acme", "alpha", None, 1).await),
-        code_of(service.document(&nobody, "acme", "alpha", "a:b", documents::Form::Said).await),
+        code_of(service.peers(&nobody, ("acme", "alpha"), None, 9).await),
+        code_of(
+            service
+                .documents(
+                    &nobody,
+                    ("acme", "alpha"),
+                    Selection::default(),
+                    Position::ByKey(None),
+                    1,
+                )
+                .await,
+        ),
+        code_of(service.document(&nobody, "acme", "alpha", "a:b", Reading::default()).await),
         code_of(service.sinks(&nobody, "acme", None, 1).await),
         code_of(service.sink_progress(&nobody, "acme", "x").await),
         code_of(service.journal(&nobody, "acme", 0, 1).await),
         code_of(service.follow_journal(&nobody, "acme", None).await),
-        code_of(service.audit(&nobody, "acme", None, None, 1).await),
-        code_of(service.refused_devices(&nobody, "acme", None, None, 1).await),
-        code_of(service.cluster_audit(&nobody, None, 1).await),
-        code_of(service.verify_audit(&nobody, "acme").await),
+        code_of(service.audit(&nobody, Some("acme"), Search::default(), 1).await),
+        code_of(service.refused_devices(&nobody, "acme", Search::default(), 1).await),
+        code_of(service.audit(&nobody, None, Default::default(), 1).await),
+        code_of(service.verify_audit(&nobody, Some("acme")).await),
         code_of(service.settings(&nobody).await),
         code_of(service.cluster_status(&nobody).await),
     ];

@@ -20,6 +20,7 @@ fn webhook(url: &str, credentials: Option<SinkCredentials>) -> NewSink {
         credentials,
         order: None,
         attempts_max: None,
+        name: None,
     }
 }
 
@@ -198,6 +199,7 @@ async fn credentials_can_not_be_taken_away() {
     let (service, _) = service().await;
     let token = SecretText::new("t");
     let new = NewSink {
+        name: None,
         sink_type: SinkKind::Nats { url: String::new(), subject_prefix: "cdc".to_owned() },
         filter: SinkFilter::default(),
         start: SinkStart::Now,

@@ -1,13 +1,14 @@
-//! What every kind of sink promises, with all of them side by side against their real servers (INV-3).
+//! Tests the promises of all kinds of sinks side by side, against real servers (INV-3).
 
 use std::collections::BTreeMap;
 
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::{Scene, noise, play};
+use super::{LIMIT, Scene, noise, play};
 use crate::support::deliveries::{check_sink, file_lines, text};
 use crate::support::sink_servers::{Kind, Server};
+use crate::support::wait_for;
 use crate::support::webhook::Receiver;
 
 const DOCUMENTS: u64 = 20;
@@ -117,8 +118,36 @@ fn every_kind_of_sink_keeps_the_contract() {
             let last: Value = serde_json::from_slice(&target.events().await.pop().expect("events"))
                 .expect("JSON");
             assert_eq!(last["kind"], "test");
+            if let Target::Server(server) = target {
+                brokers_take_the_audit_log_too(&scene, server).await;
+            }
         }
     });
+}
+
+async fn brokers_take_the_audit_log_too(scene: &Scene, server: &Server) {
+    let path = "/orgs/acme/audit/forwarding";
+    let mut body = json!({ "sink_type": server.kind.sink_type(server.port) });
+    if server.kind == Kind::Kafka {
+        body["sink_type"]["Kafka"]["topic"] = "peat.field".into();
+    }
+    let answer = scene.any.send(Method::PUT, path, Some(&body), &[]).await.expect("an answer");
+    if server.kind == Kind::Postgres {
+        return assert_eq!(answer.json()["code"], "invalid_sink_type");
+    }
+    let newest = scene.any.read("/orgs/acme/audit?limit=1").await[0].take();
+    wait_for("the newest audit entry in the broker", LIMIT, || async {
+        let is_newest = |event: &Vec<u8>| {
+            serde_json::from_slice(event).is_ok_and(|event: Value| event == newest)
+        };
+        if server.events().await.iter().any(is_newest) {
+            Ok(())
+        } else {
+            Err(scene.any.get_json(path).await)
+        }
+    })
+    .await;
+    scene.any.send(Method::DELETE, path, None, &[]).await.expect("an answer");
 }
 
 async fn create_all(scene: &Scene) -> Vec<(String, Target)> {

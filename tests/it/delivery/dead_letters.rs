@@ -61,8 +61,11 @@ fn refused_events_hold_up_nothing_else_and_arrive_in_order_when_they_are_redrive
         assert!(text(&first, "answer").contains("422"), "{first}");
         let opened = format!("/orgs/acme/sinks/{webhook}/dead-letters/{}", first["sequence"]);
         assert_eq!(any.read(&opened).await["event"]["event_id"], first["event_id"]);
+        let headers = any.read(&opened).await["answer_headers"].take();
+        let length = json!({ "name": "content-length", "value": "0" });
+        assert!(headers.as_array().expect("a list").contains(&length), "{headers}");
 
-        // Letters belong to the cluster: the next leader has them, and delivers them.
+        // Dead letters are replicated, so the next leader can deliver them.
         let path = format!("/orgs/acme/sinks/{webhook}/dead-letters/redrive");
         let all = json!({ "which": { "all": true } });
         assert_eq!(any.create(&path, &all).await, json!({ "letters": 1 }));

@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::catching_up::replayed;
-use super::{LIMIT, noise, play};
+use super::{LIMIT, noise, play, play_in_bursts};
 use crate::support::deliveries::text;
 use crate::support::wait_for;
 use crate::support::webhook::Receiver;
@@ -20,7 +20,7 @@ const JOURNAL_BYTES: u64 = 2 << 20;
 
 #[test]
 fn a_refusing_a_dead_a_slow_and_a_gone_sink_hold_up_nothing_and_catch_up() {
-    play(3, async |scene| {
+    play_in_bursts(3, async |scene| {
         scene
             .any
             .patch("/orgs/acme", &json!({ "quotas": { "max_journal_bytes": JOURNAL_BYTES } }))

@@ -9,6 +9,7 @@ mod servers;
 
 use std::time::Duration;
 
+use peat_gateway_mesh::node::Pacing;
 use serde_json::{Value, json};
 
 use crate::support::api::Api;
@@ -31,11 +32,21 @@ struct Scene {
 
 /// Runs a scenario with so many gateway nodes.
 fn play(nodes: usize, scenario: impl AsyncFnOnce(Scene)) {
+    play_paced(nodes, Pacing::Stock, scenario);
+}
+
+/// Runs a scenario that writes more than 100 documents a second. A stock mesh node would drop the excess and send it
+/// 5 to 30 s later, and that wait shows nothing about sinks.
+fn play_in_bursts(nodes: usize, scenario: impl AsyncFnOnce(Scene)) {
+    play_paced(nodes, Pacing::Unlimited, scenario);
+}
+
+fn play_paced(nodes: usize, pacing: Pacing, scenario: impl AsyncFnOnce(Scene)) {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let cluster = Cluster::start(nodes).await;
         let any = cluster.any();
-        let field = Field::start(&any, 1, 0, 1).await;
+        let field = Field::start_paced(&any, pacing).await;
         any.patch("/orgs/acme", &json!({ "quotas": { "max_cdc_sinks": 20 } })).await;
         Box::pin(scenario(Scene { cluster, any, field })).await;
     });

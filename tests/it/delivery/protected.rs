@@ -17,7 +17,7 @@ use crate::support::webhook::Receiver;
 const PASSWORD: &str = "c4nary-right";
 const WRONG_PASSWORD: &str = "c4nary-wrong";
 
-/// Starts a protected server; returns it with the options of sinks that deliver to it.
+/// Starts a protected server, and returns the server with the options for its sinks.
 async fn start(kind: Kind, authority: &Authority) -> Option<(Server, Vec<String>)> {
     let (server, own) = (Server::prepare(kind), authority.sign(2100));
     let (port, controller, internal) = (server.port, server.second_port, ports::free());
@@ -102,7 +102,8 @@ async fn behind_tls(receiver: &Receiver, authority: &Authority) -> String {
     url
 }
 
-/// Delivers with the right credentials, and fails with each wrong one; returns all that the gateway said.
+/// Delivers with the right credentials, and fails with each wrong variant; returns all of the
+/// gateway's output.
 async fn try_out(
     scene: &Scene,
     authority: &Authority,

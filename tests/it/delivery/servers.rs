@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{noise, play};
+use super::{noise, play, play_in_bursts};
 use crate::support::cutter::Cutter;
 use crate::support::deliveries::text;
 use crate::support::sink_servers::{Kind, Server};
@@ -72,7 +72,7 @@ fn redis_entries_have_their_sequence_as_id_and_entries_of_others_cost_no_event()
 
 #[test]
 fn a_redis_cluster_gets_each_stream_at_its_node_and_keeps_about_maxlen_entries() {
-    play(1, async |scene| {
+    play_in_bursts(1, async |scene| {
         let mut nodes = Vec::new();
         for _ in 0..3 {
             let Some(node) = Server::prepare(Kind::Redis).started("cluster-enabled yes").await

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use super::{LIMIT, calm, finish, hold, leader_of, other, own, scenario, start};
+use super::{LIMIT, finish, hold, leader_of, other, own, scenario, start};
+use crate::support::cluster::Cluster;
 use crate::support::random::Random;
 use crate::support::registers::Registers;
 
-/// How many more terms there may be after a fault that should change nothing: a busy machine's.
+/// Extra terms that a busy machine may cause during a fault that should cause no election.
 const TERMS_BY_CHANCE: u64 = 2;
 
 #[test]
@@ -15,14 +16,15 @@ fn a_follower_behind_a_link_cut_in_one_direction_disturbs_nobody() {
     let test = "a_follower_behind_a_link_cut_in_one_direction_disturbs_nobody";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
         let mut random = Random::announced(test);
-        let cluster = start(&network, calm).await;
+        let cluster = start(&network, Cluster::calm).await;
         let registers = Registers::start(&cluster, &mut random).await;
         let (leader, term) = leader_of(&cluster, &[1, 2, 3]).await;
         let follower = other(&network, leader, &mut random);
         for (from, to) in [(leader, follower), (follower, leader)] {
             network.cut(&[(from, to)]);
             hold(|| async {
-                // It hears nothing and may ask whether it should stand, but it must not stand.
+                // The follower hears nothing and may ask for pre-votes, but must not raise its
+                // term.
                 let own = own(&cluster, follower).await.expect("it answers");
                 assert!(own.term <= term + TERMS_BY_CHANCE, "it went from term {term} to {own:?}");
             })
@@ -42,7 +44,7 @@ fn an_isolated_node_does_not_raise_its_term_and_comes_back_quietly() {
     let test = "an_isolated_node_does_not_raise_its_term_and_comes_back_quietly";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
         let mut random = Random::announced(test);
-        let cluster = start(&network, calm).await;
+        let cluster = start(&network, Cluster::calm).await;
         let registers = Registers::start(&cluster, &mut random).await;
         let (leader, term) = leader_of(&cluster, &[1, 2, 3]).await;
         let follower = other(&network, leader, &mut random);
@@ -91,7 +93,7 @@ fn halves_that_meet_in_one_node_keep_one_leader_and_go_on() {
     let test = "halves_that_meet_in_one_node_keep_one_leader_and_go_on";
     scenario(&format!("{}::{test}", module_path!()), 5, |network| async move {
         let mut random = Random::announced(test);
-        let cluster = start(&network, calm).await;
+        let cluster = start(&network, Cluster::calm).await;
         let registers = Registers::start(&cluster, &mut random).await;
         let (leader, term) = leader_of(&cluster, &[1, 2, 3, 4, 5]).await;
         // The leader stands in one half, the worst place; the bridge is a node that follows it.
@@ -100,7 +102,7 @@ fn halves_that_meet_in_one_node_keep_one_leader_and_go_on() {
         let (left, right) = ([leader, rest[0]], [rest[1], rest[2]]);
         println!("leader {leader}, bridge {bridge}");
         network.part(&left, &right);
-        // From here on the half without the leader must get along with what the bridge tells it.
+        // From here on the half without the leader depends on the bridging node.
         registers.progress(50, LIMIT).await;
         let leaders = Mutex::new(BTreeSet::new());
         hold(|| async {

@@ -76,7 +76,7 @@ fn first_members_whose_lists_differ_make_one_cluster_or_none() {
     });
 }
 
-/// With names instead of a list: who is expected, and who is there.
+/// Makes the nodes find each other by names instead of a list, and expect `count` first members.
 fn expect(cluster: &mut Cluster, count: usize) {
     let all: Vec<_> = cluster.nodes.iter().map(|node| node.peer_address()).collect();
     for node in &mut cluster.nodes {
@@ -119,9 +119,11 @@ fn more_new_nodes_than_expected_make_no_cluster() {
             assert_eq!(clusters(&cluster).await, BTreeSet::new(), "four made a cluster of two");
         })
         .await;
-        let ended =
-            cluster.nodes.iter_mut().filter(|node| node.runs()).any(|node| node.has_ended());
-        assert!(ended, "nobody was told that there are too many");
+        wait_for("a node to end because there are too many", LIMIT, || {
+            let ended = cluster.nodes.iter_mut().any(|node| node.has_ended());
+            std::future::ready(if ended { Ok(()) } else { Err("all nodes run") })
+        })
+        .await;
     });
 }
 

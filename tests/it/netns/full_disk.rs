@@ -32,7 +32,7 @@ fn node_whose_disk_is_full_ends_cleanly_and_comes_back_when_it_is_not() {
         let registers = Registers::start(&cluster, &mut random).await;
         registers.progress(50, LIMIT).await;
         disk.fill_up_to(0);
-        // What it has reserved ahead lasts for a while; a restart asks for new files at once.
+        // The node's preallocated space lasts for a while; a restart asks for new files at once.
         cluster.nodes[full].kill();
         cluster.nodes[full].start();
         let status = cluster.nodes[full].wait_exit(LIMIT).await;

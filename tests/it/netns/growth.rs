@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use reqwest::Method;
-
 use super::{LIMIT, leader_of, own, scenario};
 use crate::support::api::Api;
 use crate::support::cluster::Cluster;
@@ -11,7 +9,7 @@ use crate::support::random::Random;
 use crate::support::registers::Registers;
 use crate::support::wait_for;
 
-/// How many are there at first, and at the end.
+/// The number of members at the start and at the end.
 const FEW: usize = 3;
 
 #[test]
@@ -40,18 +38,12 @@ fn three_nodes_grow_to_five_and_shrink_without_their_leader_while_clients_go_on(
 
         let mut members = vec![1, 2, 3, 4, 5];
         while members.len() > FEW {
-            // The one that leads, so that each removal is also a change of leaders.
+            // The leader is removed, so that each removal is also a change of leader.
             let (goes, _) = leader_of(&cluster, &members).await;
             let id = own(&cluster, goes).await.expect("it answers").id;
             members.retain(|node| *node != goes);
             let rest = Api::new(members.iter().map(|node| cluster.nodes[node - 1].url()).collect());
-            wait_for("its removal", LIMIT, || async {
-                let path = format!("/cluster/members/{id}");
-                let answer = rest.send(Method::DELETE, &path, None, &[]).await?;
-                // An answer that was lost is followed by one that says that it was removed.
-                if matches!(answer.status, 200 | 409) { Ok(()) } else { Err(answer.body) }
-            })
-            .await;
+            rest.remove_member(&id).await;
             let status = cluster.nodes[goes - 1].wait_exit(LIMIT).await;
             assert_eq!(status.code(), Some(0), "{}", cluster.nodes[goes - 1].log_tail());
             wait_voters(&cluster, &members).await;

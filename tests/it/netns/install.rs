@@ -1,4 +1,4 @@
-//! A follower that was away past the purge gets a snapshot, and dies while it installs it.
+//! A follower that was away past the purge gets a snapshot, and dies during the installation.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use crate::support::api::{Api, Written};
 use crate::support::cluster::Cluster;
 use crate::support::random::Random;
 use crate::support::registers::Registers;
+use crate::support::wait_for;
 
 /// Entries that the leader keeps behind a snapshot; the follower must be further behind.
 const ENTRIES_KEPT: u64 = 1_000;
@@ -54,7 +55,7 @@ fn a_follower_that_dies_while_it_installs_a_snapshot_gets_there_in_the_end() {
             let strace = strace.into_iter().chain([probe.display().to_string()]).chain(rest);
             cluster.nodes[away - 1].through = through.iter().cloned().chain(strace).collect();
             cluster.nodes[away - 1].start();
-            // It dies at that call, or has caught up without so many of them.
+            // The node dies at that call, or catches up with fewer such calls.
             let died = died_or_caught_up(&mut cluster, away, &running).await;
             println!("killed at {call} {when}: {died}");
             cluster.nodes[away - 1].kill();
@@ -68,7 +69,12 @@ fn a_follower_that_dies_while_it_installs_a_snapshot_gets_there_in_the_end() {
         finish(&cluster, registers).await;
         let log = std::fs::read_to_string(&cluster.nodes[away - 1].log).expect("its log");
         assert!(!log.contains("panicked"), "{}", cluster.nodes[away - 1].log_tail());
-        assert_eq!(unfinished(&cluster.nodes[away - 1].data), Vec::<String>::new());
+        // The node may be writing a snapshot just now, whereas the leftover of a crash would stay.
+        wait_for("no unfinished snapshot", LIMIT, || async {
+            let left = unfinished(&cluster.nodes[away - 1].data);
+            if left.is_empty() { Ok(()) } else { Err(left) }
+        })
+        .await;
     });
 }
 
@@ -99,7 +105,7 @@ async fn fill(api: &Api, entries: u64) {
     }
 }
 
-/// Waits until the node has died, or has applied what the others had when this began.
+/// Waits until the node has died, or has reached the other nodes' index as of this call.
 async fn died_or_caught_up(cluster: &mut Cluster, node: usize, others: &[usize]) -> bool {
     let goal = own(cluster, others[0]).await.map_or(0, |own| own.applied);
     let start = std::time::Instant::now();

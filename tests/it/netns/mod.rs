@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::support::cluster::Cluster;
+use crate::support::cluster::{CALM_ELECTION_MS, Cluster};
 use crate::support::history::Totals;
 use crate::support::net::{Network, scenario};
 use crate::support::random::Random;
@@ -24,11 +24,8 @@ use crate::support::{POLL_INTERVAL, wait_for};
 
 /// How long the cluster may take to make progress again, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Election timeouts of scenarios that judge elections, ms: a machine that is busy for half a second
-/// must not depose a leader.
-const CALM: (u64, u64) = (1_000, 2_000);
 /// How long a fault lasts in which nothing may happen: some election timeouts.
-const HOLD: Duration = Duration::from_millis(3 * CALM.1);
+const HOLD: Duration = Duration::from_millis(3 * CALM_ELECTION_MS.1);
 
 /// Starts a node at each address of the network.
 async fn start(network: &Network, change: impl FnOnce(&mut Cluster)) -> Cluster {
@@ -39,13 +36,7 @@ async fn start(network: &Network, change: impl FnOnce(&mut Cluster)) -> Cluster 
     cluster
 }
 
-/// Leaders that aren't deposed by a busy machine.
-fn calm(cluster: &mut Cluster) {
-    cluster.set("PEAT_ELECTION_TIMEOUT_MS_MIN", &CALM.0.to_string());
-    cluster.set("PEAT_ELECTION_TIMEOUT_MS_MAX", &CALM.1.to_string());
-}
-
-/// What a node says of itself.
+/// A node's own view of its role, term and progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Own {
     role: String,
@@ -55,7 +46,7 @@ struct Own {
     leader: Option<String>,
 }
 
-/// Asks a node, by its number from 1, what it says of itself.
+/// Returns a node's own status. Nodes are numbered from 1.
 async fn own(cluster: &Cluster, node: usize) -> Result<Own, String> {
     let url = cluster.nodes[node - 1].url();
     let seen = cluster.api(node - 1).get_json("/cluster").await?;
@@ -88,7 +79,7 @@ async fn leader_of(cluster: &Cluster, nodes: &[usize]) -> (usize, u64) {
     .await
 }
 
-/// Looks at something again and again for as long as a fault lasts.
+/// Repeats a check for the duration of [`HOLD`].
 async fn hold<F: Future<Output = ()>>(mut look: impl FnMut() -> F) {
     let start = std::time::Instant::now();
     while start.elapsed() < HOLD {

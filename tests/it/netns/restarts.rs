@@ -19,7 +19,7 @@ fn every_node_is_restarted_in_turn_and_clients_go_on() {
                 registers.progress(100, LIMIT).await;
                 let status = cluster.nodes[node].stop().expect("it ran");
                 assert!(status.success(), "node {}: {status}", node + 1);
-                // What a rolling upgrade waits for.
+                // Writes must go on while the node is down.
                 registers.progress(20, LIMIT).await;
                 cluster.nodes[node].start();
                 cluster.wait_ready().await;

@@ -1,9 +1,9 @@
-//! A leader that others have replaced without its knowing, while its deliveries are under way (INV-3, INV-4,
+//! A leader that is deposed without knowing, while its deliveries are under way (INV-3, INV-4,
 //! INV-5).
 //!
-//! Its sinks may see a repetition, with the same id and bytes. Nothing that it delivers from then on
-//! counts: cursors are moved by the new leader only, so every event is also in what was delivered by others,
-//! or before.
+//! Sinks may see a repetition, with the same id and bytes. Nothing that the old leader delivers
+//! from then on counts: cursors are moved by the new leader only, so every event was also delivered
+//! by another leader, or before the change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,9 +32,9 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(120);
 /// What happens to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
-    /// It does nothing until it is thawed.
+    /// The process does nothing until it is thawed.
     Frozen,
-    /// It works, but the other nodes don't hear it, nor it them. The sinks do.
+    /// The leader runs and reaches the sinks, but is cut off from the other nodes.
     CutOff,
 }
 
@@ -84,7 +84,8 @@ async fn replaced(network: &Network, fate: Fate, random: &mut Random) {
     let (new, new_term) = leader_of(&cluster, &others).await;
     assert!(new_term > old_term && new != old);
     receiver.release();
-    // The new leader delivers what the old one had in flight, and moves the cursor past it.
+    // The new leader delivers the old leader's events in flight, and moves the cursor past these
+    // events.
     let then = cursor(&api, webhook).await.expect("a cursor");
     wait_for("the new leader's deliveries", DRAIN_LIMIT, || async {
         let now = cursor(&api, webhook).await?;
@@ -129,8 +130,8 @@ async fn replaced(network: &Network, fate: Fate, random: &mut Random) {
     );
 }
 
-/// What the old leader's file got after it was replaced counts for nothing: every event is in the rest, which
-/// is a file of the new leader's epoch unless the old one had written everything in time.
+/// Checks that the file sink has every event even without the lines that the old leader wrote after it was frozen or
+/// cut off.
 fn without_late_work(
     then: &BTreeMap<String, Vec<u8>>,
     now: &BTreeMap<String, Vec<u8>>,

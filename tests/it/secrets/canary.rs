@@ -6,36 +6,37 @@ use crate::support::cluster::{ADMIN_TOKEN, CLUSTER_TOKEN, KEK};
 
 /// The key that all secrets move to.
 pub const NEW_KEK: &str = "4c1e9a07d3b85f62e0f7a1849d2c6b3518e4f09b7a6d5c2310fe9d8c7b6a5948";
-/// Signs webhooks.
+/// The secret with which the webhook sink signs.
 pub const WEBHOOK_KEY: &[u8; 32] = b"canary-webhook-key-41f7d2a60be93";
-/// Sent with webhooks.
+/// The value of a webhook's own header.
 pub const HEADER: &str = "canary-header-51ce0d94";
 /// Sent with webhooks as a bearer token.
 pub const BEARER: &str = "canary-bearer-8e27fb10";
-/// Three ways into a NATS server.
+/// The password of a NATS sink, one of its three kinds of login.
 pub const NATS_PASSWORD: &str = "canary-nats-password-77d0";
-/// See [`NATS_PASSWORD`].
+/// The token of a NATS sink; see [`NATS_PASSWORD`].
 pub const NATS_TOKEN: &str = "canary-nats-token-c2f43b";
-/// See [`NATS_PASSWORD`].
+/// The secret in a NATS sink's `.creds` text; see [`NATS_PASSWORD`].
 pub const NATS_CREDS: &str = "canary-nats-creds-19ab6e";
-/// Lets nobody in.
+/// A bearer token that the gateway refuses.
 pub const WRONG_TOKEN: &str = "canary-wrong-token-e6b80a";
 
 const MESH_SEED: &[u8; 32] = b"canary-mesh-seed-5d0b71e94fa2c68";
 const AUTHORITY: &[u8; 32] = b"canary-authority-a93e60f17c5d28b";
-/// Its name, creation time and policy stand around the two secrets.
+/// In a genesis, the name, creation time and policy stand around the two secrets.
 const GENESIS_HEAD: &[u8] = b"\x05\x00field";
 const GENESIS_TAIL: &[u8] = &[0, 0, 0, 0, 0, 0, 0, 0, 1];
 
 /// A secret that the test knows.
 pub struct Canary {
-    /// What it is.
+    /// The secret's name in a failure's message.
     pub name: &'static str,
     /// The secret itself.
     pub secret: Vec<u8>,
-    /// Whether the gateway stores it sealed: it stands on every disk where nothing is sealed.
+    /// Whether the gateway stores the secret sealed. Without sealing, such a secret is on every
+    /// disk.
     pub sealed: bool,
-    /// What was asked where the answer has to show it. No other answer may.
+    /// The requests whose answers must show the secret. No other answer may.
     pub shown_by: &'static [&'static str],
 }
 
@@ -50,7 +51,7 @@ impl Canary {
         Self { name, secret: secret.as_ref().to_vec(), sealed: false, shown_by: &[] }
     }
 
-    /// The same secret, which these answers show.
+    /// Names the answers that are allowed to show this secret.
     pub fn shown_by(self, shown_by: &'static [&'static str]) -> Self {
         Self { shown_by, ..self }
     }
@@ -68,7 +69,7 @@ pub fn known() -> Vec<Canary> {
     vec![
         Canary::sealed("the mesh seed", MESH_SEED),
         Canary::sealed("the authority's secret", AUTHORITY),
-        // Derived from the seed wherever it is needed. It is what devices get.
+        // The secret that devices get is derived from the seed at each use.
         Canary::unstored("the formation secret", *genesis().formation_secret()).shown_by(&[
             "formation credentials",
             "enrollment request",

@@ -19,8 +19,8 @@ use crate::support::device::Device;
 use crate::support::wait_for;
 
 /// Routes that are read in another way: one never ends, the other is what `snapshot save` asks for.
-const READ_ELSEWHERE: [&str; 2] = ["/orgs/{org_id}/journal/stream", "/cluster/snapshot"];
-/// How a device's command ends that was denied.
+const READ_ELSEWHERE: [&str; 3] = ["/watch", "/orgs/{org_id}/journal/stream", "/cluster/snapshot"];
+/// The exit code of `enrollment request` for a denied device.
 const FORBIDDEN: i32 = 5;
 /// Options that name the formation.
 const FORMATION: &str = "--org acme --formation field";
@@ -37,9 +37,12 @@ impl Watched {
         self.cluster.any().create("/orgs", &org).await;
         let genesis = self.file("genesis", canary::genesis().encode());
         self.done(&format!("formation create field --org acme --genesis-file {genesis}")).await;
+        self.sign_in_through_provider().await;
         self.create_sinks().await;
+        self.forward_audit().await;
         self.enroll_with_token().await;
         self.decide_on_devices().await;
+        self.use_api_token().await;
         self.done("formation credentials field --org acme").await;
         let wrong = format!("Bearer {}", canary::WRONG_TOKEN);
         let headers = [("authorization", wrong.as_str())];
@@ -47,6 +50,17 @@ impl Watched {
         let refused = refused.expect("an answer");
         assert_eq!(refused.status, 401);
         self.answers.push(("GET /orgs".to_owned(), refused.body));
+    }
+
+    /// The audit log is signed, verified by a job, and forwarded to an endpoint that repeats its credentials.
+    async fn forward_audit(&mut self) {
+        let file = self.file("credentials", json!({ "bearer_token": canary::BEARER }).to_string());
+        let endpoint = repeating_endpoint().await;
+        self.done(&format!("audit forward set --webhook {endpoint} --credentials-file {file}"))
+            .await;
+        self.done("audit checkpoint").await;
+        let job = self.done("job start verify").await;
+        self.ids.extend([("job_id", string(&job["job_id"])), ("number", "1".to_owned())]);
     }
 
     async fn create_sinks(&mut self) {
@@ -108,6 +122,30 @@ impl Watched {
         self.done("formation update field --org acme --valid-for 30").await;
     }
 
+    /// An API token is made, exchanged for a session, and both are used.
+    async fn use_api_token(&mut self) {
+        let token = string(
+            &self.done("api-token create deploy --org acme --role org-viewer").await["secret"],
+        );
+        let random_part =
+            |text: &str| text.rsplit('_').nth(1).expect("a part before the checksum").to_owned();
+        self.canaries.push(
+            Canary::unstored("an API token", random_part(&token)).shown_by(&["api-token create"]),
+        );
+        let (any, bearer) = (self.cluster.any(), format!("Bearer {token}"));
+        let opened = any
+            .send(Method::POST, "/session", None, &[("authorization", &bearer)])
+            .await
+            .expect("an answer");
+        let cookie =
+            opened.header("set-cookie").and_then(|line| line.split(';').next()).expect("a cookie");
+        self.canaries.push(Canary::unstored("a session", random_part(cookie)));
+        let headers = [("authorization", ""), ("cookie", cookie)];
+        let shown = any.send(Method::GET, "/session", None, &headers).await.expect("an answer");
+        assert_eq!(shown.status, 200);
+        self.answers.push(("POST /session".to_owned(), opened.body + &shown.body));
+    }
+
     /// Asks as a device, and keeps the answer.
     async fn ask(&mut self, verb: &str, body: &Value) -> Value {
         let path = format!("/orgs/acme/formations/field/{verb}");
@@ -133,6 +171,8 @@ impl Watched {
             let ended = self.run(&request);
             assert_eq!(ended.code, told, "{ended:?}");
         }
+        let rule = self.done("rule create --org acme --claim groups=staff").await;
+        self.ids.push(("rule_id", string(&rule["rule_id"])));
         self.ids.push(("node_id", "scout".to_owned()));
         self.done("formation update field --org acme --policy controlled").await;
     }
@@ -151,7 +191,8 @@ impl Watched {
         self.done("migrate-keys --no-wait").await;
     }
 
-    /// Waits until they are moved, the genesis and five sinks' credentials; that takes a quarter of a minute.
+    /// Waits until all ten secrets are moved: the genesis, the key that signs the audit log, and the credentials of five sinks, two
+    /// providers and the audit forwarding. That takes a quarter of a minute.
     pub async fn finish_migrating_keys(&self) {
         let any = self.cluster.any();
         let rewrap = wait_for("the end of the move", LIMIT, || async {
@@ -159,11 +200,11 @@ impl Watched {
             if rewrap["state"] == "finished" { Ok(rewrap) } else { Err(rewrap.to_string()) }
         })
         .await;
-        assert_eq!((&rewrap["total"], &rewrap["rewrapped"]), (&json!(6), &json!(6)), "{rewrap}");
+        assert_eq!((&rewrap["total"], &rewrap["rewrapped"]), (&json!(10), &json!(10)), "{rewrap}");
     }
 
-    /// A device that has only a token enrols over the mesh's own protocol; what it writes is delivered to sinks,
-    /// which refuse it.
+    /// A device that has only a token enrols over the mesh's own protocol; the device's writes go
+    /// to sinks that refuse them.
     pub async fn enroll_over_the_mesh(&mut self) {
         let gateway = self.done("formation gateway field --org acme").await;
         let folder = self.folder.path();
@@ -183,7 +224,10 @@ impl Watched {
         let device = device.kill_on_drop(true).spawn().expect("the device starts");
         wait_for("a delivery that an endpoint refuses", LIMIT, || {
             let refused = |node: &NodeProcess| {
-                fs::read_to_string(&node.log).is_ok_and(|log| log.contains(REFUSED_DELIVERY))
+                fs::read_to_string(&node.log).is_ok_and(|log| {
+                    log.lines()
+                        .any(|line| line.contains(REFUSED_DELIVERY) && line.contains("::cdc"))
+                })
             };
             let refused = self.cluster.nodes.iter().any(refused);
             std::future::ready(if refused { Ok(()) } else { Err("none yet") })
@@ -202,7 +246,8 @@ impl Watched {
         let read = listed.filter(|(path, methods)| {
             methods.get("get").is_some() && !READ_ELSEWHERE.contains(&path.as_str())
         });
-        for (route, _) in read {
+        // The steps of a sign-in answer with redirects; `sign_in_through_provider` takes them.
+        for (route, _) in read.filter(|(route, _)| !route.ends_with("{provider}")) {
             let fill = |path: String, (name, id): &(&str, String)| {
                 path.replace(&format!("{{{name}}}"), id)
             };
@@ -221,7 +266,7 @@ impl Watched {
         }
     }
 
-    /// Saves a snapshot, and waits until every node has saved one of now by itself.
+    /// Saves a snapshot, and waits until every node has saved a scheduled snapshot of the current state.
     pub async fn back_up(&mut self) {
         let file = self.folder.path().join(SAVED);
         self.done(&format!("snapshot save {}", text(&file))).await;
@@ -252,7 +297,7 @@ fn saved_at(directory: &Path) -> Vec<u64> {
     whole.filter_map(|name| name.split('-').nth(2)?.parse().ok()).collect()
 }
 
-/// Starts an endpoint that refuses every event and repeats what it was sent, as some do that mean well.
+/// Starts an endpoint that refuses every event and echoes the request, as some real endpoints do.
 async fn repeating_endpoint() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let url = format!("http://{}/", listener.local_addr().expect("its address"));

@@ -6,10 +6,11 @@
 //!      └──► canaries: the secrets that were in use ──► search ◄───┘ ──► which was found where
 //! ```
 //!
-//! The same search is made where nothing is sealed: what it doesn't find there, it wouldn't find anywhere.
+//! The search is also run on a cluster that seals nothing, to prove that it can find every secret.
 
 mod canary;
 mod features;
+mod providers;
 mod search;
 mod tap;
 mod watched;
@@ -17,7 +18,7 @@ mod watched;
 use crate::support;
 use watched::Watched;
 
-/// Bytes below which the tap can't have heard what nodes say while they work.
+/// With fewer bytes than this, the tap can't have captured the nodes' traffic.
 const TRAFFIC_BYTES_MIN: usize = 10_000;
 
 #[test]
@@ -25,7 +26,7 @@ fn no_secret_is_found_on_disk_in_logs_in_answers_or_between_nodes() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut watched = Watched::prepare().await;
-        // At first without TLS between the nodes: the tap understands what they say.
+        // At first there is no TLS between the nodes, so the tap can read their traffic.
         watched.start().await;
         watched.manage().await;
         watched.restart_with_tls_and_another_key().await;

@@ -11,7 +11,7 @@ use super::canary::Canary;
 /// Where which secret was found.
 pub type Found = BTreeSet<(String, &'static str)>;
 
-/// A search; it remembers what it has found.
+/// A search for all canaries, with the finds so far.
 pub struct Search {
     /// Names of secrets, and a form of each.
     forms: Vec<(&'static str, Vec<u8>)>,
@@ -71,8 +71,8 @@ fn forms(secret: &[u8]) -> BTreeSet<Vec<u8>> {
     let mut forms = BTreeSet::from(texts.map(String::into_bytes));
     forms.insert(secret.to_vec());
     for before in 0..3 {
-        // Within a longer text a secret begins at any of three offsets. The characters at its ends hold bits of
-        // its neighbours too: the form is what lies between.
+        // Within a longer text a secret begins at any of three offsets. The characters at its ends
+        // hold bits of its neighbours too: only the characters between are searched for.
         let text = [vec![0; before], secret.to_vec()].concat();
         let own = (8 * before).div_ceil(6)..8 * text.len() / 6;
         for alphabet in [STANDARD_NO_PAD, URL_SAFE_NO_PAD] {
@@ -84,7 +84,7 @@ fn forms(secret: &[u8]) -> BTreeSet<Vec<u8>> {
 
 #[test]
 fn the_scan_finds_what_is_there_in_every_form() {
-    // Its base64 has both characters in which the alphabets differ.
+    // This secret's base64 has both characters in which the alphabets differ.
     let secret = b"canary \xfb\xef\xbe\xff\xff\xff of the scan itself";
     let found = |bytes: &[u8]| {
         let mut search = Search::new(&[Canary::sealed("it", secret)]);

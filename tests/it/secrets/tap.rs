@@ -1,4 +1,4 @@
-//! A wire tap: all that nodes say to each other passes through it, and is kept.
+//! A wire tap that relays and records all traffic between nodes.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -12,12 +12,12 @@ use crate::support::ports;
 /// The first two bytes of either side of a TLS connection: a handshake, of version 3.
 const TLS_HANDSHAKE: &[u8] = &[0x16, 3];
 
-/// What was said, a text for each direction of each connection.
+/// The recorded bytes for each direction of each connection.
 #[derive(Clone, Default)]
 pub struct Tap(Arc<Mutex<Vec<Vec<u8>>>>);
 
 impl Tap {
-    /// Puts itself before each node of a cluster that never ran.
+    /// Puts a relay before each node of a cluster that never ran.
     pub async fn before(cluster: &mut Cluster) -> Self {
         let tap = Self::default();
         let mut addresses = Vec::new();
@@ -33,7 +33,7 @@ impl Tap {
         tap
     }
 
-    /// Returns what was said in clear, and what under TLS.
+    /// Returns the recorded cleartext and the recorded TLS traffic.
     pub fn heard(&self) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
         self.texts().iter().cloned().partition(|text| !text.starts_with(TLS_HANDSHAKE))
     }

@@ -16,11 +16,11 @@ use crate::support::wait_for;
 
 /// How long anything may take on a busy machine.
 pub const LIMIT: Duration = Duration::from_secs(60);
-/// Everything that the gateway and its libraries say, but for what consensus repeats all the time.
+/// The log filter: debug level, except for the repetitive lines of consensus.
 pub const LOG: &str = "debug,openraft=info";
 /// Log of the device that enrols over the mesh.
 pub const DEVICE_LOG: &str = "device.log";
-/// What `snapshot save` writes.
+/// The name of the file that `snapshot save` writes.
 pub const SAVED: &str = "saved.snapshot";
 /// Variables of the peers' TLS, and the files that they name.
 const TLS: [(&str, &str); 3] =
@@ -28,17 +28,17 @@ const TLS: [(&str, &str); 3] =
 /// Exit code of a client command that no node could take: nothing happened.
 const UNAVAILABLE: i32 = 6;
 
-/// The cluster, and what was heard of it.
+/// The cluster with its recorded output and traffic.
 pub struct Watched {
-    /// Three nodes.
+    /// The three gateway nodes under watch.
     pub cluster: Cluster,
     /// The secrets that are in use.
     pub canaries: Vec<Canary>,
     /// Files of operators and devices, and backups.
     pub folder: tempfile::TempDir,
-    /// Names in paths, and what they stand for.
+    /// Placeholders in paths, with their values.
     pub ids: Vec<(&'static str, String)>,
-    /// What was asked, and what the answer was.
+    /// Each request with its answer.
     pub answers: Vec<(String, String)>,
     tap: Tap,
 }
@@ -50,6 +50,7 @@ impl Watched {
         let mut cluster = Cluster::prepare(3);
         cluster.set("PEAT_LOG", LOG);
         cluster.set("PEAT_BACKUP_INTERVAL_S", "2");
+        cluster.set("PEAT_IDP_ALLOW_PRIVATE", "true");
         cluster.set("PEAT_BACKUP_KEEP", "1");
         for node in &mut cluster.nodes {
             TLS.iter().for_each(|(variable, _)| node.unset(variable));
@@ -86,7 +87,7 @@ impl Watched {
         text(&path).to_owned()
     }
 
-    /// Runs a client command once, and keeps what it says under its first two words.
+    /// Runs a client command once, and keeps the output under the command's first two words.
     pub fn run(&mut self, line: &str) -> Ended {
         let urls: Vec<_> = self.cluster.nodes.iter().map(NodeProcess::url).collect();
         let urls = urls.join(",");
@@ -98,7 +99,7 @@ impl Watched {
         ended
     }
 
-    /// Runs a client command until a node takes it; it must succeed then.
+    /// Retries a client command until a node is available, and expects success.
     pub async fn done(&mut self, line: &str) -> Value {
         wait_for(line, LIMIT, || {
             let ended = self.run(line);
@@ -142,7 +143,7 @@ impl Watched {
         search.found
     }
 
-    /// What a search finds where all secrets are kept: what the answers are for.
+    /// Returns the finds that are no leak: secrets in the answers that exist to show them.
     pub fn may_be_shown(&self) -> Found {
         let shown = self
             .canaries
@@ -151,8 +152,8 @@ impl Watched {
         shown.collect()
     }
 
-    /// The places in which each secret stands that is usually sealed, where nothing is; the files in them have
-    /// names of their own.
+    /// Returns where each normally sealed secret must be found if sealing is off. A place is a prefix, because file
+    /// names vary.
     pub fn expected_unsealed(&self) -> Found {
         let mut places = vec![SAVED.to_owned(), "traffic between nodes".to_owned()];
         for node in &self.cluster.nodes {

@@ -1,4 +1,4 @@
-//! A client of the HTTP API that tells apart what happened, what didn't, and what isn't known.
+//! A client of the HTTP API that tells three outcomes apart: done, not done, and unknown.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,19 +17,19 @@ pub struct Api {
     next: std::sync::Arc<AtomicUsize>,
 }
 
-/// An answer.
+/// A complete HTTP response of a gateway node.
 #[derive(Debug, Clone)]
 pub struct Answer {
-    /// HTTP status.
+    /// The response's HTTP status code.
     pub status: u16,
-    /// Headers of interest.
+    /// All headers of the response.
     pub headers: reqwest::header::HeaderMap,
-    /// The body.
+    /// The whole body, not yet parsed.
     pub body: String,
 }
 
 impl Answer {
-    /// The body as JSON; `null` where it is none.
+    /// The body as JSON; `null` if the body isn't JSON.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or(Value::Null)
     }
@@ -43,11 +43,11 @@ impl Answer {
 /// What became of a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Written {
-    /// Acknowledged.
+    /// The gateway acknowledged the write.
     Done,
-    /// Nothing happened.
+    /// The write certainly had no effect.
     Refused(String),
-    /// It may have happened.
+    /// The write may have been applied.
     Unknown(String),
 }
 
@@ -60,7 +60,7 @@ impl Api {
         Self::with_timeout(urls, Duration::from_secs(40))
     }
 
-    /// A client of these nodes that gives up earlier than they do.
+    /// A client of these nodes that gives up on a request after `timeout`.
     pub fn with_timeout(urls: Vec<String>, timeout: Duration) -> Self {
         Self::build(urls, timeout, None)
     }
@@ -100,14 +100,14 @@ impl Api {
         if let Some(body) = body {
             request = request.json(body);
         }
-        let response = request.send().await.map_err(|error| error.to_string())?;
+        let response = request.send().await.map_err(|error| format!("{error:?}"))?;
         let status = response.status().as_u16();
         let headers = response.headers().clone();
-        let body = response.text().await.map_err(|error| error.to_string())?;
+        let body = response.text().await.map_err(|error| format!("{error:?}"))?;
         Ok(Answer { status, headers, body })
     }
 
-    /// GET.
+    /// Sends a GET and returns the answer, whatever its status.
     pub async fn get(&self, path: &str) -> Result<Answer, String> {
         self.send(Method::GET, path, None, &[]).await
     }
@@ -125,7 +125,7 @@ impl Api {
         Err(last)
     }
 
-    /// GET that gives 200 and JSON in the end: while a leader is found, a read is refused.
+    /// Repeats a GET until the answer is 200, because reads are refused during an election; returns the JSON.
     pub async fn read(&self, path: &str) -> Value {
         super::wait_for(&format!("GET {path}"), READ_LIMIT, || self.get_json(path)).await
     }
@@ -146,7 +146,7 @@ impl Api {
         .await
     }
 
-    /// PATCH that is done in the end; doing it again must change nothing.
+    /// Repeats a PATCH until it is acknowledged. The change must be idempotent.
     pub async fn patch(&self, path: &str, body: &Value) {
         super::wait_for(&format!("PATCH {path}"), READ_LIMIT, || async {
             match self.patch_once(path, body).await {
@@ -157,7 +157,7 @@ impl Api {
         .await;
     }
 
-    /// PATCH once, without a retry; says what became of it.
+    /// PATCH once, without a retry; returns the outcome.
     pub async fn patch_once(&self, path: &str, body: &Value) -> Written {
         match self.send(Method::PATCH, path, Some(body), &[]).await {
             Ok(answer) if answer.status == 200 => Written::Done,
@@ -167,6 +167,19 @@ impl Api {
             Ok(answer) => Written::Refused(format!("{} {}", answer.status, answer.body)),
             Err(error) => Written::Unknown(error),
         }
+    }
+
+    /// Removes a member, asking again while the cluster refuses or doesn't answer.
+    pub async fn remove_member(&self, node_id: &str) {
+        let path = format!("/cluster/members/{node_id}");
+        super::wait_for(&format!("DELETE {path}"), Duration::from_secs(60), || async {
+            let answer = self.send(Method::DELETE, &path, None, &[]).await?;
+            // After a lost answer, the retry finds the member gone.
+            let is_gone =
+                matches!(answer.json()["code"].as_str(), Some("node_removed" | "not_a_member"));
+            if answer.status == 200 || is_gone { Ok(()) } else { Err(answer.body) }
+        })
+        .await;
     }
 
     /// All journalled events of an organisation, in sequence.
@@ -188,4 +201,11 @@ impl Api {
             events.extend(page);
         }
     }
+}
+
+/// Whether an audit entry records a read, which a test that compares answers causes itself.
+pub fn records_a_read(entry: &Value) -> bool {
+    ["export_credentials", "read_document", "read_journal"]
+        .iter()
+        .any(|read| entry["action"] == *read)
 }

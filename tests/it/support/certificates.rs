@@ -2,32 +2,35 @@
 
 use std::path::Path;
 
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    SanType,
+};
 
-/// The files of a cluster's certificates.
+/// The file name of the authority's certificate.
 pub const CA: &str = "ca.pem";
-/// See [`CA`].
+/// The file name of a node's certificate.
 pub const CERT: &str = "node.pem";
-/// See [`CA`].
+/// The file name of a node's private key.
 pub const KEY: &str = "node.key";
 
-/// An authority.
+/// A certificate authority that signs node certificates for one test.
 pub struct Authority {
-    /// Its certificate.
+    /// The authority's own certificate, as PEM.
     pub pem: String,
     issuer: Issuer<'static, KeyPair>,
 }
 
 /// A node's certificate and its key.
 pub struct Signed {
-    /// The certificate.
+    /// The node's certificate, as PEM.
     pub cert: String,
-    /// The key.
+    /// The node's private key, as PEM.
     pub key: String,
 }
 
 impl Authority {
-    /// Makes one with a name of its own.
+    /// Makes a self-signed authority with this common name.
     pub fn new(name: &str) -> Self {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::new(Vec::new()).expect("parameters");
@@ -47,9 +50,21 @@ impl Authority {
         let mut names = vec!["localhost".to_owned()];
         names.extend_from_slice(hosts);
         names.dedup();
-        let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::new(names).expect("parameters");
         params.not_after = rcgen::date_time_ymd(until_year, 1, 1);
+        self.issue(&params)
+    }
+
+    /// Signs a person's client certificate, as a smart card holds one.
+    pub fn sign_card(&self, email: &str) -> Signed {
+        let mut params = CertificateParams::default();
+        params.subject_alt_names.push(SanType::Rfc822Name(email.try_into().expect("ASCII")));
+        params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
+        self.issue(&params)
+    }
+
+    fn issue(&self, params: &CertificateParams) -> Signed {
+        let key = KeyPair::generate().expect("a key");
         let cert = params.signed_by(&key, &self.issuer).expect("a certificate");
         Signed { cert: cert.pem(), key: key.serialize_pem() }
     }

@@ -1,4 +1,4 @@
-//! The binary's other commands: what they print and how they end.
+//! Runs the binary's client commands, and captures their output and exit codes.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -10,16 +10,17 @@ use super::cluster::{ADMIN_TOKEN, command};
 /// How a command ended.
 #[derive(Debug)]
 pub struct Ended {
-    /// Its exit code.
+    /// The command's exit code.
     pub code: i32,
-    /// What it printed.
+    /// The command's result, as printed.
     pub stdout: String,
-    /// What it said beside that.
+    /// The command's errors and progress messages.
     pub stderr: String,
 }
 
 impl Ended {
-    /// What it printed, as JSON.
+    /// Asserts that the command succeeded, and parses its output as JSON.
+    #[track_caller]
     pub fn json(&self) -> Value {
         assert_eq!(self.code, 0, "{self:?}");
         serde_json::from_str(&self.stdout).unwrap_or_else(|_| panic!("no JSON: {self:?}"))

@@ -11,16 +11,20 @@ use rustix::process::{Pid, Signal};
 use super::api::Api;
 use super::certificates::{self, Authority};
 use super::net::Network;
+use super::port_range::PortRange;
 use super::{ports, wait_for};
 
 /// The binary of this build.
 pub const BINARY: &str = env!("CARGO_BIN_EXE_peat-gateway");
 /// The admin token of every test cluster.
 pub const ADMIN_TOKEN: &str = "canary-admin-token-6f1d2c";
-/// What the nodes of a test cluster prove to know when they form it.
+/// The token with which the nodes of a test cluster authenticate to each other.
 pub const CLUSTER_TOKEN: &str = "canary-cluster-token-93ab";
 /// The key that all nodes of a test cluster seal with.
 pub const KEK: &str = "8d1f0c7be2a94356a7c1d0e4f98b2736451e0fd3c2b1a09f8e7d6c5b4a392817";
+
+/// The shortest and the longest election timeout of [`Cluster::calm`], ms.
+pub const CALM_ELECTION_MS: (u64, u64) = (1_000, 2_000);
 
 /// A cluster under test.
 pub struct Cluster {
@@ -28,37 +32,39 @@ pub struct Cluster {
     pub nodes: Vec<NodeProcess>,
     /// Directory that all nodes' file sinks share.
     pub sinks: PathBuf,
-    /// Where logs, certificates and, unless told otherwise, data directories are. Goes with it, and last:
-    /// nodes of a failed test show their logs when they go.
+    /// Holds logs, certificates and, by default, data directories. Dropped last, because the nodes
+    /// of a failed test print their logs when dropped.
     root: tempfile::TempDir,
 }
 
 /// One gateway node.
 pub struct NodeProcess {
-    /// Its HTTP port.
+    /// The port of the node's HTTP API.
     pub http_port: u16,
-    /// Its peer port.
+    /// The port at which other nodes reach this node.
     pub peer_port: u16,
-    /// Its data directory.
+    /// The node's data directory.
     pub data: PathBuf,
-    /// Its log file; appended to over restarts.
+    /// The node's log file; appended to over restarts.
     pub log: PathBuf,
-    /// What it runs from its next start on.
+    /// The binary that the node's next start runs.
     pub binary: PathBuf,
-    /// What its command begins with, such as the way into a network namespace.
+    /// A command that wraps the node's command, such as `nsenter` or `strace`.
     pub through: Vec<String>,
     host: String,
     environment: BTreeMap<String, String>,
     child: Option<Child>,
+    /// Each formation binds its own port, counted up from `PEAT_MESH_BIND`.
+    _mesh_ports: PortRange,
 }
 
 /// Where a node runs.
 pub struct Place {
-    /// Its address.
+    /// The IP address that the node listens on.
     pub host: String,
-    /// Its data directory.
+    /// The node's data directory.
     pub data: PathBuf,
-    /// What its command begins with.
+    /// A command that wraps the node's command; empty for none.
     pub through: Vec<String>,
 }
 
@@ -96,7 +102,7 @@ impl Cluster {
         let numbered: Vec<_> = (1..=count)
             .map(|number| {
                 let place = place(root.path(), number);
-                (number, place, ports::free(), ports::free(), ports::free())
+                (number, place, ports::free(), ports::free(), PortRange::claim())
             })
             .collect();
         let hosts: Vec<_> = numbered.iter().map(|(_, place, ..)| place.host.clone()).collect();
@@ -109,7 +115,7 @@ impl Cluster {
             .collect();
         let nodes = numbered
             .into_iter()
-            .map(|(number, place, http_port, peer_port, mesh_port)| {
+            .map(|(number, place, http_port, peer_port, mesh_ports)| {
                 let Place { host, data, through } = place;
                 let tls = |name: &str| root.path().join(name).display().to_string();
                 let environment = BTreeMap::from(
@@ -127,7 +133,7 @@ impl Cluster {
                         ("PEAT_PEER_CA", tls("ca.pem")),
                         ("PEAT_PEER_CERT", tls("node.pem")),
                         ("PEAT_PEER_KEY", tls("node.key")),
-                        ("PEAT_MESH_BIND", format!("{host}:{mesh_port}")),
+                        ("PEAT_MESH_BIND", format!("{host}:{}", mesh_ports.first)),
                         ("PEAT_FILE_SINK_DIR", sinks.display().to_string()),
                         ("PEAT_WEBHOOK_ALLOW_PRIVATE", "true".to_owned()),
                         ("PEAT_DRAIN_LEAD_MS", "0".to_owned()),
@@ -144,6 +150,7 @@ impl Cluster {
                     host,
                     environment,
                     child: None,
+                    _mesh_ports: mesh_ports,
                 }
             })
             .collect();
@@ -158,7 +165,23 @@ impl Cluster {
         cluster
     }
 
-    /// Where the certificates are, and logs.
+    /// As [`Cluster::start`], with the timeouts of [`Cluster::calm`].
+    pub async fn start_calm(count: usize) -> Self {
+        let mut cluster = Self::prepare(count);
+        cluster.calm();
+        cluster.start_all();
+        cluster.wait_ready().await;
+        cluster
+    }
+
+    /// Lengthens the nodes' timeouts, so that other tests' use of the processors and the disk deposes no leader.
+    pub fn calm(&mut self) {
+        self.set("PEAT_ELECTION_TIMEOUT_MS_MIN", &CALM_ELECTION_MS.0.to_string());
+        self.set("PEAT_ELECTION_TIMEOUT_MS_MAX", &CALM_ELECTION_MS.1.to_string());
+        self.set("PEAT_DISK_STALL_MS", "20000");
+    }
+
+    /// Returns the directory of the certificates and the logs.
     pub fn directory(&self) -> &Path {
         self.root.path()
     }
@@ -219,8 +242,7 @@ impl Cluster {
         .await
     }
 
-    /// Waits until all nodes, which are those that run, have applied the same index and have the same
-    /// state hash.
+    /// Waits until all running nodes have applied the same index and have the same state hash.
     pub async fn wait_equal(&self) {
         let running: Vec<_> = self.nodes.iter().filter(|node| node.runs()).collect();
         let any = Api::new(running.iter().map(|node| node.url()).collect());
@@ -243,28 +265,28 @@ impl Cluster {
 const FORM_LIMIT: Duration = Duration::from_secs(60);
 
 impl NodeProcess {
-    /// URL of its API.
+    /// Returns the URL of the node's API.
     pub fn url(&self) -> String {
         format!("http://{}:{}", self.host, self.http_port)
     }
 
-    /// Sets an environment variable for its next start.
+    /// Sets an environment variable for the node's next start.
     pub fn set(&mut self, name: &str, value: &str) {
         self.environment.insert(name.to_owned(), value.to_owned());
     }
 
-    /// Removes an environment variable for its next start.
+    /// Removes an environment variable for the node's next start.
     pub fn unset(&mut self, name: &str) {
         self.environment.remove(name);
     }
 
-    /// Keeps its data in another directory from its next start on.
+    /// Sets the data directory for the node's next start.
     pub fn place(&mut self, data: PathBuf) {
         self.set("PEAT_GATEWAY_DATA_DIR", &data.display().to_string());
         self.data = data;
     }
 
-    /// Starts it unless it runs.
+    /// Starts the node's process, unless it is running.
     pub fn start(&mut self) {
         if self.runs() {
             return;
@@ -282,27 +304,27 @@ impl NodeProcess {
         );
     }
 
-    /// Whether its process was started and not ended by us.
+    /// Whether the test has started the node and not yet collected its exit. A crashed node still counts.
     pub fn runs(&self) -> bool {
         self.child.is_some()
     }
 
-    /// Its process id, while it runs.
+    /// Returns the process id while the node runs.
     pub fn pid(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
     }
 
-    /// `host:port` at which the other nodes reach it.
+    /// `host:port` at which the other nodes reach this node.
     pub fn peer_address(&self) -> String {
         format!("{}:{}", self.host, self.peer_port)
     }
 
-    /// `host:port` at which mesh nodes reach it while it leads.
+    /// `host:port` at which mesh nodes reach this node as leader.
     pub fn mesh_address(&self) -> &str {
         self.environment.get("PEAT_MESH_BIND").expect("every test node has one")
     }
 
-    /// Whether its process has ended by itself.
+    /// Whether the node has no live process.
     pub fn has_ended(&mut self) -> bool {
         match self.child.as_mut().map(Child::try_wait) {
             Some(status) => status.expect("the process can be asked").is_some(),
@@ -310,7 +332,7 @@ impl NodeProcess {
         }
     }
 
-    /// SIGKILL, and waits for its end.
+    /// Sends SIGKILL, and waits for the process to end.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().expect("the process can be killed");
@@ -330,7 +352,7 @@ impl NodeProcess {
         self.signal(Signal::CONT);
     }
 
-    /// SIGHUP: look at the files of certificates and tokens.
+    /// Sends SIGHUP, so that the node reloads the files of certificates and tokens.
     pub fn hang_up(&self) {
         self.signal(Signal::HUP);
     }
@@ -340,7 +362,7 @@ impl NodeProcess {
         self.signal(Signal::TERM);
     }
 
-    /// SIGTERM, and waits for its end.
+    /// Sends SIGTERM, and waits for the process to end.
     pub fn stop(&mut self) -> Option<ExitStatus> {
         self.signal(Signal::TERM);
         self.child.take().map(|mut child| child.wait().expect("the process ends"))
@@ -360,11 +382,18 @@ impl NodeProcess {
         }
     }
 
-    /// The last lines of its log.
+    /// Waits until the node's log contains a text. A metric may show an event before the log does.
+    pub async fn wait_logged(&self, text: &str) {
+        wait_for(&format!("{text:?} in the log"), Duration::from_secs(30), || async {
+            let log = std::fs::read_to_string(&self.log).unwrap_or_default();
+            if log.contains(text) { Ok(()) } else { Err(self.log.clone()) }
+        })
+        .await;
+    }
+
+    /// Returns the last lines of the node's log.
     pub fn log_tail(&self) -> String {
-        let text = std::fs::read_to_string(&self.log).unwrap_or_default();
-        let lines: Vec<_> = text.lines().rev().take(40).collect();
-        lines.into_iter().rev().collect::<Vec<_>>().join("\n")
+        super::log_tail(&self.log)
     }
 
     fn signal(&self, signal: Signal) {
@@ -377,20 +406,25 @@ impl NodeProcess {
 
 impl Drop for NodeProcess {
     fn drop(&mut self) {
-        if std::thread::panicking() && self.child.is_some() {
-            eprintln!("--- {} ---\n{}", self.log.display(), self.log_tail());
+        if std::thread::panicking() && self.log.exists() {
+            let state = match self.child.as_mut().map(Child::try_wait) {
+                Some(Ok(Some(status))) => format!("ended by itself, {status}"),
+                Some(_) => "running".to_owned(),
+                None => "stopped".to_owned(),
+            };
+            eprintln!("--- {} ({state}) ---\n{}", self.log.display(), self.log_tail());
         }
         self.kill();
     }
 }
 
-/// The gateway's binary with an environment that holds nothing of ours yet.
+/// Returns a command for the gateway's binary that inherits no `PEAT_` variable.
 pub fn command() -> Command {
     command_through(&[], Path::new(BINARY))
 }
 
-/// A build's binary as the last argument of another command, which must become it: a signal to the
-/// child is meant for the gateway.
+/// Returns a command that runs `binary` through a wrapper. The wrapper must `exec` the binary, so that signals to the
+/// child reach the gateway.
 fn command_through(through: &[String], binary: &Path) -> Command {
     let mut command = match through {
         [] => Command::new(binary),

@@ -1,4 +1,5 @@
-//! A TCP relay that cuts a connection after the server has stored something, before the client hears of it.
+//! A TCP relay that cuts a connection after the server has stored a write, before the client gets
+//! the acknowledgement.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};

@@ -91,8 +91,8 @@ pub fn sink_files(root: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// The whole lines in a part of a file. A leader that was killed while it wrote leaves a torn last
-/// line; nobody acknowledged it.
+/// Returns the whole lines in a part of a file. A killed leader may leave a torn last line, which
+/// was never acknowledged.
 pub fn lines(bytes: &[u8]) -> Vec<Vec<u8>> {
     bytes
         .split_inclusive(|byte| *byte == b'\n')
@@ -111,10 +111,10 @@ pub fn text(value: &Value, field: &str) -> String {
     value[field].as_str().unwrap_or_else(|| panic!("no {field} in {value}")).to_owned()
 }
 
-/// Fewer looks than this tell nothing.
+/// A watch needs more readings of cursors than this to prove anything.
 const LOOKS_MIN: u64 = 10;
 
-/// Looks at all cursors all the time: none may ever go back.
+/// Polls the cursors of sinks, and fails if a cursor goes back.
 pub struct CursorWatch {
     running: Arc<AtomicBool>,
     task: tokio::task::JoinHandle<u64>,
@@ -145,7 +145,7 @@ impl CursorWatch {
         Self { running, task }
     }
 
-    /// Ends it; fails where a cursor went back, or too few looks tell nothing.
+    /// Ends the watch; fails if a cursor went back, or if there were too few readings.
     pub async fn finish(self) {
         self.running.store(false, Ordering::SeqCst);
         let looks = self.task.await.expect("no cursor went back");

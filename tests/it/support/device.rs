@@ -1,4 +1,4 @@
-//! A device that enrols over HTTP: a key, and what it signs with it.
+//! A device that enrols over HTTP, with its key and signed requests.
 
 use ed25519_dalek::{Signer, SigningKey};
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use super::now_ms;
 /// A device with a key of its own.
 pub struct Device {
     key: SigningKey,
-    /// The id that it wants in the mesh.
+    /// The node id that the device asks for.
     pub node_id: String,
 }
 
@@ -20,12 +20,12 @@ impl Device {
         Self { key: SigningKey::from_bytes(&secret), node_id: node_id.into() }
     }
 
-    /// Its public key, as the API shows it.
+    /// Returns the device's public key, as the API shows it.
     pub fn public_key(&self) -> String {
         hex::encode(self.key.verifying_key().to_bytes())
     }
 
-    /// The body with which it asks to be enrolled, signed now.
+    /// Returns the body of an enrolment request, signed now.
     pub fn request(&self, formation: &str, token: Option<&str>) -> Value {
         let now = now_ms();
         let mut body = json!({
@@ -40,7 +40,7 @@ impl Device {
         body
     }
 
-    /// The body with which it asks to have its certificate renewed, signed now.
+    /// Returns the body of a request to renew a certificate, signed now.
     pub fn renewal(&self, formation: &str, certificate: &str) -> Value {
         let now = now_ms();
         json!({

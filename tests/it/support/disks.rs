@@ -1,9 +1,9 @@
 //! A file system per node, and its power plug: loop-mounted ext4 or xfs on a RAM-backed image.
 //!
-//! A cut is what a power cut is to the kernel: everything that was not synced is gone. First the
-//! processes are frozen, so that none sees an error and reacts; then the file system is shut down
-//! without flushing its log; then the processes are killed and the file system is mounted again,
-//! which replays its journal. It does not model a drive that lies about a flush.
+//! A cut loses all unsynced writes, like a power cut. First the processes are frozen, so that none
+//! sees an error and reacts; then the file system is shut down without flushing its log; then the
+//! processes are killed and the file system is mounted again, which replays its journal. A drive
+//! that lies about a flush is not modelled.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,16 +11,17 @@ use std::process::Command;
 /// A mounted file system.
 pub struct Disk {
     image: PathBuf,
-    /// Where it is mounted.
+    kind: FileSystem,
+    /// The directory at which the file system is mounted.
     pub mount: PathBuf,
 }
 
 /// Kinds of file systems that gateways are run on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileSystem {
-    /// ext4.
+    /// ext4, the default of Debian and Ubuntu.
     Ext4,
-    /// xfs.
+    /// XFS, the default of Red Hat's distributions.
     Xfs,
 }
 
@@ -42,12 +43,12 @@ pub fn available(kind: FileSystem) -> Result<(), String> {
 }
 
 impl Disk {
-    /// Makes an image in RAM, a file system on it, and mounts it under `root`.
+    /// Creates a file system in a RAM image, mounted under `root`.
     pub fn make(root: &Path, name: &str, kind: FileSystem) -> Result<Self, String> {
         Self::make_sized(root, name, kind, IMAGE_MIB)
     }
 
-    /// The same with a size of its own, MiB.
+    /// Makes and mounts a file system of `mib` MiB.
     pub fn make_sized(root: &Path, name: &str, kind: FileSystem, mib: u64) -> Result<Self, String> {
         let unique = format!("peat-gateway-test-{}-{name}.img", std::process::id());
         let image = Path::new("/dev/shm").join(unique);
@@ -55,7 +56,7 @@ impl Disk {
         file.set_len(mib << 20).map_err(|error| error.to_string())?;
         let mount = root.join(name);
         std::fs::create_dir_all(&mount).map_err(|error| error.to_string())?;
-        let disk = Self { image, mount };
+        let disk = Self { image, kind, mount };
         match kind {
             FileSystem::Ext4 => run(Command::new("mkfs.ext4").args(["-q", "-F"]).arg(&disk.image))?,
             FileSystem::Xfs => run(Command::new("mkfs.xfs").args(["-q", "-f"]).arg(&disk.image))?,
@@ -64,12 +65,22 @@ impl Disk {
         Ok(disk)
     }
 
-    /// Mounts it (again).
+    /// Mounts the image on a loop device, also after a power cut.
     pub fn mount(&self) -> Result<(), String> {
-        run(Command::new("mount").args(["-o", "loop"]).arg(&self.image).arg(&self.mount))
+        // `mount -o loop` would take the image's former device again. A mount namespace that another program made meanwhile
+        // keeps that device alive, with the file system that was shut down.
+        let device = output(Command::new("losetup").args(["--find", "--show"]).arg(&self.image))?;
+        let mut mount = Command::new("mount");
+        if self.kind == FileSystem::Xfs {
+            // For the same reason xfs may still know the image's UUID.
+            mount.args(["-o", "nouuid"]);
+        }
+        let mounted = run(mount.arg(device.trim()).arg(&self.mount));
+        // The kernel frees a detached device when its last mount ends.
+        run(Command::new("losetup").args(["--detach", device.trim()])).and(mounted)
     }
 
-    /// The cut: nothing that is not on the image by now will ever be.
+    /// Shuts the file system down, so that writes that haven't reached the image are lost.
     pub fn cut(&self) -> Result<(), String> {
         run(Command::new("xfs_io").args(["-x", "-c", "shutdown"]).arg(&self.mount))
     }
@@ -93,7 +104,7 @@ impl Disk {
         }
     }
 
-    /// Takes what is left, block by block: a large reservation fails as a whole.
+    /// Fills the remaining space with ever smaller writes, because a large reservation fails as a whole.
     fn fill_the_rest(&self, mut file: &std::fs::File) {
         use std::io::Write;
         for bytes in [1 << 20, 64 << 10, 4 << 10] {
@@ -111,7 +122,7 @@ impl Disk {
         self.mount.join("filler")
     }
 
-    /// Unmounts it.
+    /// Unmounts the file system, and keeps its image.
     pub fn unmount(&self) -> Result<(), String> {
         run(Command::new("umount").arg(&self.mount))
     }
@@ -125,9 +136,13 @@ impl Drop for Disk {
 }
 
 fn run(command: &mut Command) -> Result<(), String> {
+    output(command).map(drop)
+}
+
+fn output(command: &mut Command) -> Result<String, String> {
     let output = command.output().map_err(|error| format!("{command:?}: {error}"))?;
     if output.status.success() {
-        Ok(())
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     } else {
         Err(format!("{command:?}: {}", String::from_utf8_lossy(&output.stderr).trim()))
     }

@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use peat_gateway_mesh::credentials::Credentials;
 use peat_gateway_mesh::identity::{self, EndpointId};
-use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig, NodeHandle};
+use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig, NodeHandle, Pacing};
 use serde_json::{Value, json};
 
 use super::api::Api;
@@ -42,7 +42,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// How many changes that is.
+    /// Returns the number of changes in all documents.
     pub fn changes(&self) -> usize {
         self.documents.values().map(Vec::len).sum()
     }
@@ -54,7 +54,7 @@ impl Field {
         Self::start_named(any, "acme", nodes, changes, documents).await
     }
 
-    /// The same with the mesh nodes at another address than loopback.
+    /// Starts the mesh nodes at another address than loopback.
     pub async fn start_at(
         any: &Api,
         host: &str,
@@ -62,10 +62,10 @@ impl Field {
         changes: usize,
         documents: usize,
     ) -> Self {
-        Self::start_with(any, host, "acme", nodes, changes, documents).await
+        Self::start_with(any, host, "acme", nodes, changes, documents, Pacing::Stock).await
     }
 
-    /// The same in another organisation. `changes` and `documents` are those of one node.
+    /// Starts mesh nodes for the organisation `org`. `changes` and `documents` count for each node.
     pub async fn start_named(
         any: &Api,
         org: &str,
@@ -73,7 +73,12 @@ impl Field {
         changes: usize,
         documents: usize,
     ) -> Self {
-        Self::start_with(any, "127.0.0.1", org, nodes, changes, documents).await
+        Self::start_with(any, "127.0.0.1", org, nodes, changes, documents, Pacing::Stock).await
+    }
+
+    /// Starts one mesh node for [`Field::put`] and [`Field::delete`].
+    pub async fn start_paced(any: &Api, pacing: Pacing) -> Self {
+        Self::start_with(any, "127.0.0.1", "acme", 1, 0, 1, pacing).await
     }
 
     async fn start_with(
@@ -83,6 +88,7 @@ impl Field {
         nodes: usize,
         changes: usize,
         documents: usize,
+        pacing: Pacing,
     ) -> Self {
         let host: IpAddr = host.parse().expect("an address");
         let binds: Vec<_> = (0..nodes).map(|_| SocketAddr::new(host, ports::free())).collect();
@@ -102,6 +108,7 @@ impl Field {
         for (node, bind) in binds.into_iter().enumerate() {
             let mut config = NodeConfig::new(format!("unit-{node}"), FORMATION, secret.clone());
             config.bind = bind;
+            config.pacing = pacing;
             config.batched = node % 2 == 0;
             started.push(MeshNode::start(config).await.expect("a mesh node starts"));
         }
@@ -147,7 +154,7 @@ impl Field {
         self.ledger.lock().expect("no panic under the lock").clone()
     }
 
-    /// What the gateway has confirmed to any of the nodes.
+    /// Returns the change hashes, by document, that the gateway has confirmed to any node.
     pub fn acknowledged(&self) -> BTreeMap<String, BTreeSet<String>> {
         let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for node in &self.nodes {
@@ -167,7 +174,7 @@ impl Field {
         }
     }
 
-    /// What the nodes say of themselves.
+    /// Returns the status of all mesh nodes, for a failure's message.
     pub fn status(&self) -> String {
         self.nodes.iter().map(|node| format!("[{}] ", node.handle().status())).collect()
     }

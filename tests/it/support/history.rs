@@ -1,10 +1,10 @@
 //! What clients saw, and whether one order of events explains it (INV-2).
 //!
 //! Every answer names the log index that it reflects, and the log is an order of all writes. So a
-//! history is checked in the time that sorting takes: what is read at an index must be what the
-//! writes up to there leave, and an operation that began after another had ended must not have a
-//! lower index. A write whose outcome is unknown may have happened at any time after it began, or never; a
-//! refused one never.
+//! history is checked in the time that sorting takes: a read at an index must show the result of
+//! the writes up to there, and an operation that began after another had ended must not have a
+//! lower index. A write whose outcome is unknown may have happened at any time after it began, or
+//! never; a refused write never happened.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,17 +14,17 @@ pub type Moment = u128;
 /// What one client did and saw.
 #[derive(Clone, Debug)]
 pub struct Operation {
-    /// When it was sent.
+    /// When the client sent the request.
     pub began: Moment,
-    /// When its answer was there.
+    /// When the client got the answer.
     pub ended: Moment,
-    /// Which register.
+    /// The number of the register that was read or written.
     pub register: usize,
     /// What was done.
     pub action: Action,
 }
 
-/// What was done, and what came of it.
+/// An operation with its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// A write of a value that nobody else ever writes, acknowledged at this index.
@@ -46,16 +46,16 @@ impl Operation {
     }
 }
 
-/// What a history contains.
+/// The number of a history's operations, by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// Acknowledged writes.
+    /// The number of writes that were acknowledged.
     pub written: usize,
     /// Writes of unknown outcome.
     pub unknown: usize,
-    /// Refused writes.
+    /// The number of writes that certainly had no effect.
     pub refused: usize,
-    /// Reads.
+    /// The number of reads that were answered.
     pub read: usize,
 }
 
@@ -216,7 +216,7 @@ mod tests {
         refused(vec![a(), never, operation(6, 7, read("x", 7))], "nobody wrote that");
         let late = operation(9, 10, Action::Unknown("x".to_owned()));
         refused(vec![a(), late, operation(6, 7, read("x", 7))], "before it was written");
-        // A write of unknown outcome that somebody saw has happened.
+        // A write of unknown outcome that a read saw has happened.
         let seen = || {
             let unknown = operation(2, 20, Action::Unknown("x".to_owned()));
             vec![a(), unknown, operation(3, 4, read("x", 7))]

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::certificates::{self, Authority};
 use super::{not_run, ports, root, wait_for};
 
-/// What the scripts end with where the machine lacks something.
+/// The exit code of a script in `.ci` whose program this machine can't have.
 const CANNOT_BE_HAD: i32 = 3;
 /// How long a server may take to answer.
 const START_LIMIT: Duration = Duration::from_secs(60);
@@ -20,7 +20,7 @@ const START_LIMIT: Duration = Duration::from_secs(60);
 pub const VAULT_ROOT: &str = "canary-vault-root";
 
 /// Asks a script in `.ci` for a program; says `NOT RUN` where it can't be had.
-fn program(script: &str, what: &str) -> Option<PathBuf> {
+pub fn program(script: &str, what: &str) -> Option<PathBuf> {
     let script_path = root().join(".ci").join(script);
     let output = Command::new(script_path).output().expect("the script can be run");
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -56,19 +56,19 @@ impl Drop for Process {
 
 /// A Vault server in memory, unsealed, with the Transit engine.
 pub struct Vault {
-    /// `http://127.0.0.1:port`
+    /// The URL of the listener without TLS, `http://127.0.0.1:port`.
     pub url: String,
-    /// The same with TLS, `https://127.0.0.1:port`.
+    /// The URL of the listener with TLS, `https://127.0.0.1:port`.
     pub tls_url: String,
     /// The authority that signed its certificate, which no machine knows.
     pub authority: Authority,
     process: Process,
-    /// Its home.
+    /// The server's temporary home directory.
     pub home: tempfile::TempDir,
 }
 
 impl Vault {
-    /// Starts it; `None` where this machine can't have it, which is said.
+    /// Starts the server; where this machine can't have it, reports NOT RUN and returns `None`.
     pub async fn start(what: &str) -> Option<Self> {
         let binary = program("vault", what)?;
         let home = tempfile::tempdir().expect("a temporary directory");
@@ -82,8 +82,9 @@ impl Vault {
             "tls_cert_file": file(certificates::CERT),
             "tls_key_file": file(certificates::KEY),
         });
-        let config = json!({ "listener": [{ "tcp": listener }] }).to_string();
-        certificates::write(home.path(), "vault.json", &config);
+        // With clustering, Vault also binds the port after each listener's, which another test may have claimed.
+        let config = json!({ "listener": [{ "tcp": listener }], "disable_clustering": true });
+        certificates::write(home.path(), "vault.json", &config.to_string());
         let child = Command::new(binary)
             .args(["server", "-dev", "-dev-no-store-token", "-config"])
             .arg(file("vault.json"))
@@ -91,8 +92,8 @@ impl Vault {
             .arg(format!("-dev-listen-address={address}"))
             .env("HOME", home.path())
             .env("GODEBUG", "x509negativeserial=1")
+            .env("VAULT_LOG_LEVEL", "error")
             .stdout(Stdio::null())
-            .stderr(Stdio::null())
             .spawn()
             .expect("vault starts");
         let (url, tls_url) = (format!("http://{address}"), format!("https://{tls_address}"));
@@ -172,12 +173,12 @@ impl Vault {
         Ok(serde_json::from_str(&text).unwrap_or(Value::Null))
     }
 
-    /// It takes connections and answers nobody.
+    /// Freezes the server, so that connections are accepted and never answered.
     pub fn freeze(&self) {
         super::freeze(Pid::from_child(&self.process.0));
     }
 
-    /// It answers again.
+    /// Lets a frozen server answer again.
     pub fn thaw(&self) {
         self.process.signal(Signal::CONT);
     }
@@ -185,7 +186,7 @@ impl Vault {
 
 /// An emulator of AWS KMS.
 pub struct Kms {
-    /// `http://127.0.0.1:port`
+    /// The emulator's endpoint, `http://127.0.0.1:port`.
     pub url: String,
     _process: Process,
 }
@@ -194,14 +195,13 @@ impl Kms {
     /// The region of its keys.
     pub const REGION: &str = "eu-central-1";
 
-    /// Starts it; `None` where this machine can't have it, which is said.
+    /// Starts the server; where this machine can't have it, reports NOT RUN and returns `None`.
     pub async fn start(what: &str) -> Option<Self> {
         let server = program("moto", what)?;
         let port = ports::free().to_string();
         let child = Command::new(server)
             .args(["-H", "127.0.0.1", "-p", &port])
             .stdout(Stdio::null())
-            .stderr(Stdio::null())
             .spawn()
             .expect("moto_server starts");
         let kms = Self { url: format!("http://127.0.0.1:{port}"), _process: Process(child) };

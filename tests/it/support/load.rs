@@ -1,4 +1,4 @@
-//! Writers that keep a ledger: what was acknowledged must be there, whatever was done to the nodes.
+//! Writers that keep a ledger: every acknowledged write must survive any fault.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -14,7 +14,7 @@ use super::wait_for;
 pub struct Load {
     registers: Vec<Arc<Register>>,
     running: Arc<AtomicBool>,
-    /// Writers hold it to read, one write at a time.
+    /// Each write holds the read lock, so taking the write lock pauses the load.
     pause: Arc<RwLock<()>>,
     tasks: Vec<tokio::task::JoinHandle<()>>,
 }
@@ -63,7 +63,7 @@ impl Load {
         self.pause.clone().write_owned().await
     }
 
-    /// Checks every register: not below what was acknowledged, not above what was attempted.
+    /// Checks that each register lies between its last acknowledged and its last attempted value.
     pub async fn check(&self, api: &Api) {
         for register in &self.registers {
             let floor = register.acknowledged.load(Ordering::SeqCst);

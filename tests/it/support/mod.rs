@@ -1,6 +1,7 @@
 //! What scenarios share: processes, ports, clients, receivers, waiting.
 
 pub mod api;
+pub mod browser;
 pub mod certificates;
 pub mod cli;
 pub mod cluster;
@@ -11,11 +12,14 @@ pub mod disks;
 pub mod field;
 pub mod history;
 pub mod key_servers;
+pub mod kubernetes_mock;
 pub mod load;
 pub mod net;
+pub mod port_range;
 #[path = "../../../cluster/tests/it/support/ports.rs"]
 pub mod ports;
 pub mod previous;
+pub mod provider;
 pub mod proxy;
 pub mod random;
 pub mod registers;
@@ -26,21 +30,22 @@ pub mod webhook;
 
 use std::fmt::Debug;
 use std::future::Future;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal};
 
-/// This repository's folder, of the clone that runs the test. The macro `env!` would give the one that compiled
-/// it, which is another where clones share a target directory.
+/// This repository's folder, of the clone that runs the test. The macro `env!` would give the clone
+/// that compiled the test, which differs where clones share a target directory.
 pub fn root() -> PathBuf {
     std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo names it when it runs tests").into()
 }
 
 static ALONE: Mutex<()> = Mutex::new(());
 
-/// Keeps other heavy scenarios of this test binary waiting while the guard lives.
+/// Keeps other heavy scenarios of this process waiting while the guard lives. Under `cargo-nextest` each test is a
+/// process, and only `.config/nextest.toml` makes a test run alone.
 pub fn alone() -> MutexGuard<'static, ()> {
     ALONE.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -51,13 +56,14 @@ pub fn now_ms() -> u64 {
     now.expect("it is after 1970").as_millis().try_into().expect("and before the year 584 million")
 }
 
-/// Says that a scenario can't be run on this machine, and why: where it is captured, and where it is seen.
+/// Says that a scenario can't be run on this machine, and why: in the captured output, and past the
+/// capture.
 pub fn not_run(what: &str, reason: &str) {
     println!("NOT RUN on this machine: {what} ({reason})");
     eprintln!("NOT RUN on this machine: {what} ({reason})");
 }
 
-/// How long a process may take to stand still; a thread that waits for a disk does so when that answers.
+/// How long a process may take to stand still; a thread that waits for a disk stops only after the disk answers.
 const FREEZE_LIMIT: Duration = Duration::from_secs(10);
 
 /// Freezes a process, and returns when all its threads stand still: the signal alone only asks them to.
@@ -77,6 +83,13 @@ pub fn freeze(pid: Pid) {
         assert!(asked.elapsed() < FREEZE_LIMIT, "{threads} has threads that don't stand still");
         std::thread::yield_now();
     }
+}
+
+/// Returns the last 40 lines of a log file, or nothing if the file can't be read.
+pub fn log_tail(log: &Path) -> String {
+    let text = std::fs::read_to_string(log).unwrap_or_default();
+    let lines: Vec<_> = text.lines().collect();
+    lines[lines.len().saturating_sub(40)..].join("\n")
 }
 
 /// Builds the runtime of a scenario.
@@ -108,5 +121,5 @@ where
     }
 }
 
-/// Between two looks at a condition.
+/// The pause between two checks of a condition.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(50);

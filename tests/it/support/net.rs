@@ -13,13 +13,13 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Tells the test that it runs inside, and in which network: name and number of nodes.
+/// The variable that is set inside the client's namespace: the network's name and number of nodes.
 const INSIDE: &str = "PEAT_TEST_NETWORK";
-/// Names of our namespaces begin so; the process that made them follows.
+/// The prefix of the namespaces' names. The id of the owning process follows.
 const PREFIX: &str = "peat-test-";
 /// Where `ip netns` keeps namespaces.
 const NAMESPACES: &str = "/run/netns";
-/// The client's number: its address ends with it.
+/// The last byte of the client's address.
 const CLIENT: usize = 100;
 
 /// The namespaces of one scenario.
@@ -30,8 +30,8 @@ pub struct Network {
     owned: bool,
 }
 
-/// Runs a scenario in a network of its own, or says why it can't. `test` is the test's path as the test
-/// harness knows it.
+/// Runs a scenario in a network of its own, or reports why not. `test` is the test's path in the
+/// test harness.
 pub fn scenario<F>(test: &str, nodes: usize, body: impl FnOnce(Network) -> F)
 where
     F: Future<Output = ()>,
@@ -73,7 +73,7 @@ fn available() -> Result<(), String> {
     Network::make(1).map(drop)
 }
 
-/// Removes what tests left that were killed themselves.
+/// Removes the namespaces that killed tests left behind.
 fn sweep() {
     for entry in std::fs::read_dir(NAMESPACES).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -132,7 +132,7 @@ impl Network {
         format!("{}-{member}", self.name)
     }
 
-    /// How many nodes it has room for.
+    /// Returns the number of namespaces for nodes.
     pub fn nodes(&self) -> usize {
         self.nodes
     }
@@ -147,7 +147,7 @@ impl Network {
         Self::address(CLIENT)
     }
 
-    /// What a command must begin with to run at a node.
+    /// Returns the prefix that runs a command in a node's namespace.
     pub fn enter(&self, node: usize) -> Vec<String> {
         let file = PathBuf::from(NAMESPACES).join(self.namespace(&node.to_string()));
         vec!["nsenter".to_owned(), format!("--net={}", file.display()), "--".to_owned()]
@@ -173,7 +173,7 @@ impl Network {
         self.cut(&pairs);
     }
 
-    /// Drops everything between a node and the nodes that aren't it; the client still reaches it.
+    /// Drops all traffic between a node and the other nodes. The client still reaches the node.
     pub fn isolate(&self, node: usize) {
         let others: Vec<_> = (1..=self.nodes).filter(|other| *other != node).collect();
         self.part(&[node], &others);

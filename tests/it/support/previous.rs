@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// What `.ci/previous` ends with where the history isn't here.
+/// The exit code of `.ci/previous` in a clone that lacks the commit.
 const NO_HISTORY: i32 = 3;
 
 /// The commit, as `tests/fixtures/compat/previous` names it.
@@ -17,7 +17,7 @@ pub fn commit() -> String {
 /// # Panics
 /// The history is here and doesn't build.
 pub fn binary() -> Result<PathBuf, String> {
-    // The test itself stands in `<target>/debug/deps`: what both builds share is compiled there.
+    // The test's binary is in `<target>/debug/deps`, beside the compiled libraries that both builds share.
     let own = std::env::current_exe().expect("the test's own path");
     let target = own.ancestors().nth(3).expect("a target directory").to_owned();
     println!("the previous build: commit {}; compiling it takes minutes, once", commit());

@@ -1,5 +1,5 @@
-//! A load balancer as operators have one: it asks every node's `/readyz`, and sends new connections to
-//! nodes that are ready. Connections that are open it leaves alone, as a TCP balancer does.
+//! A load balancer that polls every node's `/readyz` and sends new connections to ready nodes. Open
+//! connections are left alone, as with a TCP balancer.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-/// Between two probes of a node; one failure takes it out.
+/// The pause between two probes of a node. After a failed probe, the node gets no new connections.
 pub const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a probe may take.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The balancer; it ends when it is dropped.
+/// A running balancer, which ends when dropped.
 pub struct Proxy {
     /// Where clients connect.
     pub url: String,

@@ -1,8 +1,8 @@
 //! Clients of all nodes that read and write registers, and keep a history of what they saw.
 //!
-//! A register is an organisation's display name. Several clients write the same one through different
-//! nodes, each value once ever, and read it through others; [`history::check`] then says whether one
-//! order explains it all.
+//! A register is an organisation's display name. Several clients write the same register through
+//! different nodes, each value once ever, and read through other nodes; [`history::check`] then
+//! says whether one order explains the history.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,10 +17,10 @@ use super::history::{self, Action, Operation, Totals};
 use super::random::Random;
 use super::wait_for;
 
-/// Registers.
+/// The number of registers that all clients share.
 const REGISTERS: usize = 4;
-/// Clients of each node. A client keeps to its node, so that a node that can't answer holds up only its
-/// own; the registers are everybody's.
+/// Clients of each node. A client keeps to its node, so that a node that can't answer holds up only
+/// its own clients. All clients share the registers.
 const CLIENTS_PER_NODE: usize = 3;
 /// One of this many operations is a write.
 const READS_PER_WRITE: u64 = 2;
@@ -28,10 +28,10 @@ const READS_PER_WRITE: u64 = 2;
 const PAUSE: Duration = Duration::from_millis(5);
 /// How long a client waits before it calls an outcome unknown.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// What registers hold at first.
+/// The initial value of every register.
 const INITIAL: &str = "0";
 
-/// Clients at work.
+/// Running clients and their shared history.
 pub struct Registers {
     shared: Arc<Shared>,
     apis: Vec<Api>,
@@ -95,7 +95,8 @@ impl Registers {
         self.finish_without(&[]).await
     }
 
-    /// The same without the nodes at these positions, from 0, which are gone.
+    /// Ends the clients and checks their history, without asking the nodes at these positions, from
+    /// 0, which are gone.
     pub async fn finish_without(self, gone: &[usize]) -> Totals {
         self.shared.running.store(false, Ordering::SeqCst);
         for client in self.clients {

@@ -124,7 +124,7 @@ impl Server {
                 .as_mut()
                 .and_then(|child| child.try_wait().expect("a child can be asked"));
             let log = fs::read_to_string(self.directory().join("log")).unwrap_or_default();
-            // Postgres listens before it lets anybody in.
+            // Postgres listens before accepting logins.
             let is_ready =
                 self.kind != Kind::Postgres || log.contains("ready to accept connections");
             std::future::ready(match ended {
@@ -207,6 +207,13 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!(
+                "--- {:?} ---\n{}",
+                self.kind,
+                super::log_tail(&self.directory().join("log"))
+            );
+        }
         self.kill();
     }
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::api::{Api, Written};
 
-/// Clients at work.
+/// Running writers and readers, with their failures so far.
 pub struct Steady {
     shared: Arc<Shared>,
     tasks: Vec<tokio::task::JoinHandle<()>>,
@@ -72,13 +72,13 @@ impl Steady {
         *gaps = Gaps { last: Instant::now(), longest: Duration::ZERO };
     }
 
-    /// The longest time without an acknowledged write since then.
+    /// The longest time without an acknowledged write since [`Steady::reset_gap`].
     pub fn longest_gap(&self) -> Duration {
         let gaps = self.shared.gaps.lock().unwrap_or_else(PoisonError::into_inner);
         gaps.longest.max(gaps.last.elapsed())
     }
 
-    /// Fails where any request did.
+    /// Panics if any request has failed.
     pub fn check(&self, when: &str) {
         let failures = self.shared.failures.lock().unwrap_or_else(PoisonError::into_inner);
         let first: Vec<_> = failures.iter().take(10).collect();
@@ -136,7 +136,7 @@ async fn write(shared: Arc<Shared>, number: usize, api: Api) {
     }
 }
 
-/// Reads its own register: never below what was acknowledged before the read began.
+/// Reads one writer's register, which must hold at least the value acknowledged before the read began.
 async fn read(shared: Arc<Shared>, number: usize, api: Api) {
     let path = format!("/orgs/{}", org(number));
     while shared.running.load(Ordering::SeqCst) {

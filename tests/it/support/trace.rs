@@ -1,15 +1,16 @@
 //! Reads what `strace` saw, and checks that nothing was acknowledged before it was on the disk (INV-1).
 //!
-//! Every value that is written carries a marker of its own. In the trace of a node the marker is seen
-//! in a write to the log, then an `fdatasync` of that file begins and ends with 0: from then on the
-//! node has it. The marker in an acknowledgement must come after enough nodes have it. A traced process
-//! goes on only after its tracer has noted the call, so what caused what is never noted the other way round.
+//! Every value that is written carries a marker of its own. In the trace of a node the marker is
+//! seen in a write to the log, then an `fdatasync` of that file begins and ends with 0: from then
+//! on the value is durable on that node. The marker in an acknowledgement must come after enough
+//! nodes have synced the value. A traced process goes on only after its tracer has noted the call,
+//! so an effect is never noted before its cause.
 //!
 //! The crate of the store uses this file too; it needs nothing but the standard library.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Markers begin so. What follows, up to [`MARKER_LENGTH`], tells them apart.
+/// The prefix of every marker. The rest, up to [`MARKER_LENGTH`], is unique.
 pub const MARKER_PREFIX: &str = "mark-";
 /// Length of every marker, so that none is the beginning of another.
 pub const MARKER_LENGTH: usize = 16;
@@ -21,7 +22,7 @@ pub fn marker(number: usize) -> String {
 
 /// What `strace` must be given to write a trace that can be read here; the traced command follows.
 ///
-/// The traced process stays the child of whoever starts it (`-D`).
+/// The traced process stays the child of the process that starts strace (`-D`).
 pub fn strace(trace: &std::path::Path, more: &[&str]) -> Vec<String> {
     let fixed = [
         "strace",
@@ -58,7 +59,7 @@ struct Call {
     lines: (usize, usize),
     /// Microseconds since 1970 at which it began and ended.
     times: (u128, u128),
-    /// What it returned; `None` where strace made that up instead of the kernel.
+    /// What the call returned; `None` where strace made that up instead of the kernel.
     result: Option<i64>,
 }
 
@@ -154,7 +155,8 @@ impl Call {
 /// Checks that every acknowledged marker was on the disks of `quorum` nodes before. Returns how many
 /// acknowledgements there were.
 ///
-/// `is_acknowledgement` gets what was written to (`socket:[…]`, a path) and the bytes, as strace shows them.
+/// `is_acknowledgement` gets a write's destination (`socket:[…]`, a path) and the bytes, as strace
+/// shows them.
 ///
 /// # Errors
 /// The acknowledgements that came too early.

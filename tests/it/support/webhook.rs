@@ -30,18 +30,18 @@ struct Seen {
     refused: Mutex<Option<String>>,
     /// Every request gets this answer.
     failure: Mutex<Option<StatusCode>>,
-    /// From which delivery on answers are kept back, if from any, and how many are.
+    /// The number of deliveries after which answers are held back; `None` answers all.
     held: watch::Sender<Option<usize>>,
     waiting: AtomicUsize,
 }
 
 impl Receiver {
-    /// Starts it; requests are refused until [`Receiver::trust`] names the secret.
+    /// Starts the receiver; requests are refused until [`Receiver::trust`] names the secret.
     pub async fn start() -> Self {
         Self::start_at("127.0.0.1").await
     }
 
-    /// The same at another address than loopback.
+    /// Starts the receiver at another address than loopback.
     pub async fn start_at(host: &str) -> Self {
         let listener = TcpListener::bind((host, 0)).await.expect("a free port");
         let url = format!("http://{}/events", listener.local_addr().expect("its address"));
@@ -68,7 +68,7 @@ impl Receiver {
         *self.state.failure.lock().expect("no panic under the lock") = status;
     }
 
-    /// The events that arrived, those of batches one by one.
+    /// Returns the events that arrived, with batches unpacked.
     pub fn events(&self) -> Vec<Value> {
         let events =
             |(_, body): (String, Vec<u8>)| match serde_json::from_slice(&body).expect("JSON") {

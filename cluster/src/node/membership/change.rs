@@ -1,40 +1,43 @@
 //! What every change has in common: one at a time, recorded first, made on the membership it was
 //! checked against.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
 
 use openraft::ChangeMembers;
-use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::Precondition;
 use openraft::type_config::alias::CommittedLeaderIdOf;
-use peat_gateway_state::command::{Fence, MembershipChange, RecordMembership};
+use peat_gateway_state::command::{Fence, MemberRecord, MembershipChange, RecordMembership};
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_state::outcome::{Refusal, RefusalKind, code};
+use peat_gateway_state::outcome::RefusalKind;
 use peat_gateway_state::{Actor, Command, Envelope, Outcome};
 use tokio::time::{Duration, Instant};
 
-use super::{Answer, Request};
+use super::order::Answer;
 use crate::error::ProposeError;
-use crate::handle::Leadership;
-use crate::membership::MembershipChanged;
-use crate::node::inner::Inner;
+use crate::membership::{MembershipChanged, MembershipConfig};
+use crate::node::core::Core;
+use crate::node::introduce::Introductions;
+use crate::node::versions::Versions;
+use crate::node::write::Proposals;
 use crate::raft::{Member, StoredMembership, TypeConfig};
+use crate::status::Leadership;
+use crate::transport::admission::Retired;
 
 /// How long recording a change may take before its outcome counts as unknown.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What changes a membership.
+/// A change of members in openraft's terms.
 pub(super) type Changes = ChangeMembers<u64, Member>;
 
 /// A change that was checked.
 pub(super) struct Plan {
-    /// What is recorded first.
+    /// The audit record, which is committed before the change is made.
     pub(super) record: MembershipChange,
-    /// What consensus then does.
+    /// The change that consensus makes once the record is committed.
     pub(super) changes: Changes,
-    /// The node that it is about.
+    /// The node that the change is about.
     pub(super) node: u64,
 }
 
@@ -67,70 +70,55 @@ impl Standing {
     }
 }
 
-impl Inner {
-    /// The membership that this node uses, committed or not.
-    pub(crate) fn membership(&self) -> Arc<StoredMembership> {
-        self.raft.server_metrics().borrow_watched().membership_config.clone()
-    }
+/// What a node keeps between changes of members.
+pub(crate) struct MembershipState {
+    pub(crate) config: MembershipConfig,
+    /// Held by the one change of members that this leader makes.
+    pub(super) changing: tokio::sync::Mutex<()>,
+    /// Removed nodes that have left the membership.
+    pub(crate) retired: Arc<Retired>,
+    /// The boot id of each member's process that has passed this leader's check for duplicates.
+    pub(super) boots: Mutex<BTreeMap<u64, u64>>,
+}
 
-    /// Carries an order out if this node leads. Goes on when the caller is gone.
-    pub(super) async fn change_here(
-        self: &Arc<Self>,
-        request: Request,
-        deadline: Instant,
-    ) -> Answer {
-        let inner = self.clone();
-        let changing = tokio::spawn(async move { inner.change_alone(request, deadline).await });
-        match changing.await {
-            Ok(Ok(changed)) => Answer::Changed(changed),
-            Ok(Err(answer)) => answer,
-            Err(error) => Answer::Unknown(format!("the change ended early: {error}")),
+impl MembershipState {
+    pub(crate) fn new(config: MembershipConfig) -> Self {
+        Self {
+            config,
+            changing: tokio::sync::Mutex::new(()),
+            retired: Arc::default(),
+            boots: Mutex::default(),
         }
     }
+}
 
-    async fn change_alone(
-        &self,
-        request: Request,
-        deadline: Instant,
-    ) -> Result<MembershipChanged, Answer> {
-        let one = tokio::time::timeout_at(deadline, self.changing.lock()).await;
-        let _one = one.map_err(|_| Answer::Nothing("another change is under way".to_owned()))?;
-        let standing = self.standing().await?;
-        if let Some(expected) = request.expected
-            && expected != standing.index()
-        {
-            return Err(Answer::Refused(Refusal::new(
-                RefusalKind::PreconditionFailed,
-                code::PRECONDITION_FAILED,
-                format!(
-                    "the membership is {}, not {expected}; look at it again: peat-gateway cluster \
-                     status",
-                    standing.index()
-                ),
-            )));
-        }
-        if standing.is_joint() {
-            return Err(Answer::Nothing("an earlier change is being finished".to_owned()));
-        }
-        self.carry_out(request.order, &standing, &request.actor, deadline).await
-    }
+/// Checks and makes changes of members, on the leader.
+pub(crate) struct Members<'a> {
+    pub(crate) core: &'a Core,
+    pub(crate) state: &'a MembershipState,
+    pub(crate) introductions: &'a Introductions,
+    pub(crate) versions: Versions<'a>,
+    pub(crate) proposals: Proposals<'a>,
+}
 
-    /// What a change is checked against; an answer where this node can't change anything now.
+impl Members<'_> {
+    /// Returns the current leadership and membership, or the answer for the caller where this node
+    /// can't make a change now.
     pub(super) async fn standing(&self) -> Result<Standing, Answer> {
-        let not_leader = || Answer::NotLeader(self.leader().map(|leader| leader.0));
-        let Leadership::Leader { term, epoch } = *self.leadership.borrow() else {
-            return Err(match self.leader() {
-                Some(leader) if leader == self.node_id() => {
+        let not_leader = || Answer::NotLeader(self.core.leader().map(|leader| leader.0));
+        let Leadership::Leader { term, epoch } = *self.core.leadership.borrow() else {
+            return Err(match self.core.leader() {
+                Some(leader) if leader == self.core.node_id() => {
                     Answer::Nothing("the leader has just been elected".to_owned())
                 }
                 _ => not_leader(),
             });
         };
-        let leader = self.raft.as_leader().map_err(|_| not_leader())?;
+        let leader = self.core.raft.as_leader().map_err(|_| not_leader())?;
         if leader.term() != term {
             return Err(not_leader());
         }
-        let state = self.raft.with_raft_state(|state| {
+        let state = self.core.raft.with_raft_state(|state| {
             let memberships = &state.membership_state;
             (memberships.effective().clone(), *memberships.committed().log_id())
         });
@@ -143,7 +131,7 @@ impl Inner {
         Ok(Standing { fence, leader: leader.to_committed_leader_id(), membership })
     }
 
-    /// Records a change, without which there is no effect; returns the entry's index.
+    /// Commits the audit record that must precede a change, and returns its log index.
     pub(super) async fn record(
         &self,
         standing: &Standing,
@@ -152,7 +140,7 @@ impl Inner {
     ) -> Result<u64, Answer> {
         let command = RecordMembership { fence: standing.fence, change };
         let envelope = Envelope::new(actor.clone(), Command::RecordMembership(command));
-        match self.propose_leader_work(&envelope, RECORD_TIMEOUT).await {
+        match self.proposals.propose_leader_work(&envelope, RECORD_TIMEOUT).await {
             Ok(committed) => match committed.outcome {
                 Outcome::Refused(refusal) if refusal.kind == RefusalKind::Fenced => {
                     Err(Answer::NotLeader(None))
@@ -166,7 +154,8 @@ impl Inner {
         }
     }
 
-    /// Records a plan and makes the change, on the membership that it was checked against only.
+    /// Records a plan and makes the change, unless the membership has changed since the plan was
+    /// checked.
     pub(super) async fn make(
         &self,
         standing: &Standing,
@@ -182,7 +171,7 @@ impl Inner {
                 last_membership_log_id: *standing.membership.log_id(),
             },
         ];
-        let changing = self.raft.change_membership_if(plan.changes, false, conditions);
+        let changing = self.core.raft.change_membership_if(plan.changes, false, conditions);
         match tokio::time::timeout_at(deadline, changing).await {
             Ok(Ok(done)) => Ok(MembershipChanged {
                 membership: done.log_id.index,
@@ -197,7 +186,7 @@ impl Inner {
     }
 }
 
-/// What a failure means after the change was recorded.
+/// Translates a failure of consensus that came after the change was recorded.
 fn after_recording(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Answer {
     match error {
         // Consensus wrote nothing. A removal is decided all the same, and made by the next leader.
@@ -205,5 +194,13 @@ fn after_recording(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -
             error @ ChangeMembershipError::InProgress(_),
         )) => Answer::Nothing(error.to_string()),
         error => Answer::Unknown(format!("the change was recorded, then: {error}")),
+    }
+}
+
+pub(super) fn record_of(node: u64, member: &Member) -> MemberRecord {
+    MemberRecord {
+        node: NodeId(node),
+        name: member.name.clone(),
+        peer_address: member.peer_address.clone(),
     }
 }

@@ -7,7 +7,7 @@ use peat_gateway_proto::cluster::membership_request::Order as Wire;
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::{Actor, codec};
 
-use super::{Announced, Answer, Order, Request};
+use super::order::{Announced, Answer, Order, Request};
 use crate::membership::{MembershipChanged, MembershipOrder};
 use crate::wire::stored::member_to_stored;
 
@@ -44,6 +44,7 @@ pub(super) fn to_wire(request: &Request, timeout: Duration) -> proto::Membership
         principal: request.actor.principal.clone(),
         source: request.actor.source.clone(),
         request_id: request.actor.request_id.clone(),
+        method: request.actor.method.clone(),
         expected_membership: request.expected,
         timeout_ms: timeout.as_millis() as u64,
         order: Some(order),
@@ -77,6 +78,7 @@ pub(super) fn from_wire(message: proto::MembershipRequest) -> Result<Request, St
             principal: message.principal,
             source: message.source,
             request_id: message.request_id,
+            method: message.method,
         },
         expected: message.expected_membership,
     })
@@ -139,9 +141,15 @@ mod tests {
             [(None, None), (Some(String::new()), Some(0)), (Some("lost".to_owned()), Some(7))]
         {
             let order = Order::Asked(MembershipOrder::Remove { node: NodeId(3), forced });
-            let actor = Actor { principal: "a".into(), source: "b".into(), request_id: "c".into() };
+            let actor = Actor {
+                principal: "a".into(),
+                source: "b".into(),
+                request_id: "c".into(),
+                method: Some("oidc".into()),
+            };
             let request = Request { order, actor, expected };
             let arrived = from_wire(to_wire(&request, Duration::ZERO)).expect("it can be read");
+            assert_eq!(arrived.actor, request.actor);
             assert_eq!((arrived.order, arrived.expected), (request.order, request.expected));
         }
     }

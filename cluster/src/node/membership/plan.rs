@@ -1,43 +1,58 @@
-//! What each order checks, and what it does.
+//! The checks and effects of each kind of membership order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
-use peat_gateway_state::command::{MemberRecord, MembershipChange};
+use peat_gateway_state::Actor;
+use peat_gateway_state::command::MembershipChange;
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::outcome::{Refusal, RefusalKind, code as state_code};
-use peat_gateway_state::{Actor, query};
 use tokio::time::Instant;
 
-use super::change::{Changes, Plan, Standing};
-use super::{Announced, Answer, Order};
+use super::change::{Changes, Members, Plan, Standing, record_of};
+use super::order::{Announced, Answer, Order, Request};
+use super::quorum::check_quorum;
+use super::refusals::{check_cluster, refused};
 use crate::membership::{CAUGHT_UP_ENTRIES_MAX, MembershipChanged, MembershipOrder, code};
-use crate::node::TransferError;
-use crate::node::inner::Inner;
-use crate::node::introduce::Found;
+use crate::node::transfer::{TransferError, transfer_leadership};
 use crate::raft::Member;
 
-/// How long another node may take to lead, where leadership is handed on before its holder is removed.
+/// How long a transfer of leadership may take, whether ordered or made before the leader's removal.
 const HAND_ON_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest reason of a forced removal, bytes.
 const REASON_BYTES_MAX: usize = 256;
 
-pub(super) fn refused(kind: RefusalKind, code: &str, detail: impl Into<String>) -> Answer {
-    Answer::Refused(Refusal::new(kind, code, detail))
-}
-
-pub(super) fn record_of(node: u64, member: &Member) -> MemberRecord {
-    MemberRecord {
-        node: NodeId(node),
-        name: member.name.clone(),
-        peer_address: member.peer_address.clone(),
+impl Members<'_> {
+    pub(super) async fn change_alone(
+        &self,
+        request: Request,
+        deadline: Instant,
+    ) -> Result<MembershipChanged, Answer> {
+        let one = tokio::time::timeout_at(deadline, self.state.changing.lock()).await;
+        let _one = one.map_err(|_| Answer::Nothing("another change is under way".to_owned()))?;
+        let standing = self.standing().await?;
+        if let Some(expected) = request.expected
+            && expected != standing.index()
+        {
+            return Err(Answer::Refused(Refusal::new(
+                RefusalKind::PreconditionFailed,
+                state_code::PRECONDITION_FAILED,
+                format!(
+                    "the membership is {}, not {expected}; look at it again: peat-gateway cluster \
+                     status",
+                    standing.index()
+                ),
+            )));
+        }
+        if standing.is_joint() {
+            return Err(Answer::Nothing("an earlier change is being finished".to_owned()));
+        }
+        self.carry_out(request.order, &standing, &request.actor, deadline).await
     }
-}
 
-impl Inner {
     /// Checks an order against the membership, and carries it out.
-    pub(super) async fn carry_out(
+    async fn carry_out(
         &self,
         order: Order,
         standing: &Standing,
@@ -64,7 +79,7 @@ impl Inner {
             },
             Order::Announce(announced) => match self.hear(standing, announced).await? {
                 Some(plan) => plan,
-                None => return Ok(unchanged(standing, self.node_id().0)),
+                None => return Ok(unchanged(standing, self.core.node_id().0)),
             },
         };
         self.make(standing, actor, plan, deadline).await
@@ -88,7 +103,8 @@ impl Inner {
         })?;
         self.check_newcomer(standing, found.node_id)?;
         self.check_version(&found)?;
-        let own = self.cluster_id().ok_or_else(|| Answer::Nothing("no cluster yet".to_owned()))?;
+        let own =
+            self.core.cluster_id().ok_or_else(|| Answer::Nothing("no cluster yet".to_owned()))?;
         let belongs_to =
             match found.cluster_id {
                 Some(cluster) => cluster,
@@ -98,13 +114,13 @@ impl Inner {
             };
         check_cluster(&found, belongs_to, own)?;
         let mut member = found.member;
-        // Where it says that the others find it elsewhere, it announces that as soon as it is a member.
+        // A node that advertises another address announces that as soon as it is a member.
         member.peer_address = address.to_owned();
         member.learner_only = learner_only;
         Ok(adding(found.node_id, member))
     }
 
-    /// A node that asks to be taken in; `Err` with its id where it is a member already.
+    /// Plans a node's request to join; `Err` with the node's id if already a member.
     async fn plan_join(
         &self,
         standing: &Standing,
@@ -116,63 +132,6 @@ impl Inner {
         self.check_newcomer(standing, joins.node_id)?;
         self.check_reachable(&joins).await?;
         Ok(Ok(adding(joins.node_id, joins.member)))
-    }
-
-    /// Refuses who was a member once, or is one.
-    fn check_newcomer(&self, standing: &Standing, node: u64) -> Result<(), Answer> {
-        self.check_not_removed(node)?;
-        if standing.member(node).is_some() {
-            let detail = format!("node {} is a member already", NodeId(node));
-            return Err(refused(RefusalKind::Conflict, code::ALREADY_MEMBER, detail));
-        }
-        Ok(())
-    }
-
-    /// Refuses a node whose build is too old for the cluster, or too new.
-    fn check_version(&self, found: &Found) -> Result<(), Answer> {
-        self.admits_version(found.versions).map_err(|why| {
-            let detail = format!("could not take in the node at {}: {why}", found.address);
-            refused(RefusalKind::Conflict, code::UNSUPPORTED_VERSION, detail)
-        })
-    }
-
-    pub(super) fn check_not_removed(&self, node: u64) -> Result<(), Answer> {
-        let removed = query::removed_node(&self.store.view(), NodeId(node));
-        match removed.map_err(|error| Answer::Nothing(error.to_string()))? {
-            None => Ok(()),
-            Some(_) => Err(refused(
-                RefusalKind::Conflict,
-                state_code::NODE_REMOVED,
-                format!(
-                    "node {} was removed and can't come back under its id; empty its data directory \
-                     and let it join as a new node: peat-gateway cluster join",
-                    NodeId(node)
-                ),
-            )),
-        }
-    }
-
-    /// Refuses a node that isn't found at the address that it names.
-    pub(super) async fn check_reachable(&self, node: &Announced) -> Result<(), Answer> {
-        let address = &node.member.peer_address;
-        let why = match self.introductions.identify(address).await {
-            Ok(found) if found.node_id == node.node_id && found.boot_id == node.boot_id => {
-                return self.check_version(&found);
-            }
-            Ok(found) if found.node_id == node.node_id => {
-                return Err(duplicate(node.node_id, address));
-            }
-            Ok(found) => format!("{address}: node {} answers there", NodeId(found.node_id)),
-            Err(why) => why,
-        };
-        Err(refused(
-            RefusalKind::Conflict,
-            code::UNREACHABLE_NODE,
-            format!(
-                "the leader can't find node {} at its peer address {why}; correct PEAT_PEER_ADDRESS",
-                NodeId(node.node_id)
-            ),
-        ))
     }
 
     async fn plan_promote(
@@ -194,7 +153,7 @@ impl Inner {
             let mut voters = standing.voters();
             if voters.remove(&old) {
                 voters.insert(node);
-                self.check_quorum(standing, &voters).await.map_err(|error| {
+                check_quorum(self.core, standing, &voters).await.map_err(|error| {
                     refused(RefusalKind::Conflict, code::WOULD_LOSE_QUORUM, error)
                 })?;
             }
@@ -229,7 +188,7 @@ impl Inner {
 
     /// Entries that a node lacks, as this leader knows it; `None` where nothing is known.
     pub(super) fn lag_of(&self, node: u64) -> Option<u64> {
-        let metrics = self.raft.metrics();
+        let metrics = self.core.raft.metrics();
         let metrics = metrics.borrow_watched();
         let matched = metrics.replication.as_ref()?.get(&node)?.as_ref()?.index;
         Some(metrics.last_log_index.unwrap_or_default().saturating_sub(matched))
@@ -258,7 +217,7 @@ impl Inner {
                 return Err(refused(RefusalKind::Conflict, code::LAST_VOTER, detail));
             }
             if forced.is_none() {
-                self.check_quorum(standing, &voters).await.map_err(|error| {
+                check_quorum(self.core, standing, &voters).await.map_err(|error| {
                     let detail = format!(
                         "{error}; bring voters back first, or force it: peat-gateway cluster remove \
                          {} --force --reason WHY",
@@ -276,14 +235,15 @@ impl Inner {
         })
     }
 
-    /// Where this leader itself is to go, another one leads first and makes the change.
+    /// Transfers leadership if the node to remove is this leader. The new leader then makes the
+    /// change.
     async fn hand_on_before_removal(&self, standing: &Standing, node: u64) -> Result<(), Answer> {
-        if node != self.node_id().0 || standing.voters().len() == 1 {
+        if node != self.core.node_id().0 || standing.voters().len() == 1 {
             return Ok(());
         }
-        match self.transfer_leadership(None, HAND_ON_TIMEOUT).await {
+        match transfer_leadership(self.core, None, HAND_ON_TIMEOUT).await {
             Ok(leader) => Err(Answer::NotLeader(Some(leader.0))),
-            // Nobody can take over: consensus lets it go without.
+            // No voter could take over. Consensus can remove a leader without a transfer.
             Err(error) => {
                 tracing::warn!(%error, "this leader is removed without handing leadership on");
                 Ok(())
@@ -300,7 +260,7 @@ impl Inner {
     ) -> Result<MembershipChanged, Answer> {
         if let Some(to) = to {
             member_or_refuse(standing, to.0)?;
-            if to == self.node_id() {
+            if to == self.core.node_id() {
                 return Ok(unchanged(standing, to.0));
             }
             if !standing.voters().contains(&to.0) {
@@ -314,7 +274,7 @@ impl Inner {
         }
         let index = self.record(standing, actor, MembershipChange::Transfer { to }).await?;
         let timeout = deadline.saturating_duration_since(Instant::now()).min(HAND_ON_TIMEOUT);
-        match self.transfer_leadership(to, timeout).await {
+        match transfer_leadership(self.core, to, timeout).await {
             Ok(leader) => {
                 Ok(MembershipChanged { membership: standing.index(), node: leader, index })
             }
@@ -340,7 +300,7 @@ fn adding(node: u64, member: Member) -> Plan {
     }
 }
 
-/// What removes a member, whatever it is.
+/// Returns the changes that remove a voter or a learner.
 pub(super) fn removing(standing: &Standing, node: u64) -> Changes {
     let nodes = BTreeSet::from([node]);
     if standing.is_learner(node) {
@@ -355,33 +315,4 @@ fn member_or_refuse(standing: &Standing, node: u64) -> Result<&Member, Answer> {
         let detail = format!("there is no member {}", NodeId(node));
         refused(RefusalKind::NotFound, state_code::NOT_FOUND, detail)
     })
-}
-
-fn check_cluster(found: &Found, belongs_to: [u8; 16], own: [u8; 16]) -> Result<(), Answer> {
-    if belongs_to == own {
-        return Ok(());
-    }
-    Err(refused(
-        RefusalKind::Conflict,
-        code::FOREIGN_CLUSTER,
-        format!(
-            "the node at {} belongs to cluster {}; stop it, empty its data directory, and start it \
-             with PEAT_JOIN",
-            found.address,
-            hex::encode(belongs_to)
-        ),
-    ))
-}
-
-/// The refusal of a second process with the same id.
-pub(super) fn duplicate(node: u64, address: &str) -> Answer {
-    refused(
-        RefusalKind::Conflict,
-        code::DUPLICATE_NODE,
-        format!(
-            "node {} runs at {address} already: this data directory is a copy. Stop this process, \
-             empty its data directory, and let it join as a new node: peat-gateway cluster join",
-            NodeId(node)
-        ),
-    )
 }

@@ -1,11 +1,10 @@
-//! What a leader does by itself: it finishes what an earlier one began, and promotes learners.
+//! The leader's unprompted work: finishing an earlier leader's changes, and promoting learners.
 //!
-//! A joint membership needs two quorums for everything, so none may stay: whoever leads and finds one
-//! that is committed makes it uniform. A removal counts as decided with its record; a leader that finds
+//! A joint membership needs two quorums for everything, so none may stay: a leader that finds a
+//! committed one makes it uniform. A removal counts as decided with its record; a leader that finds
 //! a removed node among the members makes the change. (Raft §6)
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::Instant as _;
@@ -16,16 +15,16 @@ use peat_gateway_state::query;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::Answer;
-use super::change::{Changes, Plan, Standing};
+use super::change::{Changes, Members, Plan, Standing};
+use super::order::Answer;
 use super::plan::removing;
-use crate::handle::Leadership;
+use super::quorum::check_quorum;
 use crate::membership::CAUGHT_UP_ENTRIES_MAX;
-use crate::node::inner::Inner;
+use crate::status::Leadership;
 
-/// How often a leader looks.
+/// How often the leader checks for unfinished changes and for learners to promote.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// Pause after something that failed.
+/// Pause after a failed attempt.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 /// How long one change may take before it is looked at again.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,10 +35,10 @@ const SILENT_TIMEOUTS: u32 = 4;
 type CaughtUp = BTreeMap<u64, Instant>;
 
 /// Looks after the members while this node leads, until `shutdown`.
-pub(super) async fn run(inner: Arc<Inner>, shutdown: CancellationToken) {
+pub(crate) async fn run(members: Members<'_>, shutdown: CancellationToken) {
     let mut caught_up = CaughtUp::new();
     loop {
-        let pause = match inner.look_after(&mut caught_up).await {
+        let pause = match members.look_after(&mut caught_up).await {
             Ok(()) => INTERVAL,
             Err(answer) => {
                 tracing::info!(?answer, "could not finish a change of members yet");
@@ -53,15 +52,15 @@ pub(super) async fn run(inner: Arc<Inner>, shutdown: CancellationToken) {
     }
 }
 
-impl Inner {
+impl Members<'_> {
     async fn look_after(&self, caught_up: &mut CaughtUp) -> Result<(), Answer> {
-        if !matches!(*self.leadership.borrow(), Leadership::Leader { .. }) {
+        if !matches!(*self.core.leadership.borrow(), Leadership::Leader { .. }) {
             caught_up.clear();
             return Ok(());
         }
         self.note_caught_up(caught_up);
-        // Somebody's order is under way; its end is seen next time.
-        let Ok(_one) = self.changing.try_lock() else { return Ok(()) };
+        // An order is under way. The next round sees its result.
+        let Ok(_one) = self.state.changing.try_lock() else { return Ok(()) };
         let Ok(standing) = self.standing().await else { return Ok(()) };
         let plan = match self.unfinished(&standing).await {
             Some(plan) => plan,
@@ -71,34 +70,34 @@ impl Inner {
             },
         };
         let deadline = Instant::now() + CHANGE_TIMEOUT;
-        self.make(&standing, &self.own_actor(), plan, deadline).await.map(drop)
+        self.make(&standing, &self.core.own_actor(), plan, deadline).await.map(drop)
     }
 
-    /// What an earlier leader left. A removal waits until the voters that stay are a quorum: begun
-    /// without one it would stop the cluster.
+    /// Plans the rest of an unfinished change. A removal waits until a majority of the remaining
+    /// voters answers, because the cluster would otherwise stop.
     async fn unfinished(&self, standing: &Standing) -> Option<Plan> {
         if standing.is_joint() {
             let changes = Changes::AddVoterIds(BTreeSet::new());
             return Some(Plan { record: MembershipChange::Finish, changes, node: 0 });
         }
-        let removed = query::removed_nodes(&self.store.view()).ok()?;
+        let removed = query::removed_nodes(&self.core.store.view()).ok()?;
         let left = removed.into_iter().find(|node| standing.member(node.node.0).is_some())?;
         let node = left.node.0;
         let mut voters = standing.voters();
-        if voters.remove(&node) && self.check_quorum(standing, &voters).await.is_err() {
+        if voters.remove(&node) && check_quorum(self.core, standing, &voters).await.is_err() {
             return None;
         }
         let changes = removing(standing, node);
         Some(Plan { record: MembershipChange::Finish, changes, node })
     }
 
-    /// A learner whose time has come.
+    /// Plans the promotion of a learner that has been caught up for `promote_after`.
     fn ripe(&self, standing: &Standing, caught_up: &CaughtUp) -> Option<Plan> {
-        if !self.promotion.auto_promote {
+        if !self.state.config.auto_promote {
             return None;
         }
         let ripe =
-            caught_up.iter().find(|(_, since)| since.elapsed() >= self.promotion.promote_after);
+            caught_up.iter().find(|(_, since)| since.elapsed() >= self.state.config.promote_after);
         let node = *ripe?.0;
         standing.is_learner(node).then(|| Plan {
             record: MembershipChange::Promote { node: NodeId(node), replaces: None },
@@ -107,9 +106,9 @@ impl Inner {
         })
     }
 
-    /// Notes since when each learner that may be promoted has lacked little.
+    /// Notes since when each learner that may be promoted has been caught up.
     fn note_caught_up(&self, caught_up: &mut CaughtUp) {
-        let metrics = self.raft.metrics().borrow_watched().clone();
+        let metrics = self.core.raft.metrics().borrow_watched().clone();
         let (Some(replication), Some(heartbeat)) = (metrics.replication, metrics.heartbeat) else {
             caught_up.clear();
             return;
@@ -117,7 +116,7 @@ impl Inner {
         let membership = &metrics.membership_config;
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
         let last = metrics.last_log_index.unwrap_or_default();
-        let silent = self.timing.election_timeout_max * SILENT_TIMEOUTS;
+        let silent = self.core.timing.election_timeout_max * SILENT_TIMEOUTS;
         let mut now = CaughtUp::new();
         for (node, member) in membership.nodes() {
             let matched = replication.get(node).copied().flatten();
@@ -125,7 +124,8 @@ impl Inner {
             let lacks_little =
                 matched.is_some_and(|id| last.saturating_sub(id.index) < CAUGHT_UP_ENTRIES_MAX);
             let answers = answered.is_some_and(|at| at.into_inner().elapsed() < silent);
-            // One that took a lost member's address stands in for it until an operator says so.
+            // A learner at a lost member's address isn't promoted until an operator orders the
+            // replacement.
             let stands_in = membership
                 .nodes()
                 .any(|(other, at)| other != node && at.peer_address == member.peer_address);

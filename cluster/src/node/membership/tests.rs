@@ -1,4 +1,4 @@
-//! What a leader leaves half-done is finished by the next one.
+//! The next leader finishes a membership change that its predecessor left half-done.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -9,8 +9,8 @@ use peat_gateway_state::query;
 use peat_gateway_state::record::AuditAction;
 use tempfile::TempDir;
 
-use super::change::Standing;
-use super::plan::record_of;
+use super::change::{Standing, record_of};
+use super::route::HasMembers;
 use crate::config::{ClusterConfig, Timing, WriteLimits};
 use crate::handle::Leadership;
 use crate::membership::MembershipConfig;
@@ -18,7 +18,7 @@ use crate::node::Node;
 
 /// How long a condition may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How long a joint membership may stay once somebody leads.
+/// How long a joint membership may stay once there is a leader.
 const JOINT_MAX: Duration = Duration::from_secs(10);
 
 struct Three {
@@ -67,7 +67,7 @@ impl Three {
     async fn leader(&self) -> usize {
         let leads = |node: &Option<Node>| {
             node.as_ref().is_some_and(|node| {
-                matches!(*node.inner.leadership.borrow(), Leadership::Leader { .. })
+                matches!(*node.parts.core.leadership.borrow(), Leadership::Leader { .. })
             })
         };
         let end = Instant::now() + PATIENCE;
@@ -88,7 +88,7 @@ impl Three {
     async fn standing(&self, leader: usize) -> Standing {
         let end = Instant::now() + PATIENCE;
         loop {
-            match self.node(leader).inner.standing().await {
+            match self.node(leader).parts.members().standing().await {
                 Ok(standing) => return standing,
                 Err(answer) => assert!(Instant::now() < end, "{answer:?}"),
             }
@@ -112,7 +112,7 @@ impl Three {
         let end = Instant::now() + limit;
         loop {
             let leader = self.leader().await;
-            let membership = self.node(leader).inner.membership();
+            let membership = self.node(leader).parts.core.membership();
             let sets = membership.membership().get_joint_config().clone();
             if sets == std::slice::from_ref(voters) {
                 return;
@@ -128,21 +128,21 @@ async fn joint_membership_that_a_dead_leader_left_is_finished_by_the_next() {
     let mut three = Three::start().await;
     let leader = three.leader().await;
     let standing = three.standing(leader).await;
-    let inner = three.node(leader).inner.clone();
-    let own = inner.node_id().0;
-    // The leader itself finishes nothing: it dies between the two steps.
-    let held = inner.changing.lock().await;
+    let parts = three.node(leader).parts.clone();
+    let own = parts.core.node_id().0;
+    // Holding this lock keeps the leader from finishing the change before it is killed.
+    let held = parts.membership.changing.lock().await;
     let (old, mut new) = (standing.voters(), standing.voters());
     new.remove(&own);
     let nodes: BTreeMap<_, _> =
         standing.membership.nodes().map(|(node, member)| (*node, member.clone())).collect();
     let joint = Membership::new(vec![old, new.clone()], nodes).unwrap();
     let blank = openraft::EntryPayload::Blank;
-    inner.raft.append_membership(joint, blank, []).await.unwrap();
+    parts.core.raft.append_membership(joint, blank, []).await.unwrap();
     assert!(three.standing(leader).await.is_joint());
     drop(three.nodes[leader].take());
     drop(held);
-    drop(inner);
+    drop(parts);
 
     let next = three.leader().await;
     three.wait_uniform(&new, JOINT_MAX).await;
@@ -157,21 +157,21 @@ async fn removal_that_was_recorded_is_made_by_the_next_leader_once_a_quorum_woul
     let mut three = Three::start().await;
     let leader = three.leader().await;
     let standing = three.standing(leader).await;
-    let inner = three.node(leader).inner.clone();
-    let held = inner.changing.lock().await;
-    let goes = three.node((leader + 1) % 3).inner.node_id().0;
+    let parts = three.node(leader).parts.clone();
+    let held = parts.membership.changing.lock().await;
+    let goes = three.node((leader + 1) % 3).parts.core.node_id().0;
     let member = record_of(goes, standing.member(goes).unwrap());
     let change = MembershipChange::Remove { member, forced: None };
-    inner.record(&standing, &inner.own_actor(), change).await.unwrap();
+    parts.members().record(&standing, &parts.core.own_actor(), change).await.unwrap();
     drop(three.nodes[leader].take());
     drop(held);
-    let own = inner.node_id().0;
-    drop(inner);
+    let own = parts.core.node_id().0;
+    drop(parts);
 
-    // Without the dead leader the voters that stay are no quorum: nothing is begun.
+    // Without the dead leader the remaining voters are no quorum, so the removal must wait.
     let next = three.leader().await;
     tokio::time::sleep(Duration::from_secs(2)).await;
-    let membership = three.node(next).inner.membership();
+    let membership = three.node(next).parts.core.membership();
     assert_eq!(membership.membership().get_joint_config().len(), 1);
     assert!(membership.membership().get_node(&goes).is_some());
     three.restart(leader).await;

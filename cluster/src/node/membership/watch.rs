@@ -1,29 +1,29 @@
 //! Keeps at hand what every call needs: where the members are, and whose calls are refused.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use peat_gateway_state::query;
 use tokio_util::sync::CancellationToken;
 
-use crate::node::inner::Inner;
+use crate::node::core::Core;
+use crate::transport::admission::Retired;
 
-/// How often what was applied is looked at; a new membership is seen at once.
+/// How often the applied state is checked. A new membership is seen at once.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Follows the membership and the removed nodes until `shutdown`.
-pub(super) async fn run(inner: Arc<Inner>, shutdown: CancellationToken) {
-    let mut metrics = inner.raft.server_metrics();
+pub(crate) async fn run(core: &Core, retired: &Retired, shutdown: CancellationToken) {
+    let mut metrics = core.raft.server_metrics();
     let mut seen = None;
     loop {
         metrics.borrow_and_update();
-        let configuration = inner.store.changes().borrow().configuration;
+        let configuration = core.store.changes().borrow().configuration;
         let now =
-            (configuration, *inner.membership().log_id(), inner.store.view().membership_index());
+            (configuration, *core.membership().log_id(), core.store.view().membership_index());
         if seen.as_ref() != Some(&now) {
-            inner.follow_membership();
+            follow_membership(core, retired);
             seen = Some(now);
         }
         tokio::select! {
@@ -34,21 +34,20 @@ pub(super) async fn run(inner: Arc<Inner>, shutdown: CancellationToken) {
     }
 }
 
-impl Inner {
-    fn follow_membership(&self) {
-        for (node, member) in self.membership().nodes() {
-            // Clients that consensus keeps find the newest address by this.
-            self.peers.peer(*node, &member.peer_address);
+fn follow_membership(core: &Core, retired: &Retired) {
+    for (node, member) in core.membership().nodes() {
+        // Registers the newest address, which openraft's long-lived clients look up for each call.
+        core.peers.peer(*node, &member.peer_address);
+    }
+    let view = core.store.view();
+    match query::removed_nodes(&view) {
+        // A retired node that is still a member is being removed, and its calls are needed until
+        // then.
+        Ok(removed) => {
+            let members: BTreeSet<u64> = view.members().collect();
+            let gone = removed.iter().map(|node| node.node.0);
+            retired.replace(gone.filter(|node| !members.contains(node)).collect());
         }
-        let view = self.store.view();
-        match query::removed_nodes(&view) {
-            // One that is still a member is being removed, and needed until that is done.
-            Ok(removed) => {
-                let members: BTreeSet<u64> = view.members().collect();
-                let gone = removed.iter().map(|node| node.node.0);
-                self.retired.replace(gone.filter(|node| !members.contains(node)).collect());
-            }
-            Err(error) => tracing::error!(%error, "could not read the removed nodes"),
-        }
+        Err(error) => tracing::error!(%error, "could not read the removed nodes"),
     }
 }

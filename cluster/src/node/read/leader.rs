@@ -1,4 +1,4 @@
-//! What the leader knows of its own standing, and how it has the other voters confirm it.
+//! The leader's side of a read: its position, and the confirmation of its term by the other voters.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use super::rounds::Question;
 use super::voters::{Confirmed, Voters};
 #[cfg(any(test, feature = "mutants"))]
 use crate::bugs::{Bug, planted};
-use crate::handle::Leadership;
-use crate::node::inner::Raft;
+use crate::node::core::Raft;
 use crate::raft::Vote;
+use crate::status::Leadership;
 use crate::store::Store;
 use crate::transport::commits::Told;
 use crate::transport::peers::Peers;
@@ -22,41 +22,43 @@ use crate::transport::peers::Peers;
 /// How long the voters may be silent before consensus itself is asked to confirm, which takes a heartbeat.
 const PATIENCE: Duration = Duration::from_millis(50);
 
-/// The parts that say whether this node leads, and how far it is.
+/// The parts of a node from which a leader derives its term and read index.
 pub(crate) struct Standing {
     pub(crate) node_id: u64,
     pub(crate) raft: Raft,
     pub(crate) store: Store,
     pub(crate) peers: Arc<Peers>,
     pub(crate) leadership: watch::Receiver<Leadership>,
-    /// What this node has told others to be committed.
+    /// The highest commit index that this node has sent to followers.
     pub(crate) told: Told,
 }
 
-/// A leader that has applied an entry of its own term, and to which this node itself stands.
+/// The term and read index of a leader that has applied an entry of its own term and has voted for
+/// no later candidate.
 #[derive(Clone, Copy)]
 pub(super) struct Position {
     term: u64,
     node_id: u64,
-    /// What a read must have applied, if a quorum confirms the term from now on.
+    /// The index that a read must wait for. Valid once a quorum confirms the term after this
+    /// position was taken.
     pub(super) index: u64,
 }
 
 impl Position {
-    /// Whether who has this vote has promised it to no later leader.
+    /// Whether a node with this vote has promised nothing to a later leader.
     pub(super) fn stands(&self, vote: &Vote) -> bool {
         vote.leader_id.term == self.term && vote.leader_id.voted_for == self.node_id
     }
 }
 
 impl Standing {
-    /// This node's vote, as it is promised or about to be.
+    /// This node's newest vote, including a vote that is still being written.
     pub(super) fn vote(&self) -> Option<Vote> {
         self.store.promised_vote()
     }
 
-    /// Where this leader is; `None` where it isn't one, has applied nothing of its term yet, or has promised its
-    /// own vote to a later one.
+    /// Returns this leader's position; `None` if the node doesn't lead, has applied no entry of its
+    /// term yet, or has promised its vote for a later term.
     pub(super) fn position(&self) -> Option<Position> {
         let Leadership::Leader { term, .. } = *self.leadership.borrow() else { return None };
         let index = self.store.applied_index().max(self.told.index());
@@ -64,14 +66,15 @@ impl Standing {
         self.vote().is_some_and(|vote| position.stands(&vote)).then_some(position)
     }
 
-    /// The index for a node that has this vote, if it and this leader are a quorum.
+    /// Returns the read index if `vote` is for this leader's term, and `node` and this leader form
+    /// a quorum.
     pub(super) fn index_with(&self, node: u64, vote: &Vote) -> Option<u64> {
         let position = self.position()?;
         let confirmed = BTreeSet::from([self.node_id, node]);
         (position.stands(vote) && self.is_quorum(&confirmed)).then_some(position.index)
     }
 
-    /// Another node waits until it has applied this index.
+    /// Notes that a read on another node waits for this index, so that the commit is sent at once.
     pub(super) fn needed_elsewhere(&self, index: u64) {
         self.told.need(index);
     }
@@ -90,7 +93,7 @@ impl Standing {
         !sets.is_empty() && sets.iter().all(majority)
     }
 
-    /// The other voters, and where they are.
+    /// Returns the ids and peer addresses of the other voters.
     pub(super) fn others(&self) -> Vec<(u64, String)> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();

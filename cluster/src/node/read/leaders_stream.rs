@@ -1,4 +1,4 @@
-//! A node's questions to the leader: a kept stream, one question under way.
+//! Asks the leader for the read index over one long-lived stream, one question at a time.
 
 use std::sync::Arc;
 
@@ -9,17 +9,17 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use super::FindLeader;
 use super::leader::Standing;
 use super::rounds::{Question, ROUND_TIMEOUT, Rounds};
+use crate::node::find_leader::FindLeader;
 use crate::transport::peers::Peer;
 use crate::wire::stored::vote_to_stored;
 
-/// Asks whoever leads.
+/// Asks the current leader, this node or another, for the read index.
 pub(super) struct Ask<L> {
     leader: L,
     standing: Arc<Standing>,
-    /// The questions where this node leads.
+    /// The rounds that confirm the read index while this node itself leads.
     here: Rounds,
     stream: Option<Stream>,
     number: u64,
@@ -49,7 +49,8 @@ impl<L> Ask<L> {
             }
         };
         self.number += 1;
-        // Taken now, after all reads of this round have come: it is what makes the answer new enough.
+        // The vote must be read after all reads of this round have arrived, or the answer could be
+        // too old for some.
         let vote = self.standing.vote().as_ref().map(vote_to_stored);
         let question = proto::ReadQuestion { number: self.number, vote };
         let closed = || Status::unavailable("the leader closed the stream");

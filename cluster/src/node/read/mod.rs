@@ -11,18 +11,20 @@
 //! A read may use only a round that began after the read arrived: an older round's index may lack a
 //! write that was acknowledged before the read (Raft §6.4). The same holds for the questions of nodes.
 //!
-//! *Why that is enough.* A voter that stands by term 7 after the read arrived has promised its vote to no
-//! later candidate before. Where a quorum does, no later leader was elected before the read arrived, so
-//! every write that was acknowledged by then was committed under term 7 or an older one. The leader of term
-//! 7 has applied an entry of its own term, and with it all older ones; and of its own term it knows more
-//! than anybody. The index is what it has applied, or has told others to be committed if that is more: a
-//! follower may be ahead in applying, and what was read there counts as known.
+//! *Why that is enough.* A voter that stands by term 7 after the read arrived has promised its vote
+//! to no later candidate before. Where a quorum does, no later leader was elected before the read
+//! arrived, so every write that was acknowledged by then was committed under term 7 or an older
+//! one. The leader of term 7 has applied an entry of its own term, and hence all older entries, and
+//! is the first to know each commit of term 7. The read index is the higher of the leader's applied
+//! index and the commit index sent to followers: a follower may be ahead in applying, and a client
+//! may already have read there.
 //!
-//! Never a lease: a restarted follower forgets that it granted one. A vote it doesn't forget.
+//! Leases are never used: a restarted follower forgets a lease, but not its vote.
 
 mod leader;
 mod leaders_stream;
 mod rounds;
+pub(crate) mod view;
 mod voters;
 
 use std::sync::Arc;
@@ -30,29 +32,20 @@ use std::sync::Arc;
 use peat_gateway_proto::cluster as proto;
 use tokio::time::Instant;
 
+use super::find_leader::FindLeader;
+use crate::wire::stored::vote_from_stored;
 use leader::Confirm;
-pub(crate) use leader::Standing;
 use leaders_stream::Ask;
 use rounds::{ROUND_TIMEOUT, Rounds};
 
-use crate::transport::peers::Peer;
-use crate::wire::stored::vote_from_stored;
+pub(crate) use leader::Standing;
 
-/// Asks for the newest index, in rounds.
+/// Obtains the index for linearizable reads, in rounds that concurrent reads share.
 #[derive(Clone)]
 pub(crate) struct ReadRounds {
     reads: Rounds,
     confirmations: Rounds,
     standing: Arc<Standing>,
-}
-
-/// Where rounds find the leader.
-pub(crate) trait FindLeader: Send + Sync + 'static {
-    /// The leader: `Ok(None)` is this node.
-    ///
-    /// # Errors
-    /// None is known.
-    fn find(&self) -> Result<Option<Arc<Peer>>, String>;
 }
 
 impl ReadRounds {
@@ -67,12 +60,13 @@ impl ReadRounds {
     /// Returns an index that contains every write acknowledged before this call.
     ///
     /// # Errors
-    /// Why no leader confirmed one. The caller may try again.
+    /// No leader confirmed an index in time. The caller may try again.
     pub(crate) async fn index(&self, deadline: Instant) -> Result<u64, String> {
         self.reads.index(deadline).await
     }
 
-    /// The same where this node leads; it asks nobody else who might.
+    /// Returns the read index where this node leads; the question is never passed on to another
+    /// leader.
     ///
     /// # Errors
     /// This node doesn't lead, or no quorum confirmed it.
@@ -80,7 +74,7 @@ impl ReadRounds {
         self.confirmations.index(Instant::now() + ROUND_TIMEOUT).await
     }
 
-    /// Answers another node's question where this node leads; its vote counts.
+    /// Returns the read index for another node, whose vote counts towards the confirming quorum.
     ///
     /// # Errors
     /// This node doesn't lead, or no quorum confirmed it.

@@ -1,12 +1,10 @@
-//! One question at a time for all who ask.
+//! Rounds of reads: one question is under way at a time, on behalf of all waiting reads.
 
 use std::future::Future;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
-
-use crate::node::joining::join_waiting;
 
 /// Reads, or questions of nodes, that may wait for a round; a further one is refused.
 const READS_MAX: usize = 65_536;
@@ -15,14 +13,15 @@ pub(super) const ROUND_TIMEOUT: Duration = Duration::from_millis(700);
 
 type Answer = oneshot::Sender<Result<u64, String>>;
 
-/// What a round asks.
+/// The source of a round's read index.
 pub(super) trait Question: Send + 'static {
-    /// Asks for an index that contains every write acknowledged before this call. It is dropped where it takes
-    /// longer than [`ROUND_TIMEOUT`].
+    /// Asks for an index that contains every write acknowledged before this call. The future is
+    /// dropped after [`ROUND_TIMEOUT`].
     fn ask(&mut self) -> impl Future<Output = Result<u64, String>> + Send;
 }
 
-/// One question at a time for all who ask; who comes while one is under way gets the next one's answer.
+/// Shares one question among all waiting reads. A read that arrives during a question gets the
+/// answer to the next.
 #[derive(Clone)]
 pub(super) struct Rounds {
     waiting: mpsc::Sender<Answer>,
@@ -35,8 +34,6 @@ impl Rounds {
         tokio::spawn(async move {
             let mut batch = Vec::new();
             while waiting.recv_many(&mut batch, READS_MAX).await > 0 {
-                // Who doesn't join this round waits for the next one.
-                join_waiting(&mut waiting, &mut batch, READS_MAX).await;
                 let round = tokio::time::timeout(ROUND_TIMEOUT, question.ask());
                 let index = round.await.unwrap_or_else(|_| Err("no answer in time".to_owned()));
                 for read in batch.drain(..) {
@@ -50,7 +47,7 @@ impl Rounds {
     /// Returns the index of a round that began after this call.
     ///
     /// # Errors
-    /// Why there is none. The caller may try again.
+    /// The round failed, the deadline passed, or too many reads wait. The caller may try again.
     pub(super) async fn index(&self, deadline: Instant) -> Result<u64, String> {
         let (answer, index) = oneshot::channel();
         self.waiting.try_send(answer).map_err(|_| "too many reads are waiting".to_owned())?;
@@ -72,7 +69,7 @@ mod tests {
 
     use super::{Question, Rounds};
 
-    /// Answers with the question's number, when it may.
+    /// Answers with the question's number, once the test permits.
     struct Numbered {
         answers: Arc<Semaphore>,
         asked: watch::Sender<u64>,
@@ -100,7 +97,7 @@ mod tests {
         };
         let first = ask();
         asked.1.wait_for(|asked| *asked == 1).await.unwrap();
-        // The first question is under way: its answer may be too old for whoever comes now.
+        // The first question is under way: its answer may be too old for a read that comes now.
         let later: Vec<_> = (0..50).map(|_| ask()).collect();
         while rounds.waiting.max_capacity() - rounds.waiting.capacity() < later.len() {
             tokio::task::yield_now().await;

@@ -1,4 +1,5 @@
-//! The leader's questions to the other voters: a kept stream to each, one question under way on each.
+//! Asks the other voters for their votes, over one long-lived stream to each and one question at a
+//! time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,12 +18,12 @@ use crate::wire::stored::vote_from_stored;
 
 /// How long a voter may take to open a stream or to answer; then its stream is opened again.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
-/// The pause after a failure. Whoever waits for a confirmation has turned to consensus by then.
+/// The pause after a failure. A read that waits for a confirmation has turned to consensus by then.
 const FAILURE_PAUSE: Duration = Duration::from_millis(50);
-/// Answers that wait to be looked at; a voter's task waits while it is full.
+/// Most unread answers. A voter's task waits while the queue is full.
 const ANSWERS_MAX: usize = 64;
 
-/// A voter's vote, as it is promised.
+/// The vote that a voter reported.
 pub(super) struct Confirmed {
     pub(super) node: u64,
     pub(super) vote: Vote,
@@ -64,7 +65,7 @@ impl Voters {
     pub(super) async fn next(&mut self, number: u64) -> Option<Confirmed> {
         loop {
             let (answers, confirmed) = self.answers.recv().await?;
-            // A vote that was promised before the question says nothing.
+            // An answer to an earlier question may predate the read, and so confirms nothing.
             if answers == number {
                 return Some(confirmed);
             }
@@ -77,13 +78,13 @@ struct Stream {
     answers: Streaming<proto::ConfirmAnswer>,
 }
 
-/// Asks one voter whenever there is a new question, the newest one.
+/// Sends the newest question to one voter. Questions that were superseded meanwhile are skipped.
 async fn run(
     peer: Arc<Peer>,
     mut asked: watch::Receiver<u64>,
     answered: mpsc::Sender<(u64, Confirmed)>,
 ) {
-    // The question for whose sake this voter's task was started.
+    // The question for which this task was started must be sent too.
     asked.mark_changed();
     let mut stream = None;
     while asked.changed().await.is_ok() {

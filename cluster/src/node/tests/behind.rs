@@ -1,4 +1,4 @@
-//! A node that has not all that the others have.
+//! A node that lags behind the other members.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::handle::Consistency;
 use crate::support::{Cluster, TIMEOUT, has, wait, write};
 use crate::transport::snapshot;
 
-/// Log entries that a node keeps, and between two snapshots.
+/// How many log entries a node keeps, and how many it applies between two snapshots.
 const KEPT: u64 = 20;
 
 fn forgets_soon(config: &mut ClusterConfig) {
@@ -34,17 +34,17 @@ async fn one_that_loads() -> (Cluster, usize, impl Sized + Send) {
     cluster.kill(behind);
     let leader = cluster.leader().await;
     write_many(&cluster, leader, "before").await;
-    // Either may lead after the restart below.
+    // Either of the other nodes may lead after the restart below.
     let others = [(behind + 1) % 3, (behind + 2) % 3];
     for other in others {
-        let log = cluster.handle(other).inner.store().clone();
+        let log = cluster.handle(other).parts.core.store.clone();
         let first = || if log.log_bounds().0 > KEPT { Ok(()) } else { Err(log.log_bounds()) };
         wait("the node has forgotten entries", first).await;
     }
-    // Alone it gets nothing, so the snapshot can't be faster than this.
+    // The node starts alone, so that no snapshot arrives before loading is held.
     others.into_iter().for_each(|other| cluster.kill(other));
     cluster.start(behind).await;
-    let hold = cluster.handle(behind).inner.store().hold_loading().await;
+    let hold = cluster.handle(behind).parts.core.store.hold_loading().await;
     for other in others {
         cluster.start(other).await;
     }
@@ -76,10 +76,10 @@ async fn one_snapshot_is_enough_however_much_is_written_meanwhile() {
     write_many(&cluster, leader, "meanwhile").await;
     drop(hold);
     cluster.wait_agreement().await;
-    assert_eq!(cluster.handle(behind).inner.store().generation(), 1);
-    // Once nobody needs them, old entries are forgotten again.
+    assert_eq!(cluster.handle(behind).parts.core.store.generation(), 1);
+    // Once no follower needs old entries, the log is purged again.
     write_many(&cluster, leader, "after").await;
-    let log = cluster.handle(leader).inner.store().clone();
+    let log = cluster.handle(leader).parts.core.store.clone();
     wait("the leader has forgotten entries", || match log.log_bounds() {
         (first, last) if last - first <= 3 * KEPT => Ok(()),
         bounds => Err(bounds),
@@ -92,21 +92,21 @@ async fn node_that_loads_a_snapshot_votes() {
     let (mut cluster, behind, hold) = one_that_loads().await;
     let leader = cluster.leader().await;
     cluster.kill(leader);
-    // Two are left, and one of them loads: it can give its vote, but take no entries.
+    // Two nodes are left. The node that loads a snapshot can vote, but can't take entries.
     let survivor = 3 - leader - behind;
-    let raft = cluster.handle(survivor).inner;
+    let parts = cluster.handle(survivor).parts;
     wait("the other node leads", || {
-        let metrics = raft.raft.server_metrics();
+        let metrics = parts.core.raft.server_metrics();
         let state = metrics.borrow_watched().state;
         if state == ServerState::Leader { Ok(()) } else { Err(state) }
     })
     .await;
-    drop((raft, hold));
+    drop((parts, hold));
     cluster.wait_agreement().await;
     write(&cluster.handle(behind), "after").await.unwrap();
 }
 
-/// How long the receiver of a snapshot may take none of it, in the test below.
+/// How long a snapshot transfer may make no progress in the test below.
 const STALL: Duration = Duration::from_secs(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -115,11 +115,12 @@ async fn sender_of_a_snapshot_waits_for_as_long_as_loading_it_takes() {
     let (leader, to) = (cluster.leader().await, cluster.follower().await);
     write(&cluster.handle(leader), "before").await.unwrap();
     cluster.wait_agreement().await;
-    let hold = cluster.handle(to).inner.store().hold_loading().await;
-    let inner = cluster.handle(leader).inner;
-    let peer = inner.peers.peer(cluster.handle(to).node_id().0, &cluster.configs[to].peer_address);
-    let vote = inner.raft.metrics().borrow_watched().vote;
-    let data = inner.store.machine().get_current_snapshot().await.unwrap().unwrap();
+    let hold = cluster.handle(to).parts.core.store.hold_loading().await;
+    let parts = cluster.handle(leader).parts;
+    let peer =
+        parts.core.peers.peer(cluster.handle(to).node_id().0, &cluster.configs[to].peer_address);
+    let vote = parts.core.raft.metrics().borrow_watched().vote;
+    let data = parts.core.store.machine().get_current_snapshot().await.unwrap().unwrap();
     let sent = tokio::spawn(async move { snapshot::send(&peer, &vote, data, STALL).await });
     tokio::time::sleep(3 * STALL).await;
     assert!(!sent.is_finished());
@@ -132,7 +133,7 @@ async fn node_that_has_much_to_apply_is_not_ready_and_answers_no_read_that_must_
     let cluster = Cluster::of_three_with(|config| config.writes.apply_lag_max = KEPT).await;
     let leader = cluster.leader().await;
     let behind = cluster.handle(cluster.follower().await);
-    let store = behind.inner.store().clone();
+    let store = behind.parts.core.store.clone();
     let hold = store.hold_apply();
     write_many(&cluster, leader, "org").await;
     wait("the node says so", || match behind.ready() {
@@ -141,7 +142,7 @@ async fn node_that_has_much_to_apply_is_not_ready_and_answers_no_read_that_must_
     })
     .await;
     let mut new = Consistency { stale: true, max_staleness: Some(TIMEOUT), min_index: 0 };
-    // Reads know it from the next heartbeat on.
+    // Reads know of the lag from the next heartbeat on.
     let refused = tokio::time::timeout(TIMEOUT, async {
         loop {
             match behind.read(new, Duration::from_millis(100)).await {
@@ -154,7 +155,7 @@ async fn node_that_has_much_to_apply_is_not_ready_and_answers_no_read_that_must_
     assert!(matches!(refused, ReadIndexError::Behind { .. }), "{refused:?}");
     drop(hold);
     // The last heartbeat may be older than the last write.
-    new.min_index = cluster.handle(leader).inner.store().applied_index();
+    new.min_index = cluster.handle(leader).parts.core.store.applied_index();
     let view = behind.read(new, TIMEOUT).await.unwrap();
     assert!(has(&view, &format!("org-{}", 4 * KEPT - 1)));
     cluster.wait_ready().await;

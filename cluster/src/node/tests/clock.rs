@@ -11,10 +11,10 @@ use crate::support::{Cluster, wait, write};
 const HOUR: Duration = Duration::from_secs(3_600);
 
 fn plant(handle: &Handle, late: Duration) {
-    handle.inner.clocks().plant(late);
+    handle.parts.core.clocks.plant(late);
 }
 
-/// Writes as soon as somebody takes it. Nothing happened before.
+/// Retries a write until a leader accepts it. The refused attempts had no effect.
 async fn write_patiently(handle: &Handle, name: &str) {
     let end = std::time::Instant::now() + PATIENCE;
     while let Err(error) = write(handle, name).await {
@@ -41,7 +41,7 @@ async fn leader_whose_clock_jumps_stamps_nothing_and_hands_leadership_on() {
     assert!(!leads(&handle));
     let half_an_hour_ms = 1_800_000;
     for running in cluster.running() {
-        assert!(newest_stamp(&running) < right.inner.clocks().now_ms() + half_an_hour_ms);
+        assert!(newest_stamp(&running) < right.parts.core.clocks.now_ms() + half_an_hour_ms);
     }
     alarms_seen(&cluster.handle(new), &handle, &["clock_wrong"]).await;
     let offset_ms = handle.health().clock_offset_ms.unwrap();
@@ -50,7 +50,7 @@ async fn leader_whose_clock_jumps_stamps_nothing_and_hands_leadership_on() {
 
     plant(&handle, Duration::ZERO);
     alarms_are(&handle, &[]).await;
-    // It may lead again.
+    // The node may lead again.
     let order = MembershipOrder::Transfer { to: Some(handle.node_id()) };
     cluster.order(new, order).await.unwrap();
     wait("it leads", || if leads(&handle) { Ok(()) } else { Err("it doesn't") }).await;

@@ -17,7 +17,7 @@ fn scrubs_often(config: &mut ClusterConfig) {
     config.timing.storage.scrub_interval = Duration::from_millis(200);
 }
 
-/// A node out of service serves nothing, and its directory is refused from now on.
+/// Checks that a node serves nothing, and that its data directory is refused at the next start.
 async fn is_out_of_service(cluster: &mut Cluster, place: usize, because: &str) {
     let handle = cluster.handle(place);
     alarms_are(&handle, &["damaged"]).await;
@@ -38,7 +38,7 @@ async fn is_out_of_service(cluster: &mut Cluster, place: usize, because: &str) {
             Err(StartError::DataDirectory { reason, .. }) if reason.contains("out of service") => {
                 break reason;
             }
-            // The node that had it is still ending.
+            // The killed node still holds the data directory.
             Err(error) => assert!(std::time::Instant::now() < end, "{error}"),
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -47,7 +47,7 @@ async fn is_out_of_service(cluster: &mut Cluster, place: usize, because: &str) {
 }
 
 fn plant_row(handle: &Handle, honest: bool) {
-    handle.inner.store().plant_row(b"planted", b"row", honest);
+    handle.parts.core.store.plant_row(b"planted", b"row", honest);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

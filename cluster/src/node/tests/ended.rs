@@ -9,7 +9,8 @@ async fn a_follower_that_has_ended_says_so_instead_of_looking_for_a_leader() {
     let mut cluster = Cluster::of_three().await;
     let (leader, follower) = (cluster.leader().await, cluster.follower().await);
     let handle = cluster.handle(follower);
-    // It ends first: for it the leader stays the leader, also when nothing answers there any more.
+    // The follower stops first, so it still believes in the leader when nothing answers there any
+    // more.
     cluster.stop(follower).await;
     for place in (0..3).filter(|place| ![leader, follower].contains(place)) {
         cluster.stop(place).await;
@@ -18,12 +19,12 @@ async fn a_follower_that_has_ended_says_so_instead_of_looking_for_a_leader() {
     let refused = handle.propose(&create("late"), TIMEOUT).await;
     let ending = |reason: &str| reason.contains("this node is ending");
     let refused_why = match &refused {
-        // The way to the leader it knew is closed: whether it got the proposal isn't told.
+        // The stream to the known leader is closed, so the outcome may be unknown.
         Err(ProposeError::Unavailable(why) | ProposeError::Unknown(why)) => why.as_str(),
         _ => "",
     };
     assert!(ending(refused_why), "{refused:?}");
-    // It could go on looking for a leader for an hour.
+    // The timeout would let the read look for a leader for an hour.
     let read = handle.read(Consistency::default(), Duration::from_secs(3_600));
     let unread = tokio::time::timeout(TIMEOUT, read).await.expect("it answers at once").err();
     assert!(matches!(&unread, Some(ReadIndexError::Unavailable(why)) if ending(why)), "{unread:?}");

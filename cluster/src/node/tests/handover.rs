@@ -3,7 +3,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::other_leads;
-use super::stall::patient_watchdog;
 use crate::membership::MembershipOrder;
 use crate::support::{Cluster, has, wait, write};
 
@@ -42,17 +41,17 @@ async fn every_node_stays_ready_and_takes_writes_while_leadership_is_handed_on()
     }
 }
 
-/// Longer than a node that leads no more may be silent, and than others wait for a leader's heartbeat.
+/// Longer than a former leader may be silent, and than followers wait for a heartbeat.
 const SLOW: Duration = Duration::from_millis(2_500);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_slow_node_that_leads_no_more_still_answers_what_was_forwarded_to_it() {
     for slow_disk in [false, true] {
-        let cluster = Cluster::of_three_with(patient_watchdog).await;
+        let cluster = Cluster::of_three().await;
         let slow = cluster.leader().await;
         let other = cluster.handle((slow + 1) % 3);
         write(&other, "before").await.unwrap();
-        let store = cluster.handle(slow).inner.store().clone();
+        let store = cluster.handle(slow).parts.core.store.clone();
         let hold = store.hold_apply();
         let hold_syncs = slow_disk.then(|| store.syncs().hold());
         let forwarded = tokio::spawn({

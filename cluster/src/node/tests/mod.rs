@@ -1,5 +1,5 @@
-//! A node whose disk or data fails, among others that are well. Here and not in `cluster/tests`, because the
-//! faults are planted behind the seams.
+//! A node whose disk or data fails among healthy nodes. These tests aren't in `cluster/tests`,
+//! because planting the faults needs the crate's private parts.
 
 mod behind;
 mod clock;
@@ -46,7 +46,7 @@ async fn alarms_are(handle: &Handle, wanted: &[&str]) {
     .await;
 }
 
-/// Waits until `asked` sees these alarms of `of`.
+/// Waits until the node `asked` reports exactly the `wanted` alarms for the node `of`.
 async fn alarms_seen(asked: &Handle, of: &Handle, wanted: &[&str]) {
     let end = std::time::Instant::now() + PATIENCE;
     loop {

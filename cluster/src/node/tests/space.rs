@@ -14,7 +14,7 @@ const FULL: Space = Space { free_bytes: 1 << 20, total_bytes: 1 << 30 };
 const ROOMY: Space = Space { free_bytes: 1 << 29, total_bytes: 1 << 30 };
 
 fn plant(handle: &Handle, space: Space) {
-    handle.inner.plant_space(space);
+    handle.parts.checks.plant_space(space);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -25,7 +25,7 @@ async fn leader_that_is_short_of_space_hands_on_while_others_have_some() {
     plant(&handle, FULL);
     let new = other_leads(&cluster, short).await;
     write(&cluster.handle(new), "written").await.unwrap();
-    // A follower that is short alone refuses nothing, and is seen.
+    // A single follower that is short of space still forwards writes, and the leader sees its alarm.
     write(&handle, "through-the-short-one").await.unwrap();
     alarms_seen(&cluster.handle(new), &handle, &["no_space"]).await;
     assert_eq!(handle.ready(), Ok(()), "it can serve");
@@ -85,7 +85,7 @@ async fn log_is_purged_by_its_bytes_long_before_its_number_of_entries() {
     }
     for handle in cluster.running() {
         wait("the log is short", || {
-            let (first, last) = handle.inner.store().log_bounds();
+            let (first, last) = handle.parts.core.store.log_bounds();
             let bytes = handle.health().log_bytes;
             let short = first > 1 && bytes <= BYTES_MAX;
             if short { Ok(()) } else { Err((first, last, bytes)) }

@@ -5,13 +5,8 @@ use crate::config::ClusterConfig;
 use crate::support::{Cluster, at_least, has, wait, write};
 
 fn quick_watchdog(config: &mut ClusterConfig) {
-    // Longer than a sync of a busy machine takes: only the held one counts.
+    // Longer than a sync takes on a busy machine, so only the held sync raises the alarm.
     config.timing.storage.stall = Duration::from_millis(1_500);
-}
-
-/// A sync may take as long as it likes.
-pub(super) fn patient_watchdog(config: &mut ClusterConfig) {
-    config.timing.storage.stall = super::PATIENCE;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -21,7 +16,7 @@ async fn leader_with_a_stuck_disk_stops_leading_and_serves_again_when_it_moves()
     let handle = cluster.handle(stuck);
     write(&handle, "before").await.unwrap();
 
-    let store = handle.inner.store().clone();
+    let store = handle.parts.core.store.clone();
     let hold = store.syncs().hold();
     // Something must be written, or no sync is under way.
     write(&cluster.handle((stuck + 1) % 3), "meanwhile").await.ok();
@@ -46,10 +41,10 @@ async fn leader_with_a_stuck_disk_stops_leading_and_serves_again_when_it_moves()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn follower_with_a_slow_disk_is_in_touch_with_its_leader() {
-    let cluster = Cluster::of_three_with(patient_watchdog).await;
+    let cluster = Cluster::of_three().await;
     let leader = cluster.leader().await;
     let slow = cluster.handle(cluster.follower().await);
-    let store = slow.inner.store().clone();
+    let store = slow.parts.core.store.clone();
     let hold = store.syncs().hold();
     write(&cluster.handle(leader), "meanwhile").await.unwrap();
     // Longer than a leader may be silent.
@@ -69,7 +64,7 @@ async fn follower_with_a_stuck_disk_changes_nothing_for_the_others() {
     let stuck = cluster.follower().await;
     let handle = cluster.handle(stuck);
     let term = handle.local_status().term;
-    let store = handle.inner.store().clone();
+    let store = handle.parts.core.store.clone();
     let hold = store.syncs().hold();
     for number in 0..20 {
         write(&cluster.handle(leader), &format!("org{number}")).await.unwrap();

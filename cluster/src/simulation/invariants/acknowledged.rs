@@ -1,5 +1,5 @@
-//! An acknowledged write is committed at the index that its client was told, after everything that
-//! anybody was told before; a write that "did not happen" is nowhere.
+//! An acknowledged write is committed at the index that its client was told, after every index that
+//! any client had seen before; a write that "did not happen" is nowhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,9 +11,9 @@ use crate::simulation::observe::{Meaning, Seen};
 pub(super) struct Acknowledged {
     /// Values whose clients were told that nothing happened.
     denied: BTreeSet<String>,
-    /// Where committed values are.
+    /// The first index at which each value was committed.
     committed: BTreeMap<String, u64>,
-    /// Committed entries below were looked at.
+    /// The index of the next committed entry to check.
     end: u64,
 }
 

@@ -1,4 +1,4 @@
-//! What is committed stays what it is, on every node. (Raft §5.4)
+//! A committed entry never changes, on any node. (Raft §5.4)
 
 use super::Invariant;
 use crate::simulation::history::History;

@@ -1,4 +1,5 @@
-//! What a leader calls committed is on the disks of a quorum, of both of them while membership changes.
+//! An entry that a leader calls committed is on the disks of a quorum. In a joint membership, this
+//! holds for both sets of voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,9 +11,9 @@ use crate::simulation::observe::{NodeSeen, Seen};
 
 #[derive(Default)]
 pub(super) struct CommittedOnQuorum {
-    /// By place: the term in which the node led at the last look, and what it called committed.
+    /// By place: the term in which the node led at the last look, and its commit index then.
     led: BTreeMap<usize, (u64, u64)>,
-    /// By place: the voters at the last look. A commit may have been decided by them.
+    /// By place: the voters at the last look, which may have decided the commit.
     voters: BTreeMap<usize, Vec<BTreeSet<u64>>>,
 }
 
@@ -29,7 +30,7 @@ impl Invariant for CommittedOnQuorum {
                 continue;
             };
             let led = self.led.insert(node.place, (node.term, committed.index));
-            // What an earlier leader committed was looked at then.
+            // Commits of earlier terms, and an unchanged commit index, were already checked.
             if committed.leader_id.term != node.term || led == Some((node.term, committed.index)) {
                 continue;
             }
@@ -55,8 +56,9 @@ impl Invariant for CommittedOnQuorum {
     }
 }
 
-/// A node that stopped since the last look may have got the entry in that time: then its disk tells, as
-/// one that ends with an entry of the same term has all that the term's leader has before.
+/// A node that stopped since the last look may have received the entry meanwhile, so its disk
+/// decides. A log that ends with an entry of the same term holds all earlier entries of that term's
+/// leader.
 fn has_on_disk(node: &NodeSeen, index: u64, term: u64) -> bool {
     let same_term = node.durable.is_some_and(|durable| durable.leader_id.term == term);
     node.is_durable(index) && (same_term || node.holds(index, term))

@@ -8,7 +8,7 @@ use crate::simulation::observe::Seen;
 
 #[derive(Default)]
 pub(super) struct Cursors {
-    /// By applied index.
+    /// The sink's cursor at each applied index.
     cursors: BTreeMap<u64, u64>,
 }
 

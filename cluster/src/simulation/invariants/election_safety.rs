@@ -10,9 +10,9 @@ use crate::simulation::observe::Seen;
 
 #[derive(Default)]
 pub(super) struct ElectionSafety {
-    /// Leader by term.
+    /// The node id of each term's leader.
     leaders: BTreeMap<u64, u64>,
-    /// Whom a node voted for in a term.
+    /// The candidate that each node voted for in each term.
     votes: BTreeMap<(u64, u64), u64>,
 }
 
@@ -33,7 +33,7 @@ impl Invariant for ElectionSafety {
                     ));
                 }
             }
-            // A committed vote is no vote of this node: it knows that a quorum has elected.
+            // A committed vote only records a quorum's choice; this node may have voted otherwise.
             if let Some(vote) = node.vote.filter(|vote| !vote.committed) {
                 let (term, candidate) = (vote.leader_id.term, vote.leader_id.voted_for);
                 let known = *self.votes.entry((node.node_id, term)).or_insert(candidate);

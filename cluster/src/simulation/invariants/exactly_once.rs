@@ -1,4 +1,4 @@
-//! A write that its client didn't ask for again is in the log once.
+//! A write that its client didn't retry is in the log at most once.
 
 use std::collections::BTreeSet;
 
@@ -9,11 +9,11 @@ use crate::simulation::observe::{Meaning, Seen};
 #[derive(Default)]
 pub(super) struct ExactlyOnce {
     values: BTreeSet<String>,
-    /// Values whose clients may ask again.
+    /// The values of writes that their clients may retry.
     retried: BTreeSet<String>,
-    /// Operations below were looked at.
+    /// The number of the next operation to check.
     next: u64,
-    /// Committed entries below were looked at.
+    /// The index of the next committed entry to check.
     end: u64,
 }
 

@@ -10,7 +10,7 @@ use crate::simulation::observe::Seen;
 
 #[derive(Default)]
 pub(super) struct LeaderCompleteness {
-    /// Terms whose leader was looked at.
+    /// Terms whose leader was already checked.
     looked_at: BTreeSet<u64>,
 }
 

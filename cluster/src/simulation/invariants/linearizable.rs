@@ -1,5 +1,5 @@
-//! A read shows the state at its index exactly, and a linearizable one an index that contains all that
-//! anybody was told before it began.
+//! A read shows exactly the state at its index. The index of a linearizable read covers every
+//! answer given before the read began.
 //!
 //! Every answer carries its index in the one log, so linearizability needs no search: operations have
 //! an order, and it remains to compare that order with real time and with the values.
@@ -7,17 +7,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Invariant;
-use crate::simulation::clients::register;
 use crate::simulation::history::{Answer, Ask, History};
+use crate::simulation::names::register;
 use crate::simulation::observe::{Meaning, Seen};
 
 #[derive(Default)]
 pub(super) struct Linearizable {
     /// By register: the values by the index that wrote them.
     registers: BTreeMap<String, BTreeMap<u64, String>>,
-    /// Values that are in; a retried write is in the log twice and happens once.
+    /// Values already in `registers`. A retried write may be in the log twice, but takes effect once.
     values: BTreeSet<String>,
-    /// Committed entries below are in.
+    /// The index of the next committed entry to add to `registers`.
     end: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Two entries with the same index and term are the same, and so is all that is before them. (Raft §5.3)
+//! Two entries with the same index and term are equal, and so are all earlier entries. (Raft §5.3)
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use crate::simulation::observe::Seen;
 
 #[derive(Default)]
 pub(super) struct LogMatching {
-    /// By index and term: what is in the entry, and the term of the entry before it. By induction
-    /// that is all that is before.
+    /// By index and term: the entry's content and the previous entry's term. By induction that
+    /// covers the whole prefix.
     entries: BTreeMap<(u64, u64), (u64, Option<u64>)>,
 }
 

@@ -18,15 +18,15 @@ mod synced_survives;
 use super::history::History;
 use super::observe::Seen;
 
-/// Something that must be true, with what it remembers of earlier steps.
+/// A property that must hold after every step, with its memory of earlier steps.
 pub(super) trait Invariant {
-    /// What reports call it.
+    /// Returns the invariant's name in reports.
     fn name(&self) -> &'static str;
 
-    /// Looks at one step.
+    /// Checks the state after one step.
     ///
     /// # Errors
-    /// What is wrong.
+    /// A description of the violation.
     fn check(&mut self, seen: &Seen, history: &History) -> Result<(), String>;
 }
 
@@ -57,7 +57,7 @@ pub(super) fn all() -> Vec<Box<dyn Invariant>> {
     ]
 }
 
-/// Looks at one step.
+/// Checks all invariants after one step.
 ///
 /// # Errors
 /// The first invariant that doesn't hold.

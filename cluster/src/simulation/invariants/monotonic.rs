@@ -1,5 +1,5 @@
-//! Terms and votes never go back, not even by a restart; what is applied and committed, and that a quorum
-//! granted the vote, never goes back while the node runs.
+//! Terms and votes never go back, not even by a restart; the applied index, the commit index and a
+//! quorum's grant of the vote never go back while the node runs.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::simulation::observe::{NodeSeen, Seen};
 
 #[derive(Default)]
 pub(super) struct Monotonic {
-    /// By node id.
+    /// Each node's positions at the previous step, by node id.
     before: BTreeMap<u64, Positions>,
 }
 
@@ -45,7 +45,7 @@ impl Invariant for Monotonic {
             let same_start = before.starts == now.starts;
             let order = |vote: Vote| (vote.leader_id.term, same_start && vote.committed);
             let vote_went_back = before.vote.map(order) > now.vote.map(order);
-            // Within a term only the winner's vote takes another's place.
+            // Within a term, only the winner's committed vote may replace a node's vote.
             let vote_changed = before.vote.zip(now.vote).is_some_and(|(before, now)| {
                 before.leader_id.term == now.leader_id.term
                     && before.leader_id != now.leader_id

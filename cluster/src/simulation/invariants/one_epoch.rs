@@ -12,9 +12,9 @@ use crate::simulation::observe::{Meaning, Seen};
 pub(super) struct OneEpoch {
     /// Indexes of committed claims: the epochs.
     claims: BTreeSet<u64>,
-    /// Committed entries below were looked at.
+    /// The index of the next committed entry to check.
     end: u64,
-    /// Leader work below was looked at.
+    /// How many items of the history's leader work were already checked.
     looked_at: usize,
 }
 

@@ -21,30 +21,31 @@ use crate::store::NodeIdentity;
 use crate::store::directory::{Directory, UNFINISHED};
 use crate::store::error::StoreError;
 use crate::store::layout::{ColumnOptions, Database, META, key, state_column};
-use crate::store::open::{self, cluster_version, open_database};
+use crate::store::open::{self, open_database};
 use crate::store::snapshot::{AddRow, load_rows};
 use crate::store::synced::{SyncedFile, SyncedMark};
-use crate::store::view::{Position, View, full_key};
+use crate::store::view::{Position, View, cluster_version, full_key};
 use crate::wire::stored::{log_id, log_id_to_stored, stored_membership_to_stored, vote_to_stored};
 
-/// What may stand beside the data: a volume's own folder, our notes, the key of a cluster of one,
-/// what file sinks wrote. A note whose writer was killed is still under its temporary name.
+/// Entries that don't count as a node's data: a volume's own folder, our notes, the key of a
+/// cluster of one, the output of file sinks. A note whose writer was killed is still under its
+/// temporary name.
 const NO_DATA: [&str; 7] =
     ["lost+found", "LOCK", UNFINISHED, "UNFINISHED.tmp", "new", "kek", "sinks"];
 
 /// The new cluster and its only node.
 pub(crate) struct Plan {
-    /// What it comes from.
+    /// Facts about the old state that the new cluster is made from.
     pub(crate) facts: Facts,
     /// The node's id, never used before.
     pub(crate) node_id: u64,
 }
 
-/// What was built.
+/// The position and size of a restored state.
 pub(crate) struct Built {
-    /// The log index of its first state.
+    /// The log index of the new cluster's first state.
     pub(crate) index: u64,
-    /// Hash of that state.
+    /// The hash of the new cluster's first state.
     pub(crate) state_hash: Hash32,
     /// Rows that were read.
     pub(crate) rows: u64,
@@ -52,9 +53,9 @@ pub(crate) struct Built {
 
 /// Why nothing was built.
 pub(crate) enum BuildError {
-    /// The rows, or the disk.
+    /// The rows are invalid, or the disk failed.
     Store(StoreError),
-    /// The directory.
+    /// The data directory can't be used.
     Start(StartError),
 }
 
@@ -93,7 +94,7 @@ pub(crate) fn check_empty(directory: &Directory) -> Result<(), StartError> {
 
 /// Builds the directory `target` from the rows that `fill` adds, as the old cluster had them.
 ///
-/// Everything is on the disk when it returns, but for the name of `target`.
+/// All data is durable on return, except the directory entry of `target`.
 pub(crate) fn build(
     target: &Path,
     plan: Plan,
@@ -147,7 +148,7 @@ fn vote(term: u64, node_id: u64) -> Vote {
     Vote { leader_id: LeaderId { term, voted_for: node_id }, committed: false }
 }
 
-/// Does what is left once all rows are there, each step in a write of its own.
+/// Runs the restore's remaining steps after all rows are loaded, each step in its own write.
 fn finish_rows(
     database: &Arc<Database>,
     restoration: &mut Restoration,
@@ -172,7 +173,7 @@ fn finish_rows(
     }
 }
 
-/// Writes who the node is and where its log begins: right behind the state, with nothing in it.
+/// Writes the node's identity and where its log begins: right behind the state, with nothing in it.
 ///
 /// The member has no addresses yet: the node's first start fills them in.
 fn write_meta(
@@ -201,9 +202,9 @@ fn write_meta(
     database.write(batch, "write who the new node is")
 }
 
-/// Rows of a snapshot or of a disk that are no records.
+/// Reports a row that can't be read or decoded as a fault of the snapshot.
 fn unreadable(error: ReadError) -> StoreError {
-    StoreError::Snapshot(crate::store::error::chain(&error))
+    StoreError::Snapshot(crate::causes::chain(&error))
 }
 
 #[cfg(test)]

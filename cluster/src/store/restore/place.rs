@@ -1,20 +1,22 @@
-//! A data directory is made beside the place where it will be, and put there at the end.
+//! Builds a data directory aside, and moves it into place when complete.
 //!
 //! ```text
 //!  UNFINISHED "restore" ──► new/ is built ──► UNFINISHED "switch" ──► what was there goes aside
 //!                                                                ──► new/ comes in, FORMAT, done
 //! ```
 //!
-//! Until the switch begins, what was there is untouched; once it has begun, running the verb again
-//! ends it. In between no node starts here: this build reads `UNFINISHED`, an older one misses
-//! `FORMAT`. So there is never half a cluster.
+//! The old data is untouched until the switch begins. Running the command again completes an
+//! interrupted switch. No node starts in between: this build sees `UNFINISHED`, and an older build
+//! misses `FORMAT`.
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::error::StartError;
-use crate::store::directory::{Directory, RETIRED, UNFINISHED, sync_directory};
+use crate::store::directory::{
+    Directory, OUT_OF_SERVICE, PROMISES, REMOVED, RETIRED, UNFINISHED, sync_directory,
+};
 
 /// Where the new directory is built.
 const NEW: &str = "new";
@@ -27,12 +29,12 @@ const LOG: &str = "log";
 const SNAPSHOTS: &str = "snapshots";
 const FORMAT: &str = "FORMAT";
 
-/// What is under way.
+/// The operation that builds a directory, as `UNFINISHED` names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verb {
-    /// From a snapshot, where no data was.
+    /// A snapshot is restored into an empty directory.
     Restore,
-    /// From what a node left, whose data is put aside.
+    /// A stopped node's directory is recovered, and its old data put aside.
     Recover,
 }
 
@@ -45,11 +47,11 @@ impl Verb {
     }
 }
 
-/// Where the old data goes, and what is written beside it.
+/// The folder into which the old data is moved, and the note that is left there.
 pub(crate) struct Retire {
     /// Name of the folder in the data directory.
     pub(crate) folder: String,
-    /// Why it must not be opened again.
+    /// The note that says why the old data must not be opened again.
     pub(crate) text: String,
 }
 
@@ -72,7 +74,7 @@ impl<'d> Site<'d> {
         self.directory.root().join(NEW)
     }
 
-    /// Gives up: what was there is as before.
+    /// Gives up, leaving the old data untouched.
     pub(crate) fn abandon(self) {
         let root = self.directory.root();
         let removed = remove_folder(&root.join(NEW))
@@ -83,7 +85,7 @@ impl<'d> Site<'d> {
         }
     }
 
-    /// Puts the new directory in the place of what was there.
+    /// Replaces the old data with the new directory.
     pub(crate) fn switch(self, retire: Option<Retire>) -> Result<(), StartError> {
         let mut note = format!("{}\n{SWITCH}\n", self.verb.word());
         if let Some(Retire { folder, text }) = retire {
@@ -129,14 +131,14 @@ fn switch(root: &Path, aside: Option<&Path>) -> io::Result<()> {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => sync_directory(root)?,
         }
-        // What is built has no log yet, so the one that is here is the old one's.
-        for part in [DATABASE, LOG, SYNCED, SNAPSHOTS] {
+        // The new directory has no log and no notes yet, so any that are here belong to the old node.
+        for part in [DATABASE, LOG, SYNCED, SNAPSHOTS, PROMISES, OUT_OF_SERVICE, REMOVED] {
             move_once(&root.join(part), &aside.join(part))?;
         }
         sync_directory(aside)?;
         sync_directory(root)?;
     }
-    // What makes it a node's directory comes last of all.
+    // The parts that mark a directory as a node's are moved last.
     for part in [SYNCED, DATABASE, FORMAT] {
         move_once(&new.join(part), &root.join(part))?;
         sync_directory(root)?;
@@ -184,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_switch_that_stopped_after_any_step_is_ended_by_the_next_attempt() {
-        // What the steps of a switch do, one by one, in their order.
+        // The steps of a switch, in order.
         let aside = |root: &Path| root.join("retired-1");
         let steps: Vec<fn(&Path)> = vec![
             |_| {},
@@ -208,7 +210,7 @@ mod tests {
             fs::write(aside(root).join(RETIRED), "why").unwrap();
             directory.write_note(UNFINISHED, "recover\nswitch\nretired-1\n").unwrap();
             steps.iter().take(stop).for_each(|step| step(root));
-            // No node starts on it, whatever the step.
+            // No node starts on the directory after any of the steps.
             assert!(directory.check_finished().is_err(), "step {stop}");
             assert!(complete_switch(&directory).unwrap(), "step {stop}");
             assert_eq!(text(root.join(DATABASE).join("rows")), "new", "step {stop}");
@@ -221,6 +223,20 @@ mod tests {
             directory.check_ours().unwrap();
             assert!(!complete_switch(&directory).unwrap(), "there is nothing more to do");
         }
+    }
+
+    #[test]
+    fn notes_that_barred_the_old_node_go_aside_with_its_data() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path();
+        let directory = prepared(root);
+        let notes = [PROMISES, OUT_OF_SERVICE, REMOVED];
+        notes.iter().for_each(|note| fs::write(root.join(note), "old").unwrap());
+        let retire = Retire { folder: "retired-1".into(), text: "why".into() };
+        Site { directory: &directory, verb: Verb::Recover }.switch(Some(retire)).unwrap();
+        directory.check_in_service().unwrap();
+        directory.check_not_removed().unwrap();
+        assert_eq!(notes.map(|note| text(root.join("retired-1").join(note))), ["old"; 3]);
     }
 
     #[test]

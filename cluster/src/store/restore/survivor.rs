@@ -1,4 +1,4 @@
-//! What a stopped node has on its disk, read without writing a byte of it.
+//! Reads a stopped node's data directory without modifying it.
 
 use std::sync::Arc;
 
@@ -10,13 +10,14 @@ use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::{EntryPosition, Envelope, Family, ReadError, Space, codec};
 use rocksdb::ColumnFamilyDescriptor;
 
+use crate::causes::chain;
 use crate::error::StartError;
 use crate::raft::{Entry, LogId, StoredMembership, Vote};
 use crate::store::NodeIdentity;
 use crate::store::directory::{Directory, DirectoryLock};
-use crate::store::error::{StoreError, chain};
+use crate::store::error::StoreError;
 use crate::store::layout::{ColumnOptions, DEFAULT, Database, Db, META, database_options, key};
-use crate::store::log::Log;
+use crate::store::log_state::Log;
 use crate::store::open::{check_state, read_position};
 use crate::store::segments::Segments;
 use crate::store::snapshot::AddRow;
@@ -25,17 +26,18 @@ use crate::store::view::{View, full_key};
 
 /// A stopped node's data. While it lives, no process can open the directory.
 pub(crate) struct Survivor {
-    /// Who it was.
+    /// The ids of the stopped node and its cluster.
     pub(crate) identity: NodeIdentity,
     /// The last applied entry on the disk; none where the node died before it first wrote out its memory.
     pub(crate) applied: Option<LogId>,
     /// The last entry that the node knew to be committed.
     pub(crate) committed: Option<LogId>,
-    /// The end of its log.
+    /// The id of the last entry in the node's log.
     pub(crate) last: LogId,
-    /// Its vote.
+    /// The node's last vote, if it ever voted.
     pub(crate) vote: Option<Vote>,
-    /// Index of the last entry that it had promised to keep; more than `last` where the disk lost some.
+    /// Index of the last entry that the node had promised to keep; more than `last` where the disk
+    /// lost entries.
     pub(crate) promised: Option<u64>,
     /// Index of the first entry above the applied ones.
     pending_first: u64,
@@ -45,20 +47,20 @@ pub(crate) struct Survivor {
 
 /// An entry above the applied ones.
 pub(crate) struct Pending {
-    /// Where it stands.
+    /// The entry's position in the old log.
     pub(crate) id: LogId,
-    /// Whether the node knew that a quorum has it.
+    /// Whether the node knew that the entry is committed.
     pub(crate) committed: bool,
-    /// What it is, for people.
+    /// The kind of entry, in words for an operator.
     pub(crate) what: String,
 }
 
 /// Which entries above the applied ones become part of the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Keep {
-    /// Those that are known to be committed.
+    /// Only entries that are known to be committed.
     Committed,
-    /// All that are in the log.
+    /// All entries in the log, committed or not.
     All,
 }
 
@@ -66,7 +68,7 @@ impl Survivor {
     /// Opens a directory.
     ///
     /// # Errors
-    /// A process uses it, it is no data directory, it belongs to no cluster, or it can't be read.
+    /// The directory is in use, is no data directory, belongs to no cluster, or can't be read.
     pub(crate) fn open(directory: &Directory, lock: DirectoryLock) -> Result<Self, StartError> {
         let unreadable = |error: StoreError| {
             directory.refuse(format!("{}; recover from a snapshot instead", chain(&error)))
@@ -120,7 +122,7 @@ impl Survivor {
     /// Recomputes the hash of all rows, and compares it with the stored one.
     ///
     /// # Errors
-    /// They differ: the disk is damaged.
+    /// The rows don't give the stored hash: the disk is damaged.
     pub(crate) fn verify(&self) -> Result<Hash32, StoreError> {
         let mut hash = StateHash::default();
         for family in Family::ALL {
@@ -140,7 +142,7 @@ impl Survivor {
     /// The entries above the applied ones, in order.
     ///
     /// # Errors
-    /// One is missing or damaged.
+    /// An entry is missing or damaged.
     pub(crate) fn pending(&self) -> Result<Vec<Pending>, StoreError> {
         let mut pending = Vec::new();
         self.each_pending(self.last.index, |entry| {
@@ -190,7 +192,7 @@ impl Survivor {
     /// Gives all rows of the state with the kept entries applied, in the order of a store.
     ///
     /// # Errors
-    /// An entry can't be read or applied, or what `add` says.
+    /// An entry can't be read or applied, or `add` failed.
     pub(crate) fn rows(&self, keep: Keep, add: &mut AddRow<'_>) -> Result<(), StoreError> {
         let overlay = self.apply(keep)?;
         each_row::<RowError>(&overlay, &mut |space, key, value| {
@@ -225,7 +227,7 @@ impl Survivor {
     }
 }
 
-/// Lets a read of rows fail with what the receiver says.
+/// Carries the errors of both the read and the callback through `each_row`.
 struct RowError(StoreError);
 
 impl From<ReadError> for RowError {
@@ -238,7 +240,8 @@ fn damaged(reason: &str) -> StoreError {
     StoreError::Decode { what: "state", reason: reason.to_owned() }
 }
 
-/// What an entry is, without its content: that may be an organisation's business.
+/// Names an entry's kind and actor. The content is left out, because it may be confidential to an
+/// organisation.
 fn describe(entry: &Entry) -> String {
     match &entry.payload {
         EntryPayload::Blank => "no command".to_owned(),

@@ -1,4 +1,4 @@
-//! The segments of a log, and what is queued for them.
+//! The segments of a log, and their queued writes.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -7,42 +7,15 @@ use std::sync::Arc;
 
 use super::format::{FRAME_BYTES, Header, Place, Records, put_entry, put_noted, scan};
 use super::rows::{Part, SegmentRows};
-use super::spare::{LogFile, make_file};
-use super::{SEGMENT_BYTES, first_behind};
+use super::segment::{LogFile, Segment, first_behind, make_file};
 use crate::raft::{Entry, LogId};
 use crate::store::error::StoreError;
-use crate::store::log_files::{LogEnds, LogFacts};
+use crate::store::log_facts::{LogEnds, LogFacts};
 use crate::store::steps::step;
 use crate::wire::entry::encoded_bytes;
 
 /// The largest buffer that is kept for later.
 const KEPT_BUFFER_BYTES: usize = 4 << 20;
-
-/// A file that is part of the log.
-pub(super) struct Segment {
-    pub header: Header,
-    pub file: LogFile,
-    pub records: Records,
-    /// Clones of it are with who reads the file.
-    pub readers: Arc<()>,
-}
-
-impl Segment {
-    pub(super) fn new(header: Header, file: LogFile, records: Records) -> Self {
-        Self { header, file, records, readers: Arc::default() }
-    }
-
-    /// The index of its first entry; `None` where it has none.
-    pub(super) fn first(&self) -> Option<u64> {
-        Some(self.records.last?.index + 1 - self.records.starts.len() as u64)
-            .filter(|_| !self.records.starts.is_empty())
-    }
-
-    /// Whether all that is before it is purged.
-    pub(super) fn begins_the_log(header: &Header, purged: Option<LogId>) -> bool {
-        header.before.is_none_or(|id| id.index < first_behind(purged))
-    }
-}
 
 /// Bytes that wait for the flusher.
 pub(super) struct Write {
@@ -51,21 +24,23 @@ pub(super) struct Write {
     pub bytes: Vec<u8>,
 }
 
-/// All that is known of the files.
+/// The in-memory state of the log's files.
 #[derive(Default)]
 pub(super) struct Files {
     pub folder: PathBuf,
     /// Oldest first; the last is written to.
     pub live: VecDeque<Segment>,
-    /// Not needed any more, once that is durable.
+    /// Purged or truncated segments, whose files may be reused once the purge or truncation is
+    /// durable.
     pub leaving: Vec<Segment>,
-    /// To be written over, or empty.
+    /// Files that are ready to hold the next segments.
     pub spare: Vec<LogFile>,
-    /// Found at the start, and no part of the log. They aren't written over before that is durable.
+    /// Files found at the start that are no part of the log. They are reused only after their
+    /// headers are durably erased.
     pub unused: Vec<LogFile>,
     /// The number of the newest segment.
     pub newest: u64,
-    /// How many names were given.
+    /// The highest number used in a file name.
     pub names: u64,
     /// Whether a file is being made for the next segment.
     pub making: bool,
@@ -106,19 +81,19 @@ impl Files {
         Ok(())
     }
 
-    /// Appends an entry, which follows the last one or what was purged.
+    /// Appends an entry, which must follow the last entry or the purged position.
     pub(super) fn append(&mut self, entry: &Entry) -> Result<(), StoreError> {
         let bytes = (FRAME_BYTES + encoded_bytes(entry)) as u64;
         let follows = |tail: &Segment| {
             tail.records.last.is_none_or(|last| last.index + 1 == entry.log_id.index)
         };
         match self.live.back() {
-            Some(tail) if follows(tail) && !self.is_full(tail, bytes) => {}
+            Some(tail) if follows(tail) && !tail.is_full(bytes) => {}
             Some(tail) if follows(tail) => {
                 let file = self.next_file()?;
                 self.go_on(file);
             }
-            // More was purged than was there, if there was any. Nothing before is part of the log any more.
+            // The log is new, or a purge went past its last entry. No earlier segment is needed.
             _ => {
                 let file = self.next_file()?;
                 self.leaving.extend(self.live.drain(..));
@@ -133,14 +108,7 @@ impl Files {
         Ok(())
     }
 
-    /// Whether the next record, of so many bytes, should go into another file.
-    fn is_full(&self, tail: &Segment, bytes: u64) -> bool {
-        let (end, has_entries) = (u64::from(tail.records.end), !tail.records.starts.is_empty());
-        let better = !tail.file.filled && self.spare.last().is_some_and(|file| file.filled);
-        end > SEGMENT_BYTES || has_entries && (better || end + bytes > SEGMENT_BYTES)
-    }
-
-    /// Cuts the log back to the entry `last`, or to what was purged. All entries are written.
+    /// Cuts the log back to the entry `last`, or to the purged position. All entries are written.
     pub(super) fn truncate(&mut self, last: Option<LogId>) -> Result<(), StoreError> {
         let end = first_behind(last);
         let file = self.next_file()?;
@@ -153,7 +121,8 @@ impl Files {
         };
         let kept = (end - tail.first().unwrap_or(end)) as usize;
         if let Some(cut) = tail.records.starts.get(kept).copied() {
-            // What is cut off stays in the file, for who still reads it: a new segment goes on from here.
+            // Truncated records stay in the file for readers that are under way; a new segment goes
+            // on from the cut.
             let bytes = tail.file.read_up_to(cut)?;
             let records = scan(&bytes, &tail.header, cut);
             if records.end != cut {
@@ -205,7 +174,8 @@ impl Files {
         }
     }
 
-    /// The file of the next segment. Asked for before anything changes: there may be no room for one.
+    /// Takes or creates the next segment's file. Call this before changing any state, because
+    /// creating a file fails on a full disk.
     fn next_file(&mut self) -> Result<LogFile, StoreError> {
         if let Some(file) = self.spare.pop() {
             return Ok(file);
@@ -232,7 +202,8 @@ impl Files {
         self.live.push_back(Segment::new(header, file, Records::none(&header)));
     }
 
-    /// Queues a record for the newest segment, which is there. `fill` returns the chain behind it.
+    /// Queues a record for the newest segment, which must exist. `fill` encodes the record and
+    /// returns the new chain.
     fn put(&mut self, fill: impl FnOnce(&mut Vec<u8>, &mut Records) -> u32) {
         let Some(Segment { file, records, .. }) = self.live.back_mut() else { return };
         let at = u64::from(records.end);
@@ -250,7 +221,7 @@ impl Files {
         let before = bytes.len();
         let chain = fill(bytes, records);
         records.chain = chain;
-        // A segment ends at some megabytes and one entry.
+        // The cast is safe: a segment exceeds `SEGMENT_BYTES` by one entry at most.
         records.end += (bytes.len() - before) as u32;
     }
 }

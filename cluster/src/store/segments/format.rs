@@ -7,17 +7,18 @@
 //!  ...    what an earlier use of the file has left
 //! ```
 //!
-//! A record's chain is a checksum over itself and the chain before it, which begins with the header. So a record that is
-//! left from before, or that stood behind others, is never taken for the next one. One that a crash cut off may come back
-//! where a leader sends all that was before it again: then the log is what it already was.
+//! A record's chain is a checksum over the record and the previous chain, starting at the header.
+//! So a leftover from an earlier use of the file, or from a truncated tail, is never taken for the
+//! next record. A record that a crash cut off may reappear if a leader resends all records before
+//! it; the log then merely equals its earlier self.
 //!
-//! A header is written whole or not at all, being less than a sector, and is all that a segment needs: where only it
-//! reached the disk, the log ends there.
+//! A header is smaller than a sector, and so is written whole or not at all. A segment with only a
+//! header is valid, and the log ends there.
 
 use bytes::{Buf, BufMut, Bytes};
 
 use crate::raft::{LogId, Vote};
-use crate::store::log_files::LogFacts;
+use crate::store::log_facts::LogFacts;
 use crate::wire::entry::{decode, encode_to};
 use crate::wire::stored::{log_id, vote_from_stored, vote_to_stored};
 use peat_gateway_proto::stored as proto;
@@ -33,12 +34,12 @@ const LAYOUT: u32 = 1;
 const CHECKSUM_BYTES: usize = 4;
 /// Magic, layout, number; number, end and chain of the one before, last id before; facts.
 const HEADER_BODY_BYTES: usize = 4 + 4 + 8 + 8 + 4 + 4 + ID_BYTES + FACTS_BYTES;
-/// Whether there is one, term, index.
+/// The encoded size of an optional log id: a presence byte, the term and the index.
 const ID_BYTES: usize = 1 + 8 + 8;
-/// Vote, committed, purged.
+/// The encoded size of the vote, the committed position and the purged position.
 const FACTS_BYTES: usize = 3 * ID_BYTES;
 
-/// What a record holds.
+/// The kind byte of a record that holds an entry.
 const ENTRY: u8 = 1;
 const FACTS: u8 = 2;
 
@@ -49,20 +50,21 @@ pub(super) struct Place {
     pub number: u64,
     /// Where the record ends.
     pub end: u32,
-    /// The chain of the last record before it.
+    /// The chained checksum of the last record before this place.
     pub chain: u32,
 }
 
-/// What a segment says of itself.
+/// The start of a segment, which links the segment to its predecessor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     /// Rises with each use of a file; never 0.
     pub number: u64,
-    /// Where it goes on; `None` where nothing before it is part of the log.
+    /// The place in an older segment that this segment follows; `None` where no older segment is
+    /// part of the log.
     pub behind: Option<Place>,
-    /// The last entry before it.
+    /// The last entry before this segment.
     pub before: Option<LogId>,
-    /// What was known when it was begun.
+    /// The log's facts at the time when the segment was begun.
     pub facts: LogFacts,
 }
 
@@ -87,8 +89,8 @@ impl Header {
     /// Reads a header; `None` where none was written, as in a new file.
     ///
     /// # Errors
-    /// It is damaged, which no crash does: without it, records that were cut off could count again. Or a newer version
-    /// wrote it.
+    /// A newer version wrote the header, or the header is damaged, which no crash causes. Ignoring
+    /// a damaged header could bring truncated records back.
     pub(super) fn decode(bytes: &[u8]) -> Result<Option<Self>, String> {
         let Some(mut body) = bytes.get(..HEADER_BODY_BYTES + CHECKSUM_BYTES) else {
             return Ok(None);
@@ -122,7 +124,7 @@ pub(super) fn put_entry(bytes: &mut Vec<u8>, chain: u32, entry: &crate::raft::En
     put_record(bytes, chain, ENTRY, |bytes| encode_to(entry, bytes))
 }
 
-/// Appends a record of what the log says besides its entries; returns the chain behind it.
+/// Appends a record of the log's facts, and returns the new chain.
 pub(super) fn put_noted(bytes: &mut Vec<u8>, chain: u32, facts: &LogFacts) -> u32 {
     put_record(bytes, chain, FACTS, |bytes| {
         let begin = bytes.len();
@@ -151,18 +153,18 @@ fn next_chain(chain: u32, frame: &[u8], payload: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c_append(chain, &frame[..5]), checksum)
 }
 
-/// What the records of a segment amount to.
+/// The offsets of a segment's entries, and the log's state after the segment's last record.
 #[derive(Debug)]
 pub(super) struct Records {
     /// Where the record of each entry begins.
     pub starts: Vec<u32>,
     /// Where the next record would begin.
     pub end: u32,
-    /// The chain there.
+    /// The chained checksum at the end of the records.
     pub chain: u32,
-    /// The last entry up to there, or the last before the segment.
+    /// The segment's last entry, or the last entry before a segment that has none.
     pub last: Option<LogId>,
-    /// The newest facts up to there.
+    /// The log's facts as of the last record.
     pub facts: LogFacts,
 }
 
@@ -175,7 +177,7 @@ pub(super) fn scan(bytes: &Bytes, header: &Header, limit: u32) -> Records {
 }
 
 impl Records {
-    /// Those of a segment that was just begun.
+    /// Returns the empty records of a segment that was just begun.
     pub(super) fn none(header: &Header) -> Self {
         Self {
             starts: Vec::new(),
@@ -186,12 +188,12 @@ impl Records {
         }
     }
 
-    /// The place behind them, in the segment of this number.
+    /// The place behind the last record, in the segment of this number.
     pub(super) fn place(&self, number: u64) -> Place {
         Place { number, end: self.end, chain: self.chain }
     }
 
-    /// Reads a record; `None` where there is no whole one that follows.
+    /// Reads the next record; `None` where no whole record continues the chain.
     fn read_next(&mut self, bytes: &Bytes) -> Option<()> {
         let begin = self.end as usize;
         let payload_begin = begin + FRAME_BYTES;
@@ -238,7 +240,7 @@ fn is_whole(bytes: &[u8]) -> bool {
 
 fn put_facts(bytes: &mut Vec<u8>, facts: &LogFacts) {
     let vote = facts.vote.as_ref().map(vote_to_stored);
-    // 0: no vote yet, 1: a vote, 2: one that a quorum granted.
+    // 0: no vote yet, 1: a vote, 2: a vote that a quorum granted.
     bytes.put_u8(vote.as_ref().map_or(0, |vote| 1 + u8::from(vote.committed)));
     let vote = vote.unwrap_or_default();
     bytes.put_u64(vote.term);
@@ -247,7 +249,7 @@ fn put_facts(bytes: &mut Vec<u8>, facts: &LogFacts) {
     put_id(bytes, facts.purged.as_ref());
 }
 
-/// Reads [`FACTS_BYTES`].
+/// Decodes the log's facts from the next [`FACTS_BYTES`] bytes.
 fn get_facts(bytes: &mut &[u8]) -> LogFacts {
     let kind = bytes.get_u8();
     let vote =

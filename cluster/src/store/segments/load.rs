@@ -1,8 +1,8 @@
-//! What a folder of segments holds at a start.
+//! Rebuilds the log from a folder of segments at a start.
 //!
-//! The newest segment says where it goes on, and so does the one before it, down to the first that nothing before is
-//! needed for. Where that place isn't there, the newest was begun but never acknowledged: its records are synced after
-//! those before them. Then the log ends in the older one.
+//! Each segment names the place in an older segment that it follows, down to the first segment that
+//! needs no older one. Segments are synced in order. So where that place is missing, the newer
+//! segment was never acknowledged, and the log ends in the older one.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -10,11 +10,11 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::files::{Files, Segment};
+use super::files::Files;
 use super::format::{HEADER_BYTES, Header, scan};
-use super::spare::LogFile;
+use super::segment::{LogFile, Segment};
 use crate::store::error::StoreError;
-use crate::store::log_files::LogFacts;
+use crate::store::log_facts::LogFacts;
 
 /// The files' extension.
 const EXTENSION: &str = "segment";
@@ -49,13 +49,14 @@ pub(super) fn load(folder: &Path) -> Result<Files, StoreError> {
 }
 
 impl Files {
-    /// Adds a segment that is older than those which are there; returns whether it is part of the log.
+    /// Adds a segment that is older than all loaded segments; returns whether it is part of the
+    /// log.
     fn add_older(&mut self, header: Header, file: &LogFile) -> Result<bool, StoreError> {
         self.drop_unless_reached(header.number);
         let next = self.live.front().map(|next| next.header.behind);
         let place = next.map(|behind| behind.filter(|place| place.number == header.number));
         if place == Some(None) || place.is_some() && self.begins() {
-            // Nothing needs it, or it was cut off.
+            // The segment was purged or truncated away.
             return Ok(false);
         }
         let bytes = file.read_up_to(u32::MAX)?;
@@ -75,7 +76,8 @@ impl Files {
         self.live.front().is_none_or(|first| Segment::begins_the_log(&first.header, purged))
     }
 
-    /// Drops the segments where the one that they go on from isn't there, all others being older than `number`.
+    /// Drops the collected segments if their predecessor is missing. All remaining segments are
+    /// older than `number`.
     fn drop_unless_reached(&mut self, number: u64) {
         let behind = self.live.front().and_then(|first| first.header.behind);
         if behind.is_some_and(|place| place.number > number) && !self.begins() {
@@ -83,7 +85,7 @@ impl Files {
         }
     }
 
-    /// They were begun but never acknowledged.
+    /// Drops the segments loaded so far, which were begun but never acknowledged.
     fn drop_live(&mut self) {
         let dropped = std::mem::take(&mut self.live);
         self.unused.extend(dropped.into_iter().map(|segment| segment.file));
@@ -104,14 +106,14 @@ fn list(folder: &Path) -> Result<Vec<LogFile>, StoreError> {
         let path = entry.map_err(StoreError::file("list", folder))?.path();
         if path.extension().is_some_and(|extension| extension == EXTENSION) {
             let file = open(&path).map_err(StoreError::file("open", &path))?;
-            files.push(LogFile { path, file: Arc::new(file), filled: true });
+            files.push(LogFile { path, file: Arc::new(file) });
         }
     }
     files.sort_by(|a, b| a.path.cmp(&b.path));
     Ok(files)
 }
 
-/// Who only reads may be on a disk that lets nobody write.
+/// Opens a segment for writing where possible: a caller that only reads may be on a read-only disk.
 fn open(path: &Path) -> io::Result<File> {
     match OpenOptions::new().read(true).write(true).open(path) {
         Err(error)

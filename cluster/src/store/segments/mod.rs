@@ -11,13 +11,14 @@
 //! A record waits in this process's memory until the flusher writes and syncs it, so killing the process loses what a
 //! power cut would, and tests that kill prove durability too.
 //!
-//! A file is written over once nothing needs it, and that is durable: a sync of bytes in place leaves the file system's own
-//! journal alone. For the same reason a file is filled with zeros before it is needed.
+//! A file is reused once the purge of its entries is durable, because syncing bytes in place leaves
+//! the file system's journal alone.
 
 mod files;
 mod format;
 mod load;
 mod rows;
+mod segment;
 mod settle;
 mod spare;
 #[cfg(test)]
@@ -29,24 +30,17 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use self::files::{Files, Segment};
+use self::files::Files;
 pub(super) use self::rows::{SegmentRows, WholeSegment};
+use self::segment::Segment;
 use self::spare::Spares;
 use super::directory::sync_directory;
 use super::error::StoreError;
-use super::log_files::{LogEnds, LogFacts, LogWrite};
+use super::log_facts::{LogEnds, LogFacts, LogWrite};
 use super::steps::step;
 use crate::raft::LogId;
 
-/// Records of a segment, beyond which the next is begun. Two are there besides the log's own: one that is written to,
-/// and one for later.
-#[cfg(not(test))]
-const SEGMENT_BYTES: u64 = 16 << 20;
-/// Small, so that every test of the store has many.
-#[cfg(test)]
-const SEGMENT_BYTES: u64 = 8 << 10;
-
-/// The log. Its parts lock themselves: `written` before `files`.
+/// The log's segment files. Lock order: `written` before `files`.
 pub(super) struct Segments {
     folder: PathBuf,
     files: Arc<Mutex<Files>>,
@@ -54,27 +48,28 @@ pub(super) struct Segments {
     spares: Spares,
 }
 
-/// What was handed to the system and not synced yet.
+/// The writes that the operating system has and that aren't synced yet.
 #[derive(Default)]
 struct Written {
     files: Vec<Arc<File>>,
     /// Whether a file was made whose name isn't synced.
     made: bool,
-    /// What the bytes in the files make superfluous, once they are durable.
+    /// Segments whose files are free once these writes are synced.
     leaving: Vec<Segment>,
-    /// Why a write failed. What it had is gone, so that nothing may be called durable any more.
+    /// Why a write failed. The write's records are lost, so no later sync may report success.
     failed: Option<String>,
 }
 
 impl Segments {
-    /// Reads what a folder holds; creates it where it is missing. Call [`Self::settle`] before anything relies on it.
+    /// Loads the log from a folder, which is created if missing. Call [`Self::settle`] before
+    /// anything relies on the log.
     ///
     /// # Errors
     /// The disk failed, or a file is damaged.
     pub(super) fn open(folder: &Path) -> Result<Self, StoreError> {
         match std::fs::create_dir(folder) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-            // A power cut must not take the folder with all that is in it.
+            // A power cut must not lose the new folder and its segments.
             created => created
                 .and_then(|()| folder.parent().map_or(Ok(()), sync_directory))
                 .map_err(StoreError::file("create", folder))?,
@@ -97,12 +92,12 @@ impl Segments {
         self.files().live.is_empty()
     }
 
-    /// Takes over what the log says besides its entries, from where it was before. Not written until something else is.
+    /// Sets the facts of a new log. The facts reach the disk with the next write.
     pub(super) fn begin_with(&self, facts: LogFacts) {
         self.files().facts = facts;
     }
 
-    /// What is known of the log.
+    /// Returns the log's facts, and its first and last entries.
     pub(super) fn ends(&self) -> LogEnds {
         self.files().ends()
     }
@@ -136,19 +131,19 @@ impl Segments {
     /// The entries of a range that is in the log.
     ///
     /// # Errors
-    /// What is queued could not be written.
+    /// The queued records could not be written.
     pub(super) fn rows(&self, start: u64, end: u64) -> Result<SegmentRows, StoreError> {
         self.hand_over()?;
         Ok(self.files().rows(start, end))
     }
 
-    /// The segments as they are, to be checked against what is on the disk.
+    /// Returns the segments' expected contents, for a check against the disk.
     ///
     /// # Errors
-    /// What is queued could not be written.
+    /// The queued records could not be written.
     pub(super) fn whole(&self) -> Result<Vec<WholeSegment>, StoreError> {
         let whole = self.files().live.iter().map(WholeSegment::of).collect();
-        // In this order: what is appended meanwhile is queued, and would be missing on the disk.
+        // The order matters: entries appended in between would be queued and not yet on the disk.
         self.hand_over()?;
         Ok(whole)
     }
@@ -158,7 +153,7 @@ impl Segments {
         self.files().sizes()
     }
 
-    /// Gives what is queued to the system, which may keep it or not.
+    /// Hands the queued records to the operating system, without a sync.
     ///
     /// # Errors
     /// The disk failed; nothing will be durable any more.
@@ -192,7 +187,7 @@ impl Segments {
         Ok(written)
     }
 
-    /// Makes what was written so far durable. One caller at a time: the flusher.
+    /// Makes all writes so far durable. Only the flusher calls this.
     ///
     /// # Errors
     /// The disk failed; nothing will be durable any more.
@@ -210,7 +205,7 @@ impl Segments {
             return Err(reason);
         }
         step!(SegmentsSynced);
-        // Whatever made them superfluous is durable now.
+        // The purge or truncation that freed these segments is durable now.
         for segment in leaving {
             self.spares.take(segment);
         }
@@ -228,9 +223,4 @@ fn sync_file(file: &File) -> io::Result<()> {
     #[cfg(test)]
     crate::simulation::disk::file_synced(file);
     Ok(())
-}
-
-/// The first index that a log has behind what was purged.
-fn first_behind(purged: Option<LogId>) -> u64 {
-    purged.map_or(0, |id| id.index.saturating_add(1))
 }

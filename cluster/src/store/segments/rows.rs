@@ -1,13 +1,12 @@
-//! Reading segments: some entries, or all that is there.
+//! Reads a range of entries, or verifies a whole segment.
 
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::files::Segment;
 use super::format::{Header, Place, entry_of, scan};
-use super::spare::LogFile;
+use super::segment::{LogFile, Segment};
 use crate::raft::Entry;
 use crate::store::error::StoreError;
 use crate::wire::entry::decode;
@@ -15,10 +14,10 @@ use crate::wire::entry::decode;
 /// Bytes that are read at a time; a longer entry is read whole.
 const READ_BYTES: u32 = 256 << 10;
 
-/// Some entries of a segment. Their bytes don't change for as long as it is there.
+/// A range of a segment's entries. The bytes aren't overwritten while this value exists.
 pub(super) struct Part {
     pub file: LogFile,
-    /// Where the record of each begins, and where the last one ends.
+    /// The offset of each entry's record, followed by the end of the last record.
     pub starts: Vec<u32>,
     pub _reader: Arc<()>,
 }
@@ -29,7 +28,7 @@ pub(in crate::store) struct SegmentRows {
     part: Option<Part>,
     /// The next entry of the part.
     next: usize,
-    /// What was read of it, and where that begins.
+    /// The bytes that were read of the current segment; the next field says where they begin.
     bytes: Bytes,
     begin: u32,
 }
@@ -40,10 +39,10 @@ impl SegmentRows {
         Self { parts, part: None, next: 0, bytes: Bytes::new(), begin: 0 }
     }
 
-    /// The next entry and the bytes that it has; `None` behind the last.
+    /// Returns the next entry and its size in bytes; `None` after the last entry.
     ///
     /// # Errors
-    /// It could not be read, or is damaged.
+    /// The entry could not be read, or is damaged.
     pub(in crate::store) fn next(&mut self) -> Result<Option<(Entry, usize)>, StoreError> {
         loop {
             if let Some(part) = &self.part
@@ -74,7 +73,7 @@ impl SegmentRows {
     }
 }
 
-/// A segment, and what must be in it.
+/// A segment with its expected content.
 pub(in crate::store) struct WholeSegment {
     file: LogFile,
     header: Header,
@@ -94,10 +93,10 @@ impl WholeSegment {
         }
     }
 
-    /// Reads all of it; returns how many entries and bytes it has.
+    /// Reads and checks the whole segment; returns its numbers of entries and bytes.
     ///
     /// # Errors
-    /// It could not be read, or a byte of it isn't what was written.
+    /// The segment could not be read, or differs from what was written.
     pub(in crate::store) fn check(&self) -> Result<(u64, u64), StoreError> {
         let bytes = self.file.read_up_to(self.end.end)?;
         if Header::decode(&bytes) != Ok(Some(self.header)) {

@@ -1,24 +1,25 @@
 //! Making durable what a start has read.
 //!
-//! Bytes that a process gave to the system are read back by the next one, whether a sync covered them or not; and after
-//! a sync that failed, the system takes for written what never reached the disk. But consensus takes all that it
-//! finds for durable: it acknowledges entries that it has without writing them again. So what isn't known to be
-//! synced is written and synced once more, before anybody relies on it.
+//! A new process reads back its predecessor's writes, synced or not. After a failed sync, the
+//! kernel even treats pages as written that never reached the disk. Consensus, however,
+//! acknowledges the entries that it finds without writing them again. So every byte not known to be
+//! synced is rewritten and synced at the start.
 
 use std::os::unix::fs::FileExt;
 
-use super::files::Segment;
 use super::format::HEADER_BYTES;
-use super::spare::{SPARE_FILES_MAX, remove};
+use super::segment::{Segment, remove};
+use super::spare::SPARE_FILES_MAX;
 use super::{Segments, sync_file};
 use crate::store::directory::sync_directory;
 use crate::store::error::StoreError;
 use crate::store::steps::step;
 
 impl Segments {
-    /// Makes the log as it was read durable; the entries before `synced_end` are known to be.
+    /// Makes the loaded log durable. Entries before `synced_end` are durable already.
     ///
-    /// Files that are no part of it lose their headers, so that none of them can ever be taken for the newest.
+    /// Files outside the log lose their headers, so that no such file is ever taken for the newest
+    /// segment.
     ///
     /// # Errors
     /// The disk failed.
@@ -26,7 +27,7 @@ impl Segments {
         let mut files = self.files();
         let has_synced =
             |segment: &Segment| segment.first().is_some_and(|first| first < synced_end);
-        // What is before a synced entry is synced too.
+        // Every record before a synced entry is synced too.
         let begin = files.live.iter().rposition(has_synced).unwrap_or(0);
         for segment in files.live.range(begin..) {
             let Segment { file, records, .. } = segment;

@@ -24,7 +24,7 @@ impl Segments {
     }
 }
 
-/// What a node's start does.
+/// Opens and settles the log, as a starting node does.
 fn start(folder: &Path) -> Segments {
     let segments = Segments::open(folder).unwrap();
     segments.settle(0).unwrap();
@@ -50,7 +50,7 @@ fn read(segments: &Segments, start: u64, end: u64) -> Vec<Entry> {
     std::iter::from_fn(|| rows.next().unwrap()).map(|(entry, _)| entry).collect()
 }
 
-/// All that is in the log, as a start would find it.
+/// Reads all entries of the log.
 fn everything(segments: &Segments) -> Vec<Entry> {
     let LogEnds { first, last, .. } = segments.ends();
     first.zip(last).map_or(Vec::new(), |(first, last)| read(segments, first, last.index + 1))
@@ -73,7 +73,8 @@ fn files_of_purged_entries_are_written_over_and_the_log_keeps_its_size() {
     }
     let wanted: Vec<_> = (2_961..=3_000).map(|index| entry(1, index)).collect();
     assert_eq!(everything(&segments), wanted);
-    // The log's, those that leave with the next sync, spare ones, and one that is being made.
+    // Live segments, segments that leave with the next sync, spare files, and one file that is
+    // being made.
     assert!(names(&folder) <= 8, "{} files for 40 entries", names(&folder));
     drop(segments);
     assert_eq!(everything(&Segments::open(folder.path()).unwrap()), wanted);
@@ -100,15 +101,15 @@ fn reader_sees_the_log_as_it_was_while_its_files_are_wanted_for_others() {
     assert_eq!(rest, old[1..]);
 }
 
-/// What was written, and what was synced of it.
+/// The model of the log's written and synced content.
 struct Written {
     log: Vec<Entry>,
     purged: Option<LogId>,
     synced: Vec<Entry>,
     synced_purged: Option<LogId>,
-    /// The files as they were then.
+    /// A copy of the files at the last sync.
     disk: TempDir,
-    /// All entries and purges there ever were, also those that a crash took away.
+    /// All entries and purges ever written, even if lost in a crash.
     ever: BTreeSet<LogId>,
     ever_purged: BTreeSet<LogId>,
 }
@@ -149,7 +150,7 @@ fn crash_after_any_write_leaves_what_was_synced_and_at_most_what_was_written() {
                     let kept =
                         known.log.len() - 1 - random.below(known.log.len() as u64 - 1) as usize;
                     known.log.truncate(kept);
-                    // What is cut off is no promise any more, before it is cut off.
+                    // Entries need not survive once their truncation has begun.
                     known.synced.retain(|entry| known.log.contains(entry));
                     segments.truncate(known.log.last().map(|entry| entry.log_id)).unwrap();
                     term += 1;
@@ -187,7 +188,7 @@ fn crash_after_any_write_leaves_what_was_synced_and_at_most_what_was_written() {
     }
 }
 
-/// Opens what a crash may leave, and checks what is in it.
+/// Opens a possible state of the files after a crash, and checks the log.
 fn crashed(segments: &Segments, known: &Written, random: &mut Random) -> (Segments, TempDir) {
     if random.below(2) == 0 {
         segments.hand_over().unwrap();
@@ -218,7 +219,7 @@ fn lose_power(folder: &Path, disk: &Path, random: &mut Random) {
     for file in fs::read_dir(folder).unwrap().map(|file| file.unwrap().path()) {
         let synced = fs::read(disk.join(file.file_name().unwrap()));
         if synced.is_err() && random.below(2) == 0 {
-            // Its name wasn't synced either.
+            // The file's name wasn't synced either.
             fs::remove_file(&file).unwrap();
             continue;
         }
@@ -254,7 +255,7 @@ fn segment_that_was_dropped_never_comes_back() {
     drop(files);
     let segments = start(folder.path());
     assert_eq!(everything(&segments), all[..kept]);
-    // The leader sends the same entries again; then the first goes on beyond where the second began.
+    // The leader resends the lost entries, and the log grows beyond the start of the dropped segment.
     let mut wanted = all[..lost].to_vec();
     append(&segments, &all[kept..lost]);
     wanted.push(entry(2, lost as u64 + 1));
@@ -269,8 +270,6 @@ fn records_that_a_crash_cut_off_come_back_only_where_all_before_them_is_written_
         let folder = tempfile::tempdir().unwrap();
         let (segments, _) = synced(folder.path(), 10);
         let at = segments.tail().1;
-        // Its blocks are there, so that no other file is better.
-        segments.files().live[0].file.filled = true;
         append(&segments, &[entry(1, 11), entry(1, 12)]);
         purge(&segments, log_id(1, 5));
         segments.sync().unwrap();
@@ -280,7 +279,8 @@ fn records_that_a_crash_cut_off_come_back_only_where_all_before_them_is_written_
         append(&segments, &[entry(term, 11)]);
         segments.sync().unwrap();
         let found = start(folder.path());
-        // They follow what they followed when they were written: a log that there was, nothing more.
+        // Records come back only behind their original predecessors, so the result is a log that
+        // once existed.
         let back = (7, Some(log_id(1, 5)));
         let gone = (11, None);
         let expected = if term == 1 { back } else { gone };
@@ -375,7 +375,7 @@ fn segment_that_was_begun_but_never_synced_is_no_part_of_the_log() {
     let (segments, all) = synced(folder.path(), 60);
     let files = segments.files();
     assert!(files.live.len() >= 2);
-    // The end of the first never reached the disk, and the second did.
+    // The second segment reached the disk, but the end of the first segment didn't.
     let first = &files.live[0];
     let lost = first.records.starts.len() - 3;
     let at = u64::from(first.records.starts[lost]);
@@ -383,7 +383,7 @@ fn segment_that_was_begun_but_never_synced_is_no_part_of_the_log() {
     drop(files);
     let found = start(folder.path());
     assert_eq!(everything(&found), all[..lost]);
-    // It goes on from there.
+    // The log goes on from there.
     append(&found, &[entry(2, lost as u64 + 1)]);
     found.sync().unwrap();
     let log = everything(&Segments::load(folder.path()).unwrap());
@@ -401,7 +401,7 @@ fn segment_behind_one_that_never_reached_the_disk_is_no_part_of_the_log() {
     drop(files);
     let found = Segments::load(folder.path()).unwrap();
     assert_eq!(everything(&found), all[..kept]);
-    // Neither is it where nothing before it is left.
+    // The segment is no part of the log either where no older segment is left.
     let files = segments.files();
     files.live[0].file.file.write_all_at(&[0; 4096], 0).unwrap();
     drop(files);
@@ -416,11 +416,7 @@ fn failed_write_makes_everything_after_it_fail() {
     segments.sync().unwrap();
     let (path, _) = segments.tail();
     let read_only = Arc::new(File::open(path).unwrap());
-    let mut files = segments.files();
-    let tail = &mut files.live.back_mut().unwrap().file;
-    // Its blocks are there, so that no other file is better.
-    (tail.file, tail.filled) = (read_only, true);
-    drop(files);
+    segments.files().live.back_mut().unwrap().file.file = read_only;
     append(&segments, &[entry(1, 2)]);
     assert!(segments.sync().unwrap_err().contains("could not write the log"));
     assert!(segments.sync().is_err() && segments.hand_over().is_err());

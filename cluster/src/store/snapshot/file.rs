@@ -11,15 +11,14 @@ use peat_gateway_proto::stored as proto;
 use peat_gateway_state::codec;
 use peat_gateway_state::hash::StateHash;
 
-use super::Temporary;
-use super::format::{FORMAT, SnapshotWriter};
+use super::format::{FORMAT, SnapshotReader, SnapshotWriter};
 use crate::blocking::blocking;
 use crate::raft::{LogId, SnapshotMeta, StoredMembership};
-use crate::store::Inner;
+use crate::store::core::Core;
 use crate::store::error::StoreError;
-use crate::store::open::cluster_version;
+use crate::store::snapshot_work::{SnapshotWork, Temporary};
 use crate::store::steps::step;
-use crate::store::view::View;
+use crate::store::view::{View, cluster_version};
 use crate::wire::stored::{
     log_id_from_stored, log_id_to_stored, stored_membership_from_stored,
     stored_membership_to_stored,
@@ -37,18 +36,20 @@ pub(crate) struct SnapshotFile {
 
 impl SnapshotFile {
     /// Takes over a file.
-    pub(super) fn new(
-        header: proto::SnapshotHeader,
-        file: File,
-        bytes: u64,
-        path: Temporary,
-    ) -> Self {
+    fn new(header: proto::SnapshotHeader, file: File, bytes: u64, path: Temporary) -> Self {
         Self { header: Arc::new(header), file: Arc::new(file), bytes, path: Arc::new(path) }
     }
 
-    /// Writes a view down. Blocks for as long as reading all rows takes.
-    pub(super) fn write(inner: &Inner, view: &View) -> Result<Self, StoreError> {
-        let path = Temporary(inner.temporary_path());
+    /// Opens a snapshot file, and checks only its header.
+    pub(super) fn open(path: Temporary) -> Result<Self, StoreError> {
+        let (header, file) = SnapshotReader::open(&path.0)?.into_parts();
+        let bytes = file.metadata().map_err(StoreError::file("look at", &path.0))?.len();
+        Ok(Self::new(header, file, bytes, path))
+    }
+
+    /// Writes a view to a temporary file. Blocks until all rows are read.
+    pub(super) fn write(core: &Core, work: &SnapshotWork, view: &View) -> Result<Self, StoreError> {
+        let path = Temporary(work.temporary_path(&core.directory));
         let mut writer = SnapshotWriter::create(&path.0)?;
         step!(SendCreated);
         #[cfg(not(any(test, feature = "mutants")))]
@@ -59,22 +60,23 @@ impl SnapshotFile {
         for family in families.iter().copied() {
             view.each_row(family, |key, value| {
                 bytes += (key.len() + value.len()) as u64;
-                // The log grows meanwhile, and the other node needs that too.
-                inner.kept_log.note_snapshot(bytes);
+                // The log grows while the file is written, and the receiver will need these
+                // entries. So the log's allowance grows with the file.
+                work.kept_log.note_snapshot(bytes);
                 writer.add(family, key, value)
             })?;
         }
-        let (header, file, bytes) = writer.finish(header_of(inner, view)?)?;
+        let (header, file, bytes) = writer.finish(header_of(core, view)?)?;
         step!(SendSynced);
         Ok(Self::new(header, file, bytes, path))
     }
 
-    /// What it is a snapshot of.
+    /// Returns the header, which names the snapshot's cluster and log position.
     pub(crate) fn header(&self) -> &proto::SnapshotHeader {
         &self.header
     }
 
-    /// Where it is.
+    /// Returns the file's path on this node's disk.
     pub(super) fn path(&self) -> &Path {
         &self.path.0
     }
@@ -103,7 +105,7 @@ impl SnapshotFile {
         Ok(SnapshotMeta { last_log_id: self.applied(), last_membership: self.membership()? })
     }
 
-    /// The last entry that it contains.
+    /// Returns the last entry that the snapshot contains.
     pub(super) fn applied(&self) -> Option<LogId> {
         self.header.last_applied.as_ref().map(log_id_from_stored)
     }
@@ -119,9 +121,9 @@ impl SnapshotFile {
 }
 
 /// The header of a view's snapshot, without the number of rows.
-pub(super) fn header_of(inner: &Inner, view: &View) -> Result<proto::SnapshotHeader, StoreError> {
+pub(super) fn header_of(core: &Core, view: &View) -> Result<proto::SnapshotHeader, StoreError> {
     let position = view.position();
-    let cluster_id = inner.identity().cluster_id.map_or(Vec::new(), |id| id.to_vec());
+    let cluster_id = core.identity().cluster_id.map_or(Vec::new(), |id| id.to_vec());
     Ok(proto::SnapshotHeader {
         format: FORMAT,
         cluster_id: cluster_id.into(),

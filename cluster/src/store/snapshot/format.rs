@@ -1,4 +1,4 @@
-//! The snapshot file.
+//! The format of a snapshot: a header, checksummed blocks of rows, and a trailer.
 //!
 //! ```text
 //!  0        header region, 128 KiB: "PEATSNAP", u32 length, stored.v1.SnapshotHeader, CRC-32C, zeros
@@ -7,7 +7,7 @@
 //! ```
 //!
 //! All numbers are big-endian. Rows are full keys in key order, family by family. The header is
-//! written last, because it holds the number of rows; so the hash takes it last too.
+//! written last, because it holds the number of rows; the header is therefore hashed last too.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
@@ -19,7 +19,6 @@ use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::{Family, Space, VERSION};
 use prost::Message;
 
-use super::{SnapshotFile, Temporary};
 use crate::store::error::StoreError;
 
 /// The format of a snapshot. Its header says the cluster's version.
@@ -35,7 +34,7 @@ const BLOCK_BYTES_MAX: usize = 64 << 20;
 const BUFFER_BYTES: usize = 256 << 10;
 const TRAILER_BYTES: usize = 8 + blake3::OUT_LEN;
 
-/// Refuses what this build is too old for.
+/// Refuses a snapshot whose format or cluster version this build can't read.
 fn check_format(header: &proto::SnapshotHeader) -> Result<(), StoreError> {
     let (format, version) = (header.format, header.cluster_version);
     if format != FORMAT {
@@ -55,7 +54,7 @@ fn check_format(header: &proto::SnapshotHeader) -> Result<(), StoreError> {
 /// Writes blocks and the trailer; the header region belongs before them.
 pub(super) struct BlockWriter<W> {
     to: W,
-    /// What is written to, for errors.
+    /// The destination's name in error messages.
     place: PathBuf,
     hasher: blake3::Hasher,
     block: Vec<u8>,
@@ -128,7 +127,7 @@ impl<W: Write> BlockWriter<W> {
         self.to.write_all(bytes).map_err(StoreError::file("write", &self.place))
     }
 
-    /// Writes the last block and the trailer, and gives back what was written to.
+    /// Writes the last block and the trailer, and returns the writer.
     pub(super) fn end(mut self, region: &[u8]) -> Result<W, StoreError> {
         self.end_block()?;
         let rows = self.rows.to_be_bytes();
@@ -226,11 +225,9 @@ impl SnapshotReader {
         Self::read(BufReader::with_capacity(BUFFER_BYTES, file))
     }
 
-    /// The handle of this file, unchecked beyond its header.
-    pub(super) fn into_file(self, path: Temporary) -> Result<SnapshotFile, StoreError> {
-        let file = self.file.into_inner();
-        let bytes = file.metadata().map_err(StoreError::file("look at", &path.0))?.len();
-        Ok(SnapshotFile::new(self.header, file, bytes, path))
+    /// Ends reading, and returns the header and the open file.
+    pub(super) fn into_parts(self) -> (proto::SnapshotHeader, File) {
+        (self.header, self.file.into_inner())
     }
 }
 
@@ -238,7 +235,7 @@ impl<R: Read> SnapshotReader<R> {
     /// Reads the header.
     ///
     /// # Errors
-    /// It is the beginning of no snapshot, or of one of a newer format.
+    /// The bytes don't begin as a snapshot does, or the format is newer than this build.
     pub(crate) fn read(mut file: R) -> Result<Self, StoreError> {
         let mut region = vec![0; HEADER_REGION_BYTES];
         file.read_exact(&mut region).map_err(|error| damaged(&format!("header: {error}")))?;
@@ -258,16 +255,16 @@ impl<R: Read> SnapshotReader<R> {
         Ok(Self { file, header, region })
     }
 
-    /// What it says it is a snapshot of.
+    /// Returns the header, whose claims are checked only once all rows are read.
     pub(crate) fn header(&self) -> &proto::SnapshotHeader {
         &self.header
     }
 
-    /// Visits all rows, and then checks that they are exactly what was written: block checksums,
-    /// key order, number of rows, the hash of the file and the state hash.
+    /// Visits all rows, and then checks their integrity: block checksums, key order, number of
+    /// rows, the hash of the file and the state hash.
     ///
     /// # Errors
-    /// Whatever isn't right, or what `visit` says. Rows visited before an error are worthless.
+    /// A check or `visit` failed. The caller must then discard the rows visited so far.
     pub(crate) fn each_row(
         mut self,
         mut visit: impl FnMut(Family, Space, &[u8], &[u8]) -> Result<(), StoreError>,
@@ -375,7 +372,7 @@ fn damaged(reason: &str) -> StoreError {
     StoreError::Snapshot(format!("it is damaged: {reason}"))
 }
 
-/// Bytes are never reused.
+/// Returns a family's byte in a block. The values are part of the format, and are never reused.
 fn family_byte(family: Family) -> u8 {
     match family {
         Family::Records => 1,

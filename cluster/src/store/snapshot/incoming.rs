@@ -4,31 +4,37 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::sync::Arc;
 
+use super::data::SnapshotData;
+use super::file::SnapshotFile;
 use super::format::SnapshotReader;
 use super::loaded::LoadedSnapshot;
-use super::{SnapshotData, SnapshotFile, Temporary};
 use crate::blocking::blocking;
-use crate::store::Inner;
+use crate::store::core::Core;
 use crate::store::error::StoreError;
+use crate::store::snapshot_work::{SnapshotWork, Temporary};
 use crate::store::steps::step;
 
 /// Most bytes of a snapshot that is received; a sender that goes on is refused.
 const SNAPSHOT_BYTES_MAX: u64 = 1 << 40;
 
-/// A snapshot that arrives. Dropping it removes what has arrived.
+/// A snapshot that is being received. Dropping the value removes the partial file.
 pub(crate) struct IncomingSnapshot {
-    inner: Arc<Inner>,
+    core: Arc<Core>,
+    snapshots: Arc<SnapshotWork>,
     path: Temporary,
     file: BufWriter<File>,
     bytes: u64,
 }
 
 impl IncomingSnapshot {
-    pub(in crate::store) fn create(inner: Arc<Inner>) -> Result<Self, StoreError> {
-        let path = Temporary(inner.temporary_path());
+    pub(in crate::store) fn create(
+        core: Arc<Core>,
+        snapshots: Arc<SnapshotWork>,
+    ) -> Result<Self, StoreError> {
+        let path = Temporary(snapshots.temporary_path(&core.directory));
         let file = File::create(&path.0).map_err(StoreError::file("create", &path.0))?;
         step!(ReceiveCreated);
-        Ok(Self { inner, path, file: BufWriter::new(file), bytes: 0 })
+        Ok(Self { core, snapshots, path, file: BufWriter::new(file), bytes: 0 })
     }
 
     /// Adds the next bytes of the file.
@@ -45,16 +51,16 @@ impl IncomingSnapshot {
         Ok(())
     }
 
-    /// Checks all of it: format, cluster, every checksum, the order of rows, both hashes. Then its rows are loaded
-    /// beside the state, so that installing it takes no time.
+    /// Checks the whole file: format, cluster, every checksum, the order of rows, both hashes. Then
+    /// its rows are loaded beside the state, so that the installation takes no time.
     ///
     /// # Errors
     /// `Snapshot` where anything is wrong: the state is as before, and the sender may try again.
     pub(crate) async fn finish(self) -> Result<SnapshotData, StoreError> {
-        let inner = self.inner.clone();
+        let (core, snapshots) = (self.core.clone(), self.snapshots.clone());
         let checked = blocking(move || self.check()).await;
         let file = checked.map_err(|_| StoreError::Panicked("the check of a snapshot"))??;
-        Ok(SnapshotData::Loaded(LoadedSnapshot::load(&inner, file).await?))
+        Ok(SnapshotData::Loaded(LoadedSnapshot::load(&core, &snapshots, file).await?))
     }
 
     fn check(mut self) -> Result<SnapshotFile, StoreError> {
@@ -63,13 +69,13 @@ impl IncomingSnapshot {
         synced.map_err(StoreError::file("write", &path.0))?;
         step!(ReceiveSynced);
         let reader = SnapshotReader::open(&path.0)?;
-        let own = self.inner.identity().cluster_id;
+        let own = self.core.identity().cluster_id;
         if own.is_some_and(|own| reader.header().cluster_id[..] != own) {
             return Err(StoreError::Snapshot("it belongs to another cluster".to_owned()));
         }
         reader.each_row(|_, _, _, _| Ok(()))?;
-        let file = SnapshotReader::open(&path.0)?.into_file(path)?;
-        // What the header says is used from here on, so it must be readable.
+        let file = SnapshotFile::open(path)?;
+        // The installation needs the header's membership and hash, so both must decode.
         file.meta()?;
         file.hash()?;
         step!(ReceiveChecked);

@@ -2,19 +2,21 @@
 
 use std::sync::Arc;
 
-use peat_gateway_state::{Family, codec};
+use peat_gateway_state::codec;
 use prost::Message;
 use rocksdb::WriteBatch;
 
-use super::SnapshotData;
-use super::loaded::LoadedSnapshot;
-use crate::handle::Changes;
+use super::data::SnapshotData;
+use super::loaded::{LoadedSnapshot, drop_generation};
 use crate::raft::SnapshotMeta;
-use crate::store::Inner;
+use crate::store::applier::Applier;
+use crate::store::changes::Changes;
+use crate::store::core::Core;
 use crate::store::error::StoreError;
 use crate::store::flusher::MarkChange;
-use crate::store::layout::{Database, META, key, state_column};
-use crate::store::persist::Pace;
+use crate::store::layout::{META, key};
+use crate::store::persist::{Pace, Persistence, persisted_up_to};
+use crate::store::snapshot_work::SnapshotWork;
 use crate::store::steps::step;
 use crate::store::view::Position;
 use crate::wire::stored::{log_id_to_stored, stored_membership_to_stored};
@@ -24,48 +26,51 @@ use crate::wire::stored::{log_id_to_stored, stored_membership_to_stored};
 /// # Errors
 /// `Snapshot` where the snapshot isn't what `meta` says: the state is as before.
 pub(in crate::store) async fn install(
-    inner: &Arc<Inner>,
+    core: &Arc<Core>,
+    applier: &Applier,
+    persistence: &Arc<Persistence>,
+    snapshots: &Arc<SnapshotWork>,
     meta: &SnapshotMeta,
     data: SnapshotData,
 ) -> Result<(), StoreError> {
     let loaded = match data {
         SnapshotData::Loaded(loaded) => loaded,
-        other => LoadedSnapshot::load(inner, other.into_file().await?).await?,
+        other => LoadedSnapshot::load(core, snapshots, other.into_file().await?).await?,
     };
     let file = loaded.file();
     if file.meta()? != *meta {
         return Err(StoreError::Snapshot("it is another one than was announced".to_owned()));
     }
-    let old_generation = inner.view().position().generation;
+    let old_generation = core.view().position().generation;
     let position = Position {
         applied: file.applied(),
         membership: file.membership()?,
         hash: file.hash()?,
         generation: loaded.generation(),
     };
-    // What was cut off the log for it must be gone before the state says that it is newer.
-    inner.flusher.flush(MarkChange::None).await?;
-    let replacing = inner.generation.lock().await;
+    // A truncation of the log must be durable before the state moves on to the snapshot.
+    core.flusher.flush(MarkChange::None).await?;
+    let replacing = persistence.generation.lock().await;
     loaded.keep_rows();
-    switch(inner, &position).await?;
-    inner.forget_rows();
-    inner.publish(position)?;
+    switch(core, &position).await?;
+    applier.forget_rows();
+    core.publish(position)?;
     step!(InstallPublished);
     // Anything may have changed.
     let applied = file.applied().map_or(0, |id| id.index);
-    inner.changes.send_replace(Changes::all_at(applied));
-    inner.applied.send_replace(applied);
-    drop_generation(&inner.database, old_generation)?;
+    core.changes.send_replace(Changes::all_at(applied));
+    core.applied.send_replace(applied);
+    drop_generation(&core.database, old_generation)?;
     drop(replacing);
     // The log is purged up to here next, and consensus waits for that.
-    inner.persisted_up_to(applied, Pace::AtOnce).await
+    persisted_up_to(core, persistence, applied, Pace::AtOnce).await
 }
 
 /// The one write that makes the new generation the state; durable when it returns.
-async fn switch(inner: &Inner, position: &Position) -> Result<(), StoreError> {
+async fn switch(core: &Core, position: &Position) -> Result<(), StoreError> {
     let mut batch = WriteBatch::default();
     {
-        let meta = inner.database.column(META)?;
+        let meta = core.database.column(META)?;
         batch.put_cf(&meta, key::GENERATION, position.generation.to_be_bytes());
         match &position.applied {
             Some(id) => batch.put_cf(&meta, key::APPLIED, log_id_to_stored(id).encode_to_vec()),
@@ -74,25 +79,10 @@ async fn switch(inner: &Inner, position: &Position) -> Result<(), StoreError> {
         let membership = stored_membership_to_stored(&position.membership).encode_to_vec();
         batch.put_cf(&meta, key::MEMBERSHIP, membership);
         batch.put_cf(&meta, key::STATE_HASH, codec::encode(&position.hash));
-        inner.database.write(batch, "switch to the snapshot")?;
+        core.database.write(batch, "switch to the snapshot")?;
     }
     step!(SwitchWritten);
-    inner.flusher.flush(MarkChange::None).await?;
+    core.flusher.flush(MarkChange::None).await?;
     step!(SwitchSynced);
-    Ok(())
-}
-
-/// Drops the column families of a generation, those that are there. Views of it stay readable.
-pub(in crate::store) fn drop_generation(
-    database: &Database,
-    generation: u64,
-) -> Result<(), StoreError> {
-    for family in Family::ALL {
-        let column = state_column(family, generation);
-        if database.db.cf_handle(&column).is_some() {
-            database.db.drop_cf(&column).map_err(StoreError::database("drop an old generation"))?;
-            step!(ColumnDropped);
-        }
-    }
     Ok(())
 }

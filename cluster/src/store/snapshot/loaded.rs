@@ -5,8 +5,8 @@
 //!                                                                  └─► dropped: they go
 //! ```
 //!
-//! Loading a large state takes minutes, and consensus does nothing else while a snapshot is installed: it could not
-//! vote. So rows are loaded before it hears of the snapshot.
+//! Loading a large state takes minutes, and consensus can't even vote during an installation. So
+//! the rows are loaded before the snapshot is handed to consensus.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,19 +17,21 @@ use peat_gateway_state::Family;
 use rocksdb::{IngestExternalFileOptions, Options, SstFileWriter};
 use tokio::sync::OwnedMutexGuard;
 
+use super::file::SnapshotFile;
 use super::format::SnapshotReader;
-use super::{SnapshotFile, drop_generation};
 use crate::blocking::blocking;
-use crate::store::Inner;
-use crate::store::error::{StoreError, chain};
+use crate::causes::chain;
+use crate::store::core::Core;
+use crate::store::error::StoreError;
 use crate::store::layout::{ColumnOptions, Database, state_column};
+use crate::store::snapshot_work::SnapshotWork;
 use crate::store::steps::step;
 
 /// A table file is ended once it has this many bytes.
 const TABLE_BYTES: u64 = 64 << 20;
 
-/// A snapshot whose rows are in the database, where nothing reads them yet. Cheap to clone; the last clone takes
-/// them along unless they were installed.
+/// A snapshot whose rows are in the database, where nothing reads them yet. Cheap to clone;
+/// dropping the last clone removes the rows unless they were installed.
 #[derive(Clone)]
 pub(crate) struct LoadedSnapshot {
     file: SnapshotFile,
@@ -37,10 +39,10 @@ pub(crate) struct LoadedSnapshot {
 }
 
 struct LoadedRows {
-    inner: Arc<Inner>,
+    core: Arc<Core>,
     generation: u64,
     installed: AtomicBool,
-    /// Only one at a time: the next generation is one behind the state's.
+    /// Keeps other snapshots from loading, because each would use the generation after the state's.
     _alone: OwnedMutexGuard<()>,
 }
 
@@ -49,16 +51,21 @@ impl LoadedSnapshot {
     ///
     /// # Errors
     /// The disk failed.
-    pub(super) async fn load(inner: &Arc<Inner>, file: SnapshotFile) -> Result<Self, StoreError> {
-        let alone = inner.loading.clone().lock_owned().await;
+    pub(super) async fn load(
+        core: &Arc<Core>,
+        snapshots: &Arc<SnapshotWork>,
+        file: SnapshotFile,
+    ) -> Result<Self, StoreError> {
+        let alone = snapshots.loading.clone().lock_owned().await;
         let rows = LoadedRows {
-            inner: inner.clone(),
-            generation: inner.view().position().generation + 1,
+            core: core.clone(),
+            generation: core.view().position().generation + 1,
             installed: AtomicBool::new(false),
             _alone: alone,
         };
+        let snapshots = snapshots.clone();
         let loading = blocking(move || {
-            load(&rows.inner, file.path(), rows.generation)?;
+            load(&rows.core, &snapshots, file.path(), rows.generation)?;
             Ok(Self { file, rows: Arc::new(rows) })
         });
         loading.await.map_err(|_| StoreError::Panicked("the loader of a snapshot"))?
@@ -72,8 +79,9 @@ impl LoadedSnapshot {
         self.rows.generation
     }
 
-    /// To be called before anything says that these rows are the state: should that fail half-way, the next start
-    /// finds out what holds.
+    /// Keeps the rows when this value is dropped. Call this before the switch to the new
+    /// generation: if the switch fails half-way, the next start removes whichever generation is
+    /// unused.
     pub(super) fn keep_rows(&self) {
         self.rows.installed.store(true, Ordering::Relaxed);
     }
@@ -84,7 +92,7 @@ impl Drop for LoadedRows {
         if *self.installed.get_mut() {
             return;
         }
-        if let Err(error) = drop_generation(&self.inner.database, self.generation) {
+        if let Err(error) = drop_generation(&self.core.database, self.generation) {
             let error = chain(&error);
             tracing::warn!(error, "the rows of a refused snapshot stay until the next start");
         }
@@ -92,15 +100,15 @@ impl Drop for LoadedRows {
 }
 
 /// Loads all rows into the column families of a new generation, durably.
-fn load(inner: &Inner, path: &Path, generation: u64) -> Result<(), StoreError> {
-    // A snapshot that was dropped may have left them.
-    drop_generation(&inner.database, generation)?;
-    let directory = inner.temporary_path();
+fn load(core: &Core, work: &SnapshotWork, path: &Path, generation: u64) -> Result<(), StoreError> {
+    // A dropped snapshot may have left column families of this generation.
+    drop_generation(&core.database, generation)?;
+    let directory = work.temporary_path(&core.directory);
     fs::create_dir(&directory).map_err(StoreError::file("create", &directory))?;
     step!(InstallFolderMade);
     let reader = SnapshotReader::open(path);
     let loaded = reader.and_then(|reader| {
-        load_rows(&inner.database, &inner.columns, generation, &directory, |add| {
+        load_rows(&core.database, &core.columns, generation, &directory, |add| {
             reader.each_row(|family, _, key, value| add(family, key, value))
         })
     });
@@ -112,7 +120,7 @@ fn load(inner: &Inner, path: &Path, generation: u64) -> Result<(), StoreError> {
 /// Takes one row; families and keys come in order.
 pub(crate) type AddRow<'a> = dyn FnMut(Family, &[u8], &[u8]) -> Result<(), StoreError> + 'a;
 
-/// Creates the column families of a generation and loads into them what `fill` adds.
+/// Creates the column families of a generation and loads the rows that `fill` adds.
 ///
 /// The table files are made in `directory` and moved from there.
 pub(in crate::store) fn load_rows(
@@ -192,4 +200,20 @@ impl<'o> Tables<'o> {
         }
         Ok(())
     }
+}
+
+/// Drops the column families that exist of a generation. Open views of the generation stay
+/// readable.
+pub(in crate::store) fn drop_generation(
+    database: &Database,
+    generation: u64,
+) -> Result<(), StoreError> {
+    for family in Family::ALL {
+        let column = state_column(family, generation);
+        if database.db.cf_handle(&column).is_some() {
+            database.db.drop_cf(&column).map_err(StoreError::database("drop an old generation"))?;
+            step!(ColumnDropped);
+        }
+    }
+    Ok(())
 }

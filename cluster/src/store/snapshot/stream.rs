@@ -10,21 +10,21 @@ use peat_gateway_state::Family;
 
 use super::file::header_of;
 use super::format::{BlockWriter, header_region};
-use crate::store::Inner;
+use crate::store::core::Core;
 use crate::store::error::StoreError;
 use crate::store::view::View;
 
-/// Writes a snapshot of a view; the bytes are those of a snapshot file.
+/// Writes a snapshot of a view, in the format of a snapshot file.
 ///
 /// # Errors
-/// The rows can't be read, or `to` refuses. What was written is no snapshot then, and its reader
-/// notices.
+/// The rows can't be read, or `to` failed. The bytes written so far are a truncated snapshot, which
+/// a reader refuses.
 pub(in crate::store) fn stream(
-    inner: &Inner,
+    core: &Core,
     view: &View,
     to: &mut dyn Write,
 ) -> Result<(), StoreError> {
-    let mut header = header_of(inner, view)?;
+    let mut header = header_of(core, view)?;
     for family in Family::ALL {
         view.each_row(family, |_, _| {
             header.rows += 1;

@@ -1,6 +1,6 @@
 //! kill -9, again and again: nothing that was acknowledged is ever gone.
 //!
-//! What waits for the log is in the process's own memory (see `segments`), so what isn't synced dies with it.
+//! Unsynced records wait in the process's own memory (see `segments`), so a kill loses them.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
@@ -39,14 +39,22 @@ async fn kill_nine_never_loses_an_acknowledged_entry_or_vote() {
             .spawn()
             .unwrap();
         let stdout = child.stdout.take().unwrap();
+        let (voted, votes) = std::sync::mpsc::sync_channel(1);
         let reader = std::thread::spawn(move || {
             let mut acknowledged = Vec::new();
-            // A last line without its end was never written whole.
+            // The kill may cut the last line short, so only lines that end with a full stop count below.
             for line in BufReader::new(stdout).lines().map_while(Result::ok) {
+                if line.starts_with("vote ") {
+                    voted.try_send(()).ok();
+                }
                 acknowledged.push(line);
             }
             acknowledged
         });
+        if round == KILLS - 1 {
+            // On a slow disk, every earlier child may have been killed before its first vote.
+            votes.recv_timeout(crate::support::PATIENCE).expect("the child saves a vote");
+        }
         std::thread::sleep(Duration::from_millis(150 + random.below(300)));
         child.kill().unwrap();
         child.wait().unwrap();
@@ -69,7 +77,7 @@ async fn kill_nine_never_loses_an_acknowledged_entry_or_vote() {
         assert!(last >= entry, "round {round}: entry {entry} was acknowledged, {last} is there");
         let kept = reader.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
         assert!(kept >= term, "round {round}: vote {term} was acknowledged, {kept} is there");
-        // What was applied last may have to be applied again: its entries are there.
+        // The state may have lost its last entries, so the log must still hold them.
         let applied = store.view().applied_index();
         let purged = log.get_log_state().await.unwrap().last_purged_log_id.map_or(0, |id| id.index);
         assert!(purged <= applied, "round {round}: purged {purged} beyond applied {applied}");

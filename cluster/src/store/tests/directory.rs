@@ -1,4 +1,4 @@
-//! Whose directory it is.
+//! A data directory belongs to one node, one cluster and one process.
 
 use std::fs;
 
@@ -48,7 +48,7 @@ fn directory_of_a_newer_cluster_is_refused_and_one_of_this_version_is_marked() {
     store.mark_version(FIRST_VERSION).unwrap();
     assert_eq!(written(), marked, "it goes back");
     drop(store);
-    // A state that lags behind the mark doesn't take it back.
+    // A state that lags behind the marked version doesn't lower the mark.
     let store = open(directory.path());
     assert_eq!(written(), marked, "it goes back");
     store.mark_version(VERSION + 1).unwrap();
@@ -89,7 +89,7 @@ fn a_node_id_is_made_once_and_the_cluster_is_adopted_once() {
     assert!(store.adopt([9; 16]).is_err());
 }
 
-/// The first start of the build before noted version 1, until the cluster had settings.
+/// The previous build marked a new directory with version 1 until the cluster had settings.
 #[test]
 fn directory_that_was_left_right_after_its_first_start_is_opened() {
     let directory = tempfile::tempdir().unwrap();
@@ -110,7 +110,7 @@ fn an_interrupted_first_start_is_finished_by_the_next() {
     fs::remove_file(directory.path().join("synced")).unwrap();
     assert!(Store::open(directory.path()).unwrap().was_new);
 
-    // Or before that, when the file had only its temporary name.
+    // As if the process had ended while FORMAT still had its temporary name.
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("FORMAT.tmp"), "peat-gateway data").unwrap();
     assert!(Store::open(directory.path()).unwrap().was_new);

@@ -1,4 +1,4 @@
-//! What survives a restart, and what must not be passed over in silence.
+//! Synced data survives a restart, and lost data is reported.
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
@@ -189,11 +189,11 @@ async fn a_saved_vote_means_that_earlier_entries_are_synced() {
         let synced = Arc::new(AtomicBool::new(false));
         let done = synced.clone();
         log.write_entries([filled(index, BYTES)].into_iter()).unwrap();
-        store.inner.flusher.submit(
+        store.core.flusher.submit(
             MarkChange::LogEnd(index + 1),
             Box::new(move |result| done.store(result.is_ok(), Ordering::SeqCst)),
         );
-        // Alternately a new promise and the quorum's word about it.
+        // Alternates between a vote in a new term and the same vote as committed.
         granted.committed = !granted.committed;
         granted.leader_id.term += u64::from(!granted.committed);
         log.save_vote(&granted).await.unwrap();

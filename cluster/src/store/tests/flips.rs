@@ -19,7 +19,7 @@ const FLIPS: u64 = 40;
 /// Entries in the directory: half of them in table files, half in the write-ahead log only.
 const LAST: u64 = 400;
 
-/// What came of a flip.
+/// The outcome of a flipped bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum End {
     Refused,
@@ -27,7 +27,7 @@ enum End {
     Harmless,
 }
 
-/// All that a directory holds.
+/// The content of a data directory.
 struct Facts {
     entries: Vec<Entry>,
     rows: BTreeMap<(Space, Vec<u8>), Vec<u8>>,
@@ -111,8 +111,8 @@ async fn examine(path: &Path, wanted: &Facts) -> (End, String) {
         Ok(opened) => opened.store,
         Err(error) => return (End::Refused, error.to_string()),
     };
-    // What is served: each row is what it was, or an error. A state of an earlier index is one that the
-    // log is applied to before anything is served.
+    // Each row must read unchanged or fail. A state at an earlier index is acceptable, because the
+    // log is applied before anything is served.
     let behind = store.state_hash().0 < wanted.hash.0;
     let view = store.view();
     if !behind {
@@ -188,8 +188,8 @@ async fn bits_that_flip_in_the_manifest_are_refused_or_harmless() {
     flips_end_well("manifest", &|name| name.starts_with("MANIFEST"), &[End::Refused]).await;
 }
 
-/// Where the records of a file of RocksDB's log format end, in its first block: what a flipped length makes
-/// of the rest is a torn end.
+/// Returns the record ends in the first block of a file in RocksDB's log format. A flipped length
+/// makes the rest of the file look like a torn write.
 fn record_ends(bytes: &[u8]) -> Vec<usize> {
     const HEADER_BYTES: usize = 7;
     let mut ends = vec![];
@@ -224,7 +224,7 @@ async fn a_manifest_that_ends_early_is_refused_or_harmless() {
     assert!(ends.contains_key(&End::Refused) && ends.contains_key(&End::Harmless), "{ends:?}");
 }
 
-/// Records of a MANIFEST, from its end, whose length is damaged.
+/// How many of a MANIFEST's last records get a damaged length.
 const LENGTHS: usize = 6;
 
 #[tokio::test]
@@ -240,8 +240,8 @@ async fn lengths_that_flip_in_the_manifest_are_refused_or_harmless_whatever_was_
         copy(&original, &base);
         let store = open(&base);
         for column in columns.iter().filter(|column| *column != last).chain([last]) {
-            let column = store.inner.database.column(column).unwrap();
-            store.inner.database.db.flush_cf(&column).unwrap();
+            let column = store.core.database.column(column).unwrap();
+            store.core.database.db.flush_cf(&column).unwrap();
         }
         drop(store);
         let manifest = files(&base, &|name| name.starts_with("MANIFEST")).pop().unwrap();

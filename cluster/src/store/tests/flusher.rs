@@ -1,4 +1,4 @@
-//! Group commit, with a sync that the test holds in its hand.
+//! Group commit, with syncs that end only when the test allows.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

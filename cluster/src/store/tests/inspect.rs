@@ -1,13 +1,15 @@
-//! What the simulation sees of a store from outside.
+//! Lets the simulation inspect a store.
 
 use std::path::PathBuf;
+
+use peat_gateway_state::hash::StateHash;
 
 use crate::raft::{Entry, LogId, Vote};
 use crate::store::Store;
 pub(crate) use crate::store::layout::Database;
 use crate::store::reader::LogReader;
 
-/// Where a log stands.
+/// The vote and the positions of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LogSeen {
     pub(crate) vote: Option<Vote>,
@@ -19,24 +21,30 @@ pub(crate) struct LogSeen {
 
 impl Store {
     pub(crate) fn log_seen(&self) -> LogSeen {
-        let log = self.inner.log();
+        let log = self.core.log();
         let (vote, purged, last, committed) = (log.vote, log.purged, log.last_id(), log.committed);
         drop(log);
         LogSeen { vote, purged, last, committed, applied: self.view().position().applied }
     }
 
-    /// Gives what was written to the operating system, which may keep it or not.
-    pub(crate) fn hand_over_unsynced(&self) {
-        self.inner.database.hand_over().unwrap();
+    /// Returns the applied index, and the sums of which the state's hash is the digest.
+    pub(crate) fn state_sums(&self) -> (u64, StateHash) {
+        let view = self.view();
+        (view.applied_index(), view.position().hash.clone())
     }
 
-    /// The entries of a range that are there.
+    /// Hands the queued writes to the operating system without a sync.
+    pub(crate) fn hand_over_unsynced(&self) {
+        self.core.database.hand_over().unwrap();
+    }
+
+    /// Returns the entries of a range that the log still holds.
     pub(crate) fn entries(&self, start: u64, end: u64) -> Vec<Entry> {
-        LogReader::new(self.inner.clone()).everything(start, end).unwrap()
+        LogReader::new(self.core.clone()).everything(start, end).unwrap()
     }
 }
 
-/// The database's directory and its last entry: what is durable right after a sync.
+/// Returns the database's directory and its last entry, which is durable right after a sync.
 pub(crate) fn written(database: &Database) -> (PathBuf, Option<LogId>) {
     let last = database.log_ends().unwrap().last;
     (database.db.path().to_owned(), last)

@@ -81,6 +81,7 @@ fn command(index: u64, command: Command) -> Entry {
         principal: "admin".to_owned(),
         source: "127.0.0.1".to_owned(),
         request_id: String::new(),
+        method: None,
     };
     let envelope = codec::encode(&Envelope::new(actor, command)).into();
     let command = LogCommand { time_ms: 1_700_000_000_000 + index, envelope };
@@ -144,7 +145,7 @@ async fn last_index(log: &mut LogStore) -> Option<u64> {
 pub(crate) fn copy(from: &Path, to: &Path) {
     assert!(from.is_dir(), "there is no {}", from.display());
     while let Err(error) = try_copy(from, to) {
-        // RocksDB removes files behind a store's back: no moment had both what is copied and what is gone.
+        // RocksDB deletes files in the background, so a copy that misses a file is inconsistent.
         assert_eq!(error.kind(), std::io::ErrorKind::NotFound, "{error}");
         fs::remove_dir_all(to).unwrap();
     }

@@ -15,7 +15,7 @@ use crate::wire::stored::log_id;
 
 const LAST: u64 = 50;
 
-/// The data directory as a kill leaves it at best: the system has all that was written.
+/// Returns the best case after a kill: the operating system has received every write.
 fn killed(store: &Store, data: &TempDir) -> (TempDir, Store) {
     store.hand_over_unsynced();
     let left = tempfile::tempdir().unwrap();
@@ -66,10 +66,10 @@ async fn the_log_forgets_no_entry_whose_rows_a_kill_could_take() {
     let (_left, reopened) = killed(&store, &data);
     assert_eq!(reopened.state_hash(), store.state_hash());
 
-    // Deleted without looking, the same is lost: this test can fail.
+    // Deleting entries without persisting their rows does lose data, so this test can fail.
     apply(&mut store.machine(), [create_organization(LAST + 1)]).await;
     store.log().delete_to(log_id(1, LAST + 1)).unwrap();
-    store.inner.flusher.flush(MarkChange::None).await.unwrap();
+    store.core.flusher.flush(MarkChange::None).await.unwrap();
     let left = tempfile::tempdir().unwrap();
     copy(data.path(), left.path());
     let refused = Store::open(left.path()).err().unwrap().to_string();
@@ -86,9 +86,9 @@ async fn a_snapshot_gives_memtables_time_to_fill_and_then_writes_them() {
     tokio::pin!(build);
     let early = tokio::time::timeout(Duration::from_secs(3), &mut build).await;
     assert!(early.is_err());
-    assert_eq!(store.inner.persisted().unwrap(), 0);
+    assert_eq!(store.core.database.persisted().unwrap(), 0);
     assert_eq!(build.await.unwrap().meta.last_log_id, Some(log_id(1, LAST)));
-    assert_eq!(store.inner.persisted().unwrap(), LAST);
+    assert_eq!(store.core.database.persisted().unwrap(), LAST);
 }
 
 #[tokio::test(start_paused = true)]
@@ -102,6 +102,6 @@ async fn a_snapshot_of_a_node_that_stops_waits_for_nothing_and_leaves_the_store(
     let begin = tokio::time::Instant::now();
     store.finish_snapshots().await;
     assert!(begin.elapsed() < Duration::from_secs(1), "{:?}", begin.elapsed());
-    assert_eq!(store.inner.persisted().unwrap(), LAST);
+    assert_eq!(store.core.database.persisted().unwrap(), LAST);
     build.await.unwrap().unwrap();
 }

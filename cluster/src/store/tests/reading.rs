@@ -21,7 +21,7 @@ async fn reads_are_bounded_and_the_same_from_memory_and_from_disk() {
     let all: Vec<_> = small.into_iter().chain(large).chain([huge]).collect();
     {
         let store = open(directory.path());
-        // To a leader, what is missing is damage.
+        // On a leader, a missing entry counts as damage.
         store.log().save_vote(&vote(1, store.identity().node_id)).await.unwrap();
         append(&mut store.log(), all.clone()).await;
         check_reads(&store, &all).await;
@@ -47,7 +47,7 @@ async fn what_a_view_shows_counts_as_applied_before_anybody_is_told_of_it() {
     let store = open(directory.path());
     let mut position = store.view().position().clone();
     position.applied = Some(log_id(1, 7));
-    store.inner.publish(position).unwrap();
+    store.core.publish(position).unwrap();
     assert_eq!((store.view().applied_index(), store.applied_index()), (7, 7));
 }
 
@@ -59,7 +59,7 @@ async fn purged_entries_are_an_error_or_no_answer_and_never_a_shorter_one() {
     append(&mut log, (1..=10).map(|index| filled(index, 10))).await;
     log.purge(log_id(1, 4)).await.unwrap();
     let mut reader = log.get_log_reader().await;
-    // What goes to a follower may be late; see `limited_get_log_entries`.
+    // A read for a follower may come after a purge; see `limited_get_log_entries`.
     assert!(reader.limited_get_log_entries(4, 8).await.unwrap().is_empty());
     assert_eq!(reader.limited_get_log_entries(5, 8).await.unwrap().len(), 3);
     let first = reader.entries_stream(3..8).await.boxed().next().await.unwrap();

@@ -33,7 +33,8 @@ async fn log_of_an_earlier_build_gives_the_state_hash_that_it_recorded() {
         let (index, hash) = recorded.trim().split_once(' ').unwrap();
         let (index, hash): (u64, &str) = (index.parse().unwrap(), hash);
 
-        // What the directory holds is what the build said, or newer by its last entries.
+        // The directory holds the state that the old build reported, or a state a few entries
+        // newer.
         let old = open(&unpacked.path().join("data"));
         assert!(old.view().applied_index() >= index);
         let mut reader = old.log().get_log_reader().await;

@@ -184,7 +184,7 @@ async fn rows_of_a_snapshot_are_loaded_before_consensus_hears_of_it() {
     let store = open(directory.path());
     populate(&store, 6).await;
     let data = receive(&store, &bytes).await.unwrap();
-    // Nothing is read or written there any more.
+    // Installing must not need the snapshot directory any more.
     fs::remove_dir_all(directory.path().join("snapshots")).unwrap();
     install(&store, data).await;
     assert_eq!(store.state_hash(), leader.state_hash());
@@ -197,7 +197,7 @@ async fn a_snapshot_that_is_not_installed_takes_its_rows_along() {
     let store = open(directory.path());
     populate(&store, 6).await;
     let hash = store.state_hash();
-    let rows = || store.inner.database.column(&state_column(Family::Records, 1)).is_ok();
+    let rows = || store.core.database.column(&state_column(Family::Records, 1)).is_ok();
     let data = receive(&store, &bytes).await.unwrap();
     assert!(rows());
     drop(data);
@@ -209,21 +209,21 @@ async fn a_snapshot_that_is_not_installed_takes_its_rows_along() {
 async fn a_crash_before_the_switch_leaves_the_old_state() {
     let (directory, store, bytes) = leader(12).await;
     let hash = store.state_hash();
-    // What each step before the switch leaves: loaded column families, half-made tables, a file.
+    // The steps before the switch leave loaded column families, half-made tables and a file.
     let _loaded = receive(&store, &bytes).await.unwrap();
-    assert!(store.inner.database.column(&state_column(Family::Records, 1)).is_ok());
+    assert!(store.core.database.column(&state_column(Family::Records, 1)).is_ok());
     let snapshots = directory.path().join("snapshots");
     fs::create_dir(snapshots.join("77.tmp")).unwrap();
     fs::write(snapshots.join("77.tmp").join("0.sst"), b"half").unwrap();
     fs::write(snapshots.join("00000000000000000099-1.snapshot"), &bytes).unwrap();
-    store.inner.database.db.flush_wal(true).unwrap();
+    store.core.database.db.flush_wal(true).unwrap();
     let crashed = tempfile::tempdir().unwrap();
     copy(directory.path(), crashed.path());
     let reopened = open(crashed.path());
     assert_eq!(reopened.state_hash(), hash);
     assert!(has_organization(&reopened, 12));
     assert!(files(crashed.path()).is_empty());
-    assert!(reopened.inner.database.column(&state_column(Family::Records, 1)).is_err());
+    assert!(reopened.core.database.column(&state_column(Family::Records, 1)).is_err());
     // And the install can be tried again.
     install(&reopened, receive(&reopened, &bytes).await.unwrap()).await;
     assert_eq!(reopened.state_hash(), hash);
@@ -240,8 +240,8 @@ async fn a_crash_after_the_switch_leaves_the_new_state() {
     // The old generation has not been dropped, nor the log purged.
     for family in Family::ALL {
         let column = state_column(family, 0);
-        let options = store.inner.columns.of(&column);
-        store.inner.database.db.create_cf(&column, &options).unwrap();
+        let options = store.core.columns.of(&column);
+        store.core.database.db.create_cf(&column, &options).unwrap();
     }
     fs::write(directory.path().join("snapshots/4.tmp"), b"old").unwrap();
     let crashed = tempfile::tempdir().unwrap();
@@ -249,7 +249,7 @@ async fn a_crash_after_the_switch_leaves_the_new_state() {
     let reopened = open(crashed.path());
     assert_eq!(reopened.state_hash(), leader.state_hash());
     assert!(files(crashed.path()).is_empty());
-    assert!(reopened.inner.database.column(&state_column(Family::Records, 0)).is_err());
+    assert!(reopened.core.database.column(&state_column(Family::Records, 0)).is_err());
 }
 
 #[tokio::test]

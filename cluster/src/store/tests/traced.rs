@@ -20,7 +20,8 @@ mod trace;
 /// Names the data directory to the child.
 const CHILD: &str = "PEAT_STORE_TEST_TRACED_DIRECTORY";
 const ENTRIES: usize = 40;
-/// Answers before the sync. It syncs a while later, so that the answer is seen by then.
+/// The planted fault that answers before the sync. The sync is delayed, so the trace shows the
+/// answer first.
 const FAULT_NAME: &str = "AcknowledgesFirst";
 /// Time between two entries of the faulty child: the late sync of one must not cover the next.
 const APART: Duration = Duration::from_millis(60);
@@ -55,7 +56,7 @@ async fn what_a_killed_node_had_not_synced_is_synced_before_the_next_start_tells
     let folder = tempfile::tempdir().unwrap();
     let store = open(&folder.path().join("running"));
     store.log().write_entries((0..ENTRIES).map(entry)).unwrap();
-    store.inner.database.hand_over().unwrap();
+    store.core.database.hand_over().unwrap();
     copy(&folder.path().join("running"), &folder.path().join("data"));
     let name = "what_a_killed_node_had_not_synced_is_synced_before_the_next_start_tells_of_it";
     if let Some(checked) = traced(name, folder.path(), None) {
@@ -110,7 +111,7 @@ fn traced(test: &str, folder: &Path, fault: Option<&str>) -> Option<Result<usize
     }
     let output = command.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    // The tracer ends a little after what it traced.
+    // The tracer ends a little after the traced process.
     let end = Instant::now() + Duration::from_secs(30);
     let text = loop {
         let text = String::from_utf8_lossy(&std::fs::read(&path).unwrap()).into_owned();

@@ -19,7 +19,7 @@ use crate::wire::stored::log_id;
 const STEP: u64 = 700;
 
 fn memtable(store: &Store) -> u64 {
-    let database = &store.inner.database;
+    let database = &store.core.database;
     let column = database.column(&state_column(Family::Records, 0)).unwrap();
     database.db.property_int_value_cf(&column, CUR_SIZE_ACTIVE_MEM_TABLE).unwrap().unwrap()
 }

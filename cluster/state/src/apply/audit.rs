@@ -1,32 +1,33 @@
 //! Writing the audit log: without the entry there is no effect.
 
 use super::chain::ChainEnd;
+use super::details::Draft;
 use super::overlay::Overlay;
 use super::work::{Entry, shown};
-use crate::audit::entry_hash;
+use crate::audit::{chain_name, chain_target, entry_hash};
 use crate::codec;
-use crate::command::{Actor, Command, SeekTarget};
+use crate::command::{Actor, Command, RuleChange, SeekTarget};
 use crate::ids::{AppId, Hash32, OrgId, TokenId};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
-use crate::record::{AuditAction, AuditEntry, AuditHead, SinkStart};
+use crate::record::{AuditAction, AuditDetail, AuditEntry, AuditHead, SinkStart};
 use crate::space::{ReadError, Space};
 
-/// The result in an entry of what was done.
-const DONE: &str = "done";
+/// The result of an audit entry whose action succeeded.
+pub(super) const DONE: &str = "done";
 
 /// What is to be written once.
 pub(super) struct NewEntry<'e> {
-    /// Who asked.
+    /// The caller that the entry is attributed to.
     pub(super) actor: &'e Actor,
-    /// What.
+    /// What was done or attempted.
     pub(super) action: AuditAction,
-    /// On what.
+    /// The resource that the action was aimed at.
     pub(super) target: &'e str,
     /// `done`, or the refusal's code.
     pub(super) result: &'e str,
-    /// How many refusals it counts; 1 for everything else.
+    /// How many refusals the entry counts; 1 for everything else.
     pub(super) count: u32,
 }
 
@@ -36,13 +37,15 @@ pub(super) struct Subject {
     org: Option<OrgId>,
     existed: bool,
     target: String,
+    details: Option<Draft>,
 }
 
 impl Subject {
-    /// Notes what a request is about; `None` for leader work, which writes its entries itself.
+    /// Notes what a request is about; `None` for commands that write their own entries.
     pub(super) fn of(
         overlay: &Overlay<'_>,
         command: &Command,
+        reason: Option<String>,
     ) -> Result<Option<Subject>, ReadError> {
         use AuditAction as Action;
         let organization = |action, org: &OrgId| {
@@ -61,14 +64,22 @@ impl Subject {
         let certificate = |action, org: &OrgId, app: &AppId, node: &str| {
             in_formation(action, "certificate", org, app, node)
         };
-        // The request names the token alone; who reads the log of a formation looks for its tokens too.
+        // The request names the token alone; a reader of a formation's log looks for its tokens
+        // too.
         let token = |action, org: &OrgId, id: &TokenId| {
             Ok::<_, ReadError>(match query::token(overlay, org, id)? {
                 Some(token) => in_formation(action, "token", org, &token.app_id, id.as_str()),
                 None => within(action, "token", org, id.as_str()),
             })
         };
+        let jobs = |owner: Option<&OrgId>| {
+            (Action::ChangeJob, owner.cloned(), format!("jobs/{}", chain_name(owner)))
+        };
         let (action, org, target) = match command {
+            Command::ChangeAccess(change) => match super::access::subject(overlay, change)? {
+                Some((action, target)) => (action, change.owner().cloned(), target),
+                None => return Ok(None),
+            },
             Command::CreateOrganization(c) => organization(Action::CreateOrganization, &c.org_id),
             Command::UpdateOrganization(c) => organization(Action::UpdateOrganization, &c.org_id),
             Command::DeleteOrganization(c) => organization(Action::DeleteOrganization, &c.org_id),
@@ -107,6 +118,14 @@ impl Subject {
             }
             Command::RevokeToken(c) => token(Action::RevokeToken, &c.org_id, &c.token_id)?,
             Command::DeleteToken(c) => token(Action::DeleteToken, &c.org_id, &c.token_id)?,
+            Command::ChangeRule(c) => {
+                let action = match c.change {
+                    RuleChange::Create(_) => Action::CreateRule,
+                    RuleChange::Replace(_) => Action::ReplaceRule,
+                    RuleChange::Delete => Action::DeleteRule,
+                };
+                within(action, "rule", &c.org_id, &c.rule_id)
+            }
             Command::RequestEnrollment(c) => {
                 let node = c.node_id.as_str();
                 certificate(Action::RequestEnrollment, &c.org_id, &c.app_id, node)
@@ -115,6 +134,15 @@ impl Subject {
                 let key = c.subject.to_string();
                 certificate(Action::DenyEnrollment, &c.org_id, &c.app_id, &key)
             }
+            Command::ReopenEnrollment(c) => {
+                let key = c.subject.to_string();
+                certificate(Action::ReopenEnrollment, &c.org_id, &c.app_id, &key)
+            }
+            Command::SetForwarding(c) => {
+                (Action::ChangeForwarding, c.org_id.clone(), chain_target(c.org_id.as_ref()))
+            }
+            Command::StartJob(c) => jobs(c.owner()),
+            Command::CancelJob(c) => jobs(c.org_id.as_ref()),
             Command::ReportKeys(c) => (Action::ReportKeys, None, format!("node/{}", c.node)),
             Command::BeginRewrap(c) => {
                 (Action::BeginRewrap, None, format!("key/{}", shown(&c.key)))
@@ -128,7 +156,7 @@ impl Subject {
             Command::DiscardLetters(c) => {
                 let (action, org, target) =
                     sink(Action::DiscardLetters, &c.org_id, c.sink_id.as_str());
-                // Nothing else is left of what was discarded, and why.
+                // The entry is the only remaining record of the discarded letters and the reason.
                 (action, org, format!("{target}: {}", c.reason.trim()))
             }
             Command::SeekSink(c) => {
@@ -153,13 +181,18 @@ impl Subject {
             | Command::RecordMembership(_)
             | Command::SettleLetters(_)
             | Command::ReportSink(_)
+            | Command::RecordAccesses(_)
+            | Command::SignAudit(_)
+            | Command::ReportForwarding(_)
+            | Command::ReportJob(_)
             | Command::RewrapSecrets(_) => return Ok(None),
         };
         let existed = match &org {
             Some(org) => query::has_organization(overlay, org)?,
             None => false,
         };
-        Ok(Some(Subject { action, org, existed, target }))
+        let details = Draft::of(overlay, command, reason)?;
+        Ok(Some(Subject { action, org, existed, target, details }))
     }
 }
 
@@ -172,12 +205,12 @@ pub(super) fn record_request(
     subject: Option<Subject>,
     outcome: &Outcome,
 ) -> Result<(), ReadError> {
-    let Some(Subject { action, org, existed, target }) = subject else {
+    let Some(Subject { action, org, existed, target, details }) = subject else {
         return Ok(());
     };
     let result = match outcome {
         Outcome::Refused(refusal) => refusal.code.as_str(),
-        // Each refusal that it carried has its entry.
+        // Each refusal in the command already has its own entry.
         _ if action == AuditAction::Refused => return Ok(()),
         _ => DONE,
     };
@@ -185,7 +218,13 @@ pub(super) fn record_request(
         Some(org) if existed || query::has_organization(overlay, org)? => Some(org),
         _ => None,
     };
-    append(overlay, entry, chain, NewEntry { actor, action, target: &target, result, count: 1 })
+    let new = NewEntry { actor, action, target: &target, result, count: 1 };
+    match details {
+        Some(draft) => draft.write(overlay, entry.index, outcome, |overlay, details| {
+            append_detailed(overlay, entry, chain, new, details)
+        }),
+        None => append(overlay, entry, chain, new),
+    }
 }
 
 /// Writes the entry of leader work that was done, into the cluster's chain.
@@ -206,6 +245,22 @@ pub(super) fn append(
     chain: Option<&OrgId>,
     new: NewEntry<'_>,
 ) -> Result<(), ReadError> {
+    append_detailed(overlay, entry, chain, new, Vec::new()).map(drop)
+}
+
+/// Writes an entry with details at the end of a chain, and returns the entry's number.
+pub(super) fn append_detailed(
+    overlay: &mut Overlay<'_>,
+    entry: &Entry,
+    chain: Option<&OrgId>,
+    new: NewEntry<'_>,
+    mut details: Vec<AuditDetail>,
+) -> Result<u64, ReadError> {
+    for text in
+        details.iter_mut().flat_map(|detail| detail.before.iter_mut().chain([&mut detail.value]))
+    {
+        text.truncate(shown(text).len());
+    }
     let end = ChainEnd::of(overlay, chain)?;
     let mut written = AuditEntry {
         number: end.head.number + 1,
@@ -218,19 +273,22 @@ pub(super) fn append(
         count: new.count,
         previous: end.head.hash,
         hash: Hash32::default(),
+        details: Some(details).filter(|details| !details.is_empty()),
     };
     written.hash = entry_hash(&written);
     let head = AuditHead { number: written.number, hash: written.hash };
     // Numbers only grow, so there is nothing under this one yet.
     overlay.put_fresh(Space::Audit, keys::audit(chain, written.number), codec::encode(&written));
-    end.move_to(overlay, &head)
+    end.move_to(overlay, &head)?;
+    Ok(head.number)
 }
 
-/// The log outlives everything, so nobody may fill it with one long text.
+/// Shortens the actor's texts, because audit entries are never deleted.
 fn bounded(actor: &Actor) -> Actor {
     Actor {
         principal: shown(&actor.principal).to_owned(),
         source: shown(&actor.source).to_owned(),
         request_id: shown(&actor.request_id).to_owned(),
+        method: actor.method.as_deref().map(|method| shown(method).to_owned()),
     }
 }

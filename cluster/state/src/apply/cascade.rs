@@ -1,5 +1,5 @@
-//! Deleting with all that belongs to it. The ranges may be large; a deletion is one command, and has all their keys in
-//! memory.
+//! Deletes a record with all rows that depend on the record. The ranges may be large; a deletion is
+//! one command, and has all their keys in memory.
 
 use super::overlay::Overlay;
 use crate::keys::KeyRange;
@@ -32,12 +32,22 @@ const OF_FORMATION: &[Space] = &[
 const OF_ORGANIZATION: &[Space] = &[
     Space::EnrollmentToken,
     Space::EnrollmentWindow,
+    Space::AuditMark,
+    Space::Forwarding,
+    Space::ForwardingCredentials,
+    Space::Job,
+    Space::AdmissionRule,
+    Space::RulesRevision,
     Space::Sink,
     Space::SinkCredentials,
     Space::Cursor,
     Space::SinkHistory,
     Space::Letter,
     Space::LetterEvent,
+    Space::Provider,
+    Space::ProviderSecret,
+    Space::Session,
+    Space::TwoPersonRule,
     Space::Journal,
 ];
 
@@ -49,8 +59,8 @@ pub(super) fn delete_formation_rows(
     delete(rows, OF_FORMATION, range)
 }
 
-/// Deletes an organisation's rows in `range`; its own, its counters, its audit chain and the mesh ids
-/// and slots of its formations excepted.
+/// Deletes an organisation's rows in `range`, except the organisation's record, counters and audit
+/// chain, and the mesh ids and slots of its formations.
 pub(super) fn delete_organization_rows(
     rows: &mut Overlay<'_>,
     range: &KeyRange,

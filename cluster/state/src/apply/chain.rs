@@ -1,12 +1,12 @@
-//! Where the end of an audit chain stands.
+//! Stores the end of each audit chain, and the marks that point into a chain.
 //!
 //! ```text
 //!  row of an organisation   organisation ‖ end of its chain       while it exists
 //!  row of its own           end of the chain                      the cluster's, and those of organisations that are gone
 //! ```
 //!
-//! A request in an organisation reads that row anyway, so its audit entry needs no other one. In a large state both
-//! would lie in table files, and finding them was a third of a write's work.
+//! A request reads its organisation's row anyway, so the audit entry costs no further read. In a
+//! large state, finding two rows in table files was a third of a write's work.
 
 use minicbor::Decoder;
 
@@ -14,12 +14,12 @@ use super::overlay::Overlay;
 use crate::codec;
 use crate::ids::OrgId;
 use crate::keys;
-use crate::record::AuditHead;
+use crate::record::{AuditHead, AuditMark};
 use crate::space::{ReadError, Reader, Space};
 
 /// The end of a chain, about to move.
 pub(super) struct ChainEnd {
-    /// Where it is now.
+    /// The chain's end before the new entry.
     pub(super) head: AuditHead,
     key: Vec<u8>,
     place: Place,
@@ -31,7 +31,8 @@ enum Place {
     /// Behind its organisation, whose bytes these are.
     Organization {
         bytes: Vec<u8>,
-        /// It has a row of its own until now: the organisation is created again.
+        /// The chain's end had a row of its own so far, because the organisation was deleted and is
+        /// now created again.
         leaves_own: bool,
     },
 }
@@ -39,7 +40,7 @@ enum Place {
 impl ChainEnd {
     /// Reads the end of a chain; `None` names the cluster's chain.
     pub(super) fn of(overlay: &Overlay<'_>, chain: Option<&OrgId>) -> Result<Self, ReadError> {
-        // An organisation's chain is called as it is.
+        // A chain's head has the same key as its organisation.
         let key = keys::audit_head(chain);
         let row = match chain {
             Some(_) => overlay.get(Space::Organization, &key)?.map(cut_head).transpose()?,
@@ -60,7 +61,7 @@ impl ChainEnd {
         Ok(Self { head: head.unwrap_or_default(), key, place })
     }
 
-    /// Writes where it is from now on.
+    /// Stores the chain's new end.
     pub(super) fn move_to(
         self,
         overlay: &mut Overlay<'_>,
@@ -89,4 +90,14 @@ fn cut_head(mut row: Vec<u8>) -> Result<(Vec<u8>, Option<AuditHead>), ReadError>
     let head = head.transpose().map_err(damaged)?;
     row.truncate(length);
     Ok((row, head))
+}
+
+/// Points a mark at an entry.
+pub(super) fn set_mark(
+    overlay: &mut Overlay<'_>,
+    owner: Option<&OrgId>,
+    mark: AuditMark<'_>,
+    number: u64,
+) -> Result<(), ReadError> {
+    overlay.put_record(Space::AuditMark, keys::audit_mark(owner, mark), &number)
 }

@@ -1,4 +1,4 @@
-//! Compacting a document: the leader saved it, here it replaces what it covers.
+//! Compaction: the leader's saved form of a document replaces the changes that the form covers.
 
 use super::documents::{OpenDocument, check_saved_form};
 use super::staging;

@@ -10,7 +10,7 @@ use crate::query;
 use crate::record::{CURSOR_RANGES_MAX, Cursor, OrganizationCounters, SinkStart};
 use crate::space::Space;
 
-/// Moves cursors; an advance that isn't one is dropped, the others count.
+/// Moves cursors. An invalid advance is dropped without affecting the rest.
 pub(super) fn commit(work: &mut Work<'_>, command: CommitCursors) -> Decided {
     for advance in command.advances {
         let CursorAdvance { org_id, sink_id, acknowledged, ahead, round } = advance;
@@ -95,13 +95,13 @@ pub(super) fn catch_up_with_trimming(
     write(work, (org, sink), cursor)
 }
 
-/// Counts an event as acknowledged. Where that takes a further range and the cursor has no room for one, it stays as it
-/// is: the event is a dead letter already, which says the same.
+/// Counts an event as acknowledged. A cursor without room for a further range stays unchanged; the
+/// event's dead letter records the same fact.
 pub(super) fn acknowledge(cursor: &mut Cursor, sequence: u64) {
     if sequence <= cursor.acknowledged {
         return;
     }
-    // The ranges that contain the event or touch it become one with it.
+    // Merges the event with the ranges that contain or adjoin it.
     let begin = cursor.ahead.partition_point(|&(_, last)| last.saturating_add(1) < sequence);
     let touching = cursor.ahead.iter().skip(begin);
     let count = touching.take_while(|&&(first, _)| first <= sequence.saturating_add(1)).count();

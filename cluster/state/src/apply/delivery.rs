@@ -2,13 +2,11 @@
 
 use super::audit::{self, NewEntry};
 use super::work::{Decided, Work, check_revision};
-use super::{cursors, sink, version};
-use crate::command::{Actor, DELIVERY_FROM, ReportSink, SinkNews};
-use crate::keys;
+use super::{cursors, sink, sink_history};
+use crate::command::{Actor, ReportSink, SinkNews};
 use crate::outcome::Outcome;
 use crate::query;
-use crate::record::{ATTEMPTS_KEPT, Attempt, AuditAction, Sink, Trouble};
-use crate::space::Space;
+use crate::record::AuditAction;
 
 /// Notes news of a sink, unless the sink was changed since: the news may be about another destination then.
 pub(super) fn report(work: &mut Work<'_>, actor: &Actor, command: ReportSink) -> Decided {
@@ -16,7 +14,9 @@ pub(super) fn report(work: &mut Work<'_>, actor: &Actor, command: ReportSink) ->
     let sink = sink::existing(work, &org_id, &sink_id)?;
     check_revision(Some(revision), sink.revision)?;
     match news {
-        SinkNews::Tried { attempts, trouble } => note(work, &sink, attempts, trouble)?,
+        SinkNews::Tried { attempts, trouble } => {
+            sink_history::note(work, &sink, attempts, trouble)?
+        }
         SinkNews::CatchesUp(through) => {
             let last = query::counters(&work.rows, &org_id)?.journal_last;
             let mut cursor = query::cursor(&work.rows, &org_id, &sink_id)?.unwrap_or_default();
@@ -32,34 +32,4 @@ pub(super) fn report(work: &mut Work<'_>, actor: &Actor, command: ReportSink) ->
         }
     }
     Ok(Outcome::Done)
-}
-
-/// Forgets that a sink's destination failed: an operator has done something about the failure.
-pub(super) fn begin_anew(work: &mut Work<'_>, sink: &Sink) -> Decided<()> {
-    if version::current(&work.rows)? < DELIVERY_FROM {
-        return Ok(());
-    }
-    note(work, sink, Vec::new(), None)
-}
-
-fn note(
-    work: &mut Work<'_>,
-    sink: &Sink,
-    attempts: Vec<Attempt>,
-    trouble: Option<Trouble>,
-) -> Decided<()> {
-    let Sink { org_id, sink_id, .. } = sink;
-    let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();
-    let mut history = query::sink_history(&work.rows, org_id, sink_id)?;
-    if trouble.is_none() && (cursor.trouble.is_some() || !sink.enabled) {
-        history.recovered_at = Some(work.entry.now);
-    }
-    history.attempts.extend(attempts);
-    history.attempts.drain(..history.attempts.len().saturating_sub(ATTEMPTS_KEPT));
-    work.rows.put_record(Space::SinkHistory, keys::sink(org_id, sink_id), &history)?;
-    if cursor.trouble != trouble {
-        cursor.trouble = trouble;
-        cursors::write(work, (org_id, sink_id), cursor)?;
-    }
-    Ok(())
 }

@@ -7,12 +7,12 @@ use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 use crate::keys;
 use crate::outcome::{RefusalKind, code};
 use crate::query;
-use crate::record::{ChangeRow, Document, StoredChange};
+use crate::record::{Arrival, ChangeRow, Document, StoredChange};
 use crate::space::{Reader, Space};
 
 /// Bytes of one part of a base; the last may have fewer.
 const BASE_PART_BYTES: usize = 1 << 20;
-/// A row of changes that has as many bytes gets no further ones: compacting may have to write it again.
+/// A row of changes is closed at this size, because a compaction may have to rewrite the row.
 const CHANGE_ROW_BYTES: usize = 64 << 10;
 
 /// The cluster's version from which on a snapshot brings a deleted document back.
@@ -32,14 +32,16 @@ pub(super) struct OpenDocument<'d> {
     org: &'d OrgId,
     app: &'d AppId,
     key: &'d DocumentKey,
-    /// The key of its head record, with which those of its other rows begin.
+    /// The key of the document's head record, and the prefix of the keys of its other rows.
     row: Vec<u8>,
-    /// Its head record as it is now.
+    /// The head record, with the events added so far.
     pub(super) record: Document,
-    /// Whether it existed before.
+    /// Whether the document had a head record when it was opened.
     pub(super) existed: bool,
     /// The newest changes, which have no row yet.
     newest: NewestChanges,
+    /// The encoded [`Arrival`] of the changes that are added; empty where the command names no sender.
+    arrival: Vec<u8>,
 }
 
 /// Changes that follow one another and will share a row.
@@ -63,10 +65,20 @@ impl<'d> OpenDocument<'d> {
         let stored: Option<Document> = work.rows.record(Space::Document, &row)?;
         let existed = stored.is_some();
         let (record, newest) = (stored.unwrap_or_default(), NewestChanges::default());
-        Ok(Self { org, app, key, row, record, existed, newest })
+        Ok(Self { org, app, key, row, record, existed, newest, arrival: Vec::new() })
     }
 
-    /// Writes what has no row yet, and the head record.
+    /// Sets the arrival of the changes that are added from here on.
+    pub(super) fn note_arrival(&mut self, arrival: Arrival) {
+        self.arrival = codec::encode(&arrival);
+    }
+
+    /// Returns the value in the change index for a change of the newest event.
+    fn index_value(&self) -> Vec<u8> {
+        [&self.record.document_sequence.to_be_bytes()[..], &self.arrival].concat()
+    }
+
+    /// Writes the pending changes and the head record.
     pub(super) fn close(mut self, work: &mut Work<'_>) -> Decided<()> {
         self.write_changes(work);
         Ok(work.rows.put_record(Space::Document, self.row, &self.record)?)
@@ -87,9 +99,9 @@ impl<'d> OpenDocument<'d> {
             self.check_ancestor(work, &hash, dep)?;
         }
         let sequence = self.next_event(work);
-        // It was looked up above.
+        // The lookup above showed that the index has no such row.
         let index = keys::change_index(&self.row, &hash);
-        work.rows.put_fresh(Space::ChangeIndex, index, sequence.to_be_bytes().to_vec());
+        work.rows.put_fresh(Space::ChangeIndex, index, self.index_value());
         self.store_change(work, sequence, StoredChange { hash, bytes });
         self.record.heads.retain(|head| !deps.contains(head));
         if let Err(place) = self.record.heads.binary_search(&hash) {
@@ -98,8 +110,9 @@ impl<'d> OpenDocument<'d> {
         Ok(Some(sequence))
     }
 
-    /// Adds several changes as the next event. `None`: it is known. Refuses what misses ancestors, or something that
-    /// the document has.
+    /// Adds several changes as the next event; `None` if the event is known or the document
+    /// deleted. Refuses changes with missing ancestors, and heads that leave out a part of the
+    /// document.
     pub(super) fn extend(
         &mut self,
         work: &mut Work<'_>,
@@ -117,7 +130,8 @@ impl<'d> OpenDocument<'d> {
         for dep in &deps {
             self.check_ancestor(work, &change.hash, dep)?;
         }
-        // Every head stays one, or something new builds on it: else the heads that came aren't the document's.
+        // Each current head must remain a head or be built upon. Otherwise the new heads don't
+        // describe this document.
         let contained = |head| [&heads, &deps, &hashes].iter().any(|hashes| hashes.contains(head));
         if let Some(missed) = self.record.heads.iter().find(|head| !contained(head)) {
             let detail = format!(
@@ -261,14 +275,14 @@ impl<'d> OpenDocument<'d> {
 
     /// Whether a change with these ancestors can't be known, without looking for it.
     ///
-    /// While a document has only grown change by change, everything known is a head or an ancestor of one. So
-    /// nothing known builds on a head, and what does is new. Nearly every change does.
+    /// In a document that has only grown change by change, every known change is a head or a head's
+    /// ancestor. So a change that builds on a head must be new, which is the usual case.
     fn surely_new(&self, deps: &[Hash32]) -> bool {
         let only_grown = self.record.base_sequence == 0;
         only_grown && deps.iter().any(|dep| self.record.heads.binary_search(dep).is_ok())
     }
 
-    /// Refuses a change that builds on one that isn't there.
+    /// Refuses a change whose dependency is missing.
     fn check_ancestor(&self, work: &Work<'_>, hash: &Hash32, dep: &Hash32) -> Decided<()> {
         if self.has_change(work, dep)? {
             return Ok(());
@@ -281,7 +295,7 @@ impl<'d> OpenDocument<'d> {
     }
 
     fn has_change(&self, work: &Work<'_>, hash: &Hash32) -> Decided<bool> {
-        // Every head is in the index, and what a change builds on is nearly always one.
+        // Every head is in the index, and a dependency is nearly always a head.
         if self.record.heads.binary_search(hash).is_ok() {
             return Ok(true);
         }
@@ -291,8 +305,7 @@ impl<'d> OpenDocument<'d> {
 
     fn index_change(&self, work: &mut Work<'_>, hash: &Hash32) -> Decided<()> {
         let key = keys::change_index(&self.row, hash);
-        let sequence = self.record.document_sequence.to_be_bytes().to_vec();
-        work.rows.put_new(Space::ChangeIndex, key, sequence)?;
+        work.rows.put_new(Space::ChangeIndex, key, self.index_value())?;
         Ok(())
     }
 
@@ -335,8 +348,9 @@ pub(super) fn check_saved_form(saved: &[u8]) -> Decided<()> {
     Ok(())
 }
 
-/// Gives the documents from before cluster version 6 a [`Document::sequence`]. Their true ones may be trimmed, so they are
-/// counted from 1. Each document has had an event, so these numbers end before the next event's.
+/// Gives the documents from before cluster version 6 a [`Document::sequence`]. The true sequences
+/// may have been trimmed, so the documents are numbered from 1. Each document has had an event, so
+/// these numbers end before the next event's.
 pub(super) fn number_all(work: &mut Work<'_>) -> Decided<()> {
     for organization in query::organizations(&work.rows, None, usize::MAX)? {
         let org = &organization.org_id;

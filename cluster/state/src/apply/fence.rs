@@ -7,7 +7,7 @@ use crate::outcome::{Refusal, RefusalKind, code};
 use crate::query;
 use crate::space::ReadError;
 
-/// Returns why leader work is refused, `None` where its proposer is the leader that it believed to be.
+/// Returns a refusal of leader work, unless the proposer's term and epoch are current.
 ///
 /// The term catches work that was proposed in an earlier term and reached a later leader's log; the
 /// epoch catches work that an older leadership began.
@@ -22,7 +22,7 @@ pub(super) fn check(
         let detail = format!("proposed in term {}, logged in term {}", fence.term, entry.term);
         return refused(code::STALE_TERM, detail);
     }
-    // They come before there is an epoch of theirs.
+    // These two commands come before their leader has an epoch.
     if matches!(command, Command::ClaimEpoch(_) | Command::InitializeCluster(_)) {
         return Ok(None);
     }

@@ -1,4 +1,4 @@
-//! Formations.
+//! Applies the commands that create, change and delete formations.
 
 use super::cascade;
 use super::overlay::Overlay;
@@ -47,7 +47,7 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateFormation) -> Decided {
         return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
     }
     if query::mesh_id_owner(&work.rows, &mesh_id)?.is_some() {
-        // Whose it is isn't said: it may be another organisation's.
+        // The refusal doesn't name the owner, which may be another organisation.
         let detail = format!("the mesh id {mesh_id} is taken; make a new genesis");
         return refuse(RefusalKind::Conflict, code::MESH_ID_TAKEN, detail);
     }
@@ -76,6 +76,7 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateFormation) -> Decided {
         documents: 0,
         enrollment,
         mesh_slot,
+        changed: work.last_change()?,
     };
     write(work, formation)
 }
@@ -98,6 +99,7 @@ pub(super) fn update(work: &mut Work<'_>, command: UpdateFormation) -> Decided {
         formation.enrollment = command.enrollment;
     }
     formation.revision = work.entry.index;
+    formation.changed = work.last_change()?;
     write(work, formation)
 }
 
@@ -113,6 +115,8 @@ pub(super) fn delete(work: &mut Work<'_>, command: &DeleteFormation) -> Decided 
     for token in query::tokens(&work.rows, org_id, app_id, None, usize::MAX)? {
         work.rows.delete(Space::EnrollmentToken, keys::token(org_id, &token.token_id))?;
     }
+    super::access::end_rules(work, org_id, app_id)?;
+    super::access::end_grants(work, org_id, Some(app_id))?;
     cascade::delete_formation_rows(&mut work.rows, &keys::formation_range(org_id, app_id))?;
     let mut counters = query::counters(&work.rows, org_id)?;
     counters.formations = counters.formations.saturating_sub(1);
@@ -122,8 +126,8 @@ pub(super) fn delete(work: &mut Work<'_>, command: &DeleteFormation) -> Decided 
     Ok(Outcome::Done)
 }
 
-/// Has the formations that exist go on to take changes from whoever has their secret. For a cluster that has known
-/// nothing else: its nodes without certificates would be cut off.
+/// Lets existing formations keep taking changes from any node with their secret. Otherwise the
+/// upgrade would cut off their nodes without certificates.
 pub(super) fn keep_access_by_secret(rows: &mut Overlay<'_>) -> Result<(), ReadError> {
     let mut formations = Vec::new();
     let range = keys::whole_space();

@@ -15,16 +15,16 @@ const FORGOTTEN_PER_ENTRY_MAX: usize = 16;
 
 /// What is known of a request before it is decided.
 pub(super) enum Known {
-    /// Nothing: decide it.
+    /// No answer is kept, so the request is decided now.
     New,
-    /// It was decided before.
+    /// The request was decided before, and gets the same answer again.
     Answered {
-        /// How.
+        /// The outcome of the first attempt.
         outcome: Outcome,
-        /// Log index of the entry that did it.
+        /// The log index at which the request was first decided.
         index: u64,
     },
-    /// Its key can't be used for it.
+    /// The idempotency key can't be used for this request.
     Refused(Refusal),
 }
 
@@ -131,8 +131,8 @@ fn key_is_valid(key: &str) -> bool {
     (1..=IDEMPOTENCY_KEY_BYTES_MAX).contains(&key.len())
 }
 
-/// A retry of what couldn't be decided now may be decided later, and a key that belongs to another
-/// request keeps that one's answer.
+/// Whether an answer is kept for retries. A temporary refusal isn't, because a retry may succeed.
+/// Neither is the refusal of a reused key, which must keep the first request's answer.
 fn is_kept(outcome: &Outcome) -> bool {
     match outcome {
         Outcome::Refused(refusal) => {

@@ -20,8 +20,8 @@ use crate::keys;
 use crate::outcome::{Outcome, RefusalKind, code};
 use crate::query;
 use crate::record::{
-    EventRun, Formation, FormationStatus, JournalRow, Organization, RunEvent, StoredChange,
-    event_id,
+    Arrival, EventRun, Formation, FormationStatus, JournalRow, Organization, RunEvent,
+    StoredChange, event_id,
 };
 use crate::space::Space;
 
@@ -32,7 +32,8 @@ struct Batch {
     formations: BTreeMap<AppId, NamedFormation>,
     runs: Vec<EventRun>,
     known: u32,
-    /// Sequence of the newest event so far; `None` before the cluster version in which documents note theirs.
+    /// Sequence of the newest event so far; `None` before the cluster version in which documents
+    /// record a sequence.
     newest: Option<u64>,
 }
 
@@ -72,7 +73,7 @@ fn append_document(
     org: &OrgId,
     events: DocumentBatch,
 ) -> Decided<()> {
-    let DocumentBatch { app_id, document, events } = events;
+    let DocumentBatch { app_id, document, events, sender } = events;
     staging::check_document_key(&document)?;
     if !batch.formations.contains_key(&app_id) {
         let formation = active_formation(work, org, &app_id)?;
@@ -80,6 +81,9 @@ fn append_document(
     }
     let mut runs: Vec<EventRun> = Vec::new();
     let mut open = OpenDocument::open(work, org, &app_id, &document)?;
+    if let Some(sender) = sender {
+        open.note_arrival(Arrival { at: work.entry.now, sender });
+    }
     for event in events {
         let event = match event {
             SequencedEvent::Inline(event) => event,
@@ -140,7 +144,8 @@ fn append_document(
     open.close(work)
 }
 
-/// Reads an event that came in parts. The command doesn't show what is in it, so its version is checked here.
+/// Reads an event that came in parts. The command doesn't show the event's content, so the event's
+/// version is checked here.
 fn staged_event(work: &Work<'_>, bytes: &[u8]) -> Decided<Result<NewEvent, String>> {
     let event = match codec::decode::<NewEvent>(bytes) {
         Ok(event) => event,

@@ -10,18 +10,19 @@
 //! trimmed behind the cursor as always.
 
 use super::work::{Decided, Work, refuse};
-use super::{cursors, sink, staging};
+use super::{cursors, jobs, sink, staging, version};
 use crate::codec;
 use crate::command::{
-    DiscardLetters, LetterReport, RedriveLetters, Refused, SettleLetters, StagedLetter,
+    Actor, DiscardLetters, IDENTITY_FROM, LetterReport, RedriveLetters, Refused, SettleLetters,
+    StagedLetter,
 };
 use crate::ids::{OrgId, SinkId};
 use crate::keys;
 use crate::outcome::{Outcome, RefusalKind, code};
 use crate::query;
 use crate::record::{
-    ANSWER_BYTES_MAX, DeadLetter, HaltCause, JournalRow, LetterChoice, LetterCount, LetterState,
-    REASON_BYTES_MAX,
+    ANSWER_BYTES_MAX, AnswerHeader, DeadLetter, HaltCause, JobTask, JournalRow, LetterChoice,
+    LetterCount, LetterState, REASON_BYTES_MAX,
 };
 use crate::space::{ReadError, Space};
 
@@ -56,6 +57,7 @@ pub(super) fn settle(work: &mut Work<'_>, command: SettleLetters) -> Decided {
         letter.state = LetterState::Refused;
         letter.attempts = letter.attempts.saturating_add(event.attempts);
         letter.answer = answer(&event.answer);
+        letter.answer_headers = event.answer_headers.map(AnswerHeader::bounded);
         letter.refused_at = Some(work.entry.now);
         write(work, (&org_id, &sink_id), &letter)?;
     }
@@ -66,16 +68,26 @@ pub(super) fn settle(work: &mut Work<'_>, command: SettleLetters) -> Decided {
 }
 
 /// Marks refused dead letters as due.
-pub(super) fn redrive(work: &mut Work<'_>, command: &RedriveLetters) -> Decided {
+pub(super) fn redrive(work: &mut Work<'_>, actor: &Actor, command: &RedriveLetters) -> Decided {
     let RedriveLetters { org_id, sink_id, choice } = command;
     let of = (org_id, sink_id);
-    let mut count = 0;
+    jobs::finish_redrives(work, org_id)?;
+    let mut sequences = Vec::new();
     for mut letter in chosen(work, of, choice)? {
         if letter.state == LetterState::Refused {
             letter.state = LetterState::Due;
             write(work, of, &letter)?;
-            count += 1;
+            sequences.push(letter.sequence);
         }
+    }
+    let count = sequences.len() as u64;
+    if count > 0 && version::current(&work.rows)? >= IDENTITY_FROM {
+        jobs::add(
+            work,
+            actor,
+            Some(org_id),
+            JobTask::Redrive { sink_id: sink_id.clone(), sequences },
+        )?;
     }
     decided(work, of, count)
 }
@@ -88,6 +100,7 @@ pub(super) fn discard(work: &mut Work<'_>, command: &DiscardLetters) -> Decided 
         return refuse(RefusalKind::Invalid, code::INVALID_REASON, detail);
     }
     let of = (org_id, sink_id);
+    jobs::finish_redrives(work, org_id)?;
     let letters = chosen(work, of, choice)?;
     let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();
     let mut count = cursor.letters.unwrap_or_default();
@@ -174,6 +187,7 @@ fn set_aside_one(
         state: if was_tried { LetterState::Refused } else { LetterState::Due },
         attempts: event.attempts,
         answer: answer(&event.answer),
+        answer_headers: event.answer_headers.map(AnswerHeader::bounded),
         set_aside_at: work.entry.now,
         refused_at: was_tried.then_some(work.entry.now),
         bytes,

@@ -86,7 +86,7 @@ fn retire(work: &mut Work<'_>, member: &MemberRecord) -> Decided<()> {
         removed_at: work.entry.now,
         index: work.entry.index,
     };
-    // Which keys it could use is nobody's concern any more.
+    // The report of a removed node's sealing keys is of no further use.
     work.rows.delete(Space::NodeKeys, keys::node_keys(member.node))?;
     Ok(work.rows.put_record(Space::RemovedNode, keys::removed_node(member.node), &removed)?)
 }

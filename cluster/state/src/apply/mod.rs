@@ -8,6 +8,7 @@
 //! A command is decided on an overlay of its own, which is dropped if the command is refused: each
 //! family's file may refuse at any point, and nothing half-done can stay.
 
+mod access;
 mod audit;
 mod cascade;
 mod chain;
@@ -15,23 +16,28 @@ mod clock;
 mod compaction;
 mod cursors;
 mod delivery;
+mod details;
 mod documents;
 mod enrollment;
 mod epoch;
+mod evidence;
 mod fence;
 mod formation;
 mod idempotency;
+mod jobs;
 mod journal;
 mod letters;
 mod membership;
 mod organization;
 mod overlay;
 mod peers;
+mod raise;
 mod refusals;
 pub mod restore;
 mod sealing;
 mod settings;
 mod sink;
+mod sink_history;
 mod slots;
 mod staging;
 mod trim;
@@ -52,18 +58,18 @@ use crate::space::ReadError;
 /// Where an entry stands and when the leader stamped it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryPosition {
-    /// Its log index.
+    /// The entry's log index, which becomes the revision of the records that it writes.
     pub index: u64,
-    /// Its term.
+    /// The term of the leader that appended the entry, by which leader work is fenced.
     pub term: u64,
-    /// Unix time in ms by the leader's clock when it was proposed.
+    /// Unix time in ms by the leader's clock when the entry was proposed.
     pub time_ms: u64,
 }
 
 /// What applying an entry gave.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
-    /// The answer.
+    /// The answer for the command's proposer.
     pub outcome: Outcome,
     /// The index of the entry that did it: an earlier one where this is the answer to a retry.
     pub index: u64,
@@ -78,22 +84,22 @@ pub struct Effects {
     pub configuration: bool,
     /// Formations: what the observer keeps links to. Documents that a formation gains don't count.
     pub formations: bool,
-    /// Sinks: what is delivered to.
+    /// Whether a sink was created, changed or deleted.
     pub sinks: bool,
-    /// The cluster's settings.
+    /// The cluster's settings changed.
     pub settings: bool,
     /// New journal rows, or an organisation is gone with all of its own.
     pub journal: bool,
-    /// Cursors.
+    /// A sink's cursor changed.
     pub cursors: bool,
     /// Keys that are revoked.
     pub revocations: bool,
-    /// Dead letters that somebody redrove or discarded.
+    /// Dead letters were redriven or discarded.
     pub letters: bool,
 }
 
 impl Effects {
-    /// Joins two.
+    /// Returns the effects that either value has.
     #[must_use]
     pub fn or(self, other: Effects) -> Effects {
         Effects {
@@ -122,9 +128,9 @@ pub enum ApplyError {
         FIRST_VERSION
     )]
     TooOld {
-        /// Its log index.
+        /// The log index of the entry at which the node stops.
         index: u64,
-        /// The version.
+        /// The cluster version that the entry names.
         version: u16,
     },
     /// The entry is not something this build understands.
@@ -132,14 +138,14 @@ pub enum ApplyError {
         "could not understand log entry {index}: {reason}; a newer version of peat-gateway wrote it"
     )]
     Unknown {
-        /// Its log index.
+        /// The log index of the entry at which the node stops.
         index: u64,
         /// What the decoder said.
         reason: String,
     },
 }
 
-/// Applies one entry: decides it, and writes what it changes into the overlay.
+/// Decides one entry, and writes the changed rows into the overlay.
 ///
 /// # Errors
 /// See [`ApplyError`]: the node must stop. A refused command is no error.
@@ -165,10 +171,10 @@ pub fn apply(
     }
     let now = clock::advance(overlay, position.time_ms)?;
     let entry = Entry { index: position.index, term: position.term, now };
-    let Envelope { actor, idempotency, command, .. } = envelope;
+    let Envelope { actor, idempotency, command, reason, .. } = envelope;
     match command.fence() {
         Some(fence) => leader_work(overlay, entry, &actor, fence, command),
-        None => request(overlay, entry, &actor, idempotency.as_ref(), command),
+        None => request(overlay, entry, &actor, idempotency.as_ref(), command, reason),
     }
 }
 
@@ -188,8 +194,10 @@ fn leader_work(
         Some(refusal) => (refusal.into(), Effects::default()),
         None => {
             let parts = staging::named_by(&command);
-            let decided = attempt(overlay, entry, |work| decide(work, actor, command))?;
-            // What is unavailable now is proposed again as it is, and needs its parts then.
+            let decided =
+                attempt(overlay, entry, &actor.principal, |work| decide(work, actor, command))?;
+            // A command refused as unavailable is proposed again unchanged, and still needs its
+            // staged parts.
             if let Outcome::Refused(refusal) = &decided.0
                 && refusal.kind != RefusalKind::Unavailable
             {
@@ -208,12 +216,13 @@ fn request(
     actor: &Actor,
     idempotency: Option<&Idempotency>,
     command: Command,
+    reason: Option<String>,
 ) -> Result<Applied, ApplyError> {
     let known = idempotency::look_up(overlay, &entry, actor, idempotency)?;
     if let idempotency::Known::Answered { outcome, index } = known {
         return Ok(Applied { outcome, index, effects: Effects::default() });
     }
-    let subject = audit::Subject::of(overlay, &command)?;
+    let subject = audit::Subject::of(overlay, &command, reason)?;
     let refused = match known {
         idempotency::Known::Refused(refusal) => Some(refusal),
         _ if !query::is_initialized(overlay)? => Some(settings::not_initialized()),
@@ -221,7 +230,7 @@ fn request(
     };
     let (outcome, effects) = match refused {
         Some(refusal) => (refusal.into(), Effects::default()),
-        None => attempt(overlay, entry, |work| decide(work, actor, command))?,
+        None => attempt(overlay, entry, &actor.principal, |work| decide(work, actor, command))?,
     };
     audit::record_request(overlay, &entry, actor, subject, &outcome)?;
     idempotency::keep(overlay, &entry, actor, idempotency, &outcome)?;
@@ -229,7 +238,9 @@ fn request(
 }
 
 fn decide(work: &mut Work<'_>, actor: &Actor, command: Command) -> Decided {
+    access::spend_approval(work, actor, &command)?;
     match command {
+        Command::ChangeAccess(change) => access::decide(work, actor, *change),
         Command::CreateOrganization(command) => organization::create(work, command),
         Command::UpdateOrganization(command) => organization::update(work, command),
         Command::DeleteOrganization(command) => organization::delete(work, &command),
@@ -246,13 +257,15 @@ fn decide(work: &mut Work<'_>, actor: &Actor, command: Command) -> Decided {
         Command::RevokeCertificate(command) => enrollment::revoke(work, &actor.principal, &command),
         Command::CreateToken(command) => enrollment::create_token(work, &actor.principal, command),
         Command::RevokeToken(command) => enrollment::revoke_token(work, &command),
+        Command::ChangeRule(command) => access::change_rule(work, actor, command),
         Command::DeleteToken(command) => enrollment::delete_token(work, &command),
         Command::RequestEnrollment(command) => enrollment::request(work, &actor.source, command),
         Command::DenyEnrollment(command) => enrollment::deny(work, command),
+        Command::ReopenEnrollment(command) => enrollment::reopen(work, &command),
         Command::ReportKeys(command) => sealing::report(work, command),
         Command::BeginRewrap(command) => sealing::begin(work, command),
         Command::ExportCredentials(command) => sealing::export(work, &command),
-        Command::RedriveLetters(command) => letters::redrive(work, &command),
+        Command::RedriveLetters(command) => letters::redrive(work, actor, &command),
         Command::DiscardLetters(command) => letters::discard(work, &command),
         Command::SeekSink(command) => sink::seek(work, &command),
         Command::InitializeCluster(command) => settings::initialize(work, actor, &command),
@@ -263,10 +276,17 @@ fn decide(work: &mut Work<'_>, actor: &Actor, command: Command) -> Decided {
         Command::CommitCursors(command) => cursors::commit(work, command),
         Command::TrimJournal(command) => trim::trim(work, &command),
         Command::RememberPeers(command) => peers::remember(work, command),
-        Command::RaiseVersion(command) => version::raise(work, actor, &command),
+        Command::RaiseVersion(command) => raise::raise(work, actor, &command),
         Command::RecordMembership(command) => membership::record(work, actor, command),
         Command::SettleLetters(command) => letters::settle(work, command),
         Command::ReportSink(command) => delivery::report(work, actor, command),
         Command::RewrapSecrets(command) => sealing::rewrap(work, actor, command),
+        Command::RecordAccesses(command) => evidence::record_accesses(work, command),
+        Command::SignAudit(command) => evidence::sign(work, actor, &command),
+        Command::SetForwarding(command) => evidence::set_forwarding(work, command),
+        Command::StartJob(command) => jobs::start(work, actor, &command),
+        Command::CancelJob(command) => jobs::cancel(work, &command),
+        Command::ReportForwarding(command) => evidence::report_forwarding(work, &command),
+        Command::ReportJob(command) => jobs::report(work, command),
     }
 }

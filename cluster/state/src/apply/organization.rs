@@ -1,4 +1,4 @@
-//! Organisations.
+//! Applies the commands that create, change and delete organisations.
 
 use super::cascade;
 use super::slots;
@@ -49,12 +49,14 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateOrganization) -> Decide
         quotas,
         created_at: work.entry.now,
         revision: work.entry.index,
+        changed: work.last_change()?,
     };
-    // If it existed before, the end of its audit chain comes with the entry of this command.
+    // If the organisation existed before, this command's audit entry brings the old chain's end
+    // into the row.
     write(work, OrganizationRow { organization, audit_head: None })
 }
 
-/// Changes an organisation. A quota below what exists keeps what exists and refuses more.
+/// Changes an organisation. A quota below the current use deletes nothing, and refuses additions.
 pub(super) fn update(work: &mut Work<'_>, command: UpdateOrganization) -> Decided {
     let mut row = existing(work, &command.org_id)?;
     let organization = &mut row.organization;
@@ -65,13 +67,14 @@ pub(super) fn update(work: &mut Work<'_>, command: UpdateOrganization) -> Decide
     }
     change_quotas(&mut organization.quotas, &command.quotas);
     organization.revision = work.entry.index;
+    organization.changed = work.last_change()?;
     write(work, row)
 }
 
-/// Deletes an organisation with all that it holds.
+/// Deletes an organisation and its contents.
 ///
-/// Its counters stay, emptied: an organisation created again under the same id must not reuse
-/// sequences that consumers have seen. Its audit chain stays too.
+/// The organisation's counters stay, emptied: an organisation created again under the same id must
+/// not reuse sequences that consumers have seen. Its audit chain stays too.
 pub(super) fn delete(work: &mut Work<'_>, command: &DeleteOrganization) -> Decided {
     let org = &command.org_id;
     let OrganizationRow { organization, audit_head } = existing(work, org)?;
@@ -80,6 +83,7 @@ pub(super) fn delete(work: &mut Work<'_>, command: &DeleteOrganization) -> Decid
         work.rows.delete(Space::MeshId, keys::mesh_id(&formation.mesh_id))?;
         slots::free(&mut work.rows, &formation)?;
     }
+    super::access::end_grants(work, org, None)?;
     cascade::delete_organization_rows(&mut work.rows, &keys::organization_range(org))?;
     work.rows.delete(Space::Organization, keys::organization(org))?;
     let name = keys::organization_name(org);
@@ -103,8 +107,8 @@ pub(super) fn delete(work: &mut Work<'_>, command: &DeleteOrganization) -> Decid
     Ok(Outcome::Done)
 }
 
-/// Finds another organisation whose id differs in case only. Those that are older than version 6 aren't in the list of
-/// names: the usual spellings are looked for.
+/// Finds another organisation whose id differs in case only. Organisations from before version 6
+/// aren't in the list of names, so the usual spellings are looked for.
 fn spelt_otherwise(work: &Work<'_>, org: &OrgId) -> Result<Option<String>, ReadError> {
     if let Some(id) = work.rows.get(Space::OrganizationName, &keys::organization_name(org))? {
         return Ok(Some(String::from_utf8_lossy(&id).into_owned()));

@@ -76,7 +76,7 @@ pub(super) struct Changed(Rows);
 /// Rows that were deleted.
 #[derive(Debug, Default)]
 pub(super) struct Deleted {
-    /// How many.
+    /// The number of deleted rows.
     pub(super) rows: u64,
     /// Bytes of their values.
     pub(super) bytes: u64,
@@ -101,8 +101,8 @@ impl<'v> Overlay<'v> {
 
     /// Writes a row under a key that has none now: the value in the view is known without reading it.
     ///
-    /// The caller knows it from a counter that only grows, such as the head of an audit chain, has just looked, or
-    /// has just deleted what stood there.
+    /// The caller must know that the key is unused: from a counter that only grows, such as the
+    /// head of an audit chain, or from having just read or deleted the row.
     pub(super) fn put_fresh(&mut self, space: Space, key: Vec<u8>, value: Vec<u8>) {
         self.bytes += value.len();
         match self.rows.entry(space).or_default().entry(key) {
@@ -158,8 +158,8 @@ impl<'v> Overlay<'v> {
         self.set(space, key, None)
     }
 
-    /// Deletes the first rows of a range: as many as `go_on` allows, which is asked before each row
-    /// but the first with what is deleted so far.
+    /// Deletes the first rows of a range. Before each row but the first, `go_on` gets the totals so
+    /// far and decides whether to continue.
     pub(super) fn delete_range(
         &mut self,
         space: Space,

@@ -12,7 +12,7 @@ use crate::space::Space;
 /// Hex characters of an endpoint id.
 const PEER_ID_BYTES: usize = 64;
 
-/// Remembers peers; beyond the limit those seen longest ago are forgotten.
+/// Remembers peers; beyond the limit the peers seen longest ago are forgotten.
 pub(super) fn remember(work: &mut Work<'_>, command: RememberPeers) -> Decided {
     let RememberPeers { org_id, app_id, peers, .. } = command;
     if peers.len() > PEERS_PER_COMMAND_MAX {
@@ -38,15 +38,21 @@ pub(super) fn remember(work: &mut Work<'_>, command: RememberPeers) -> Decided {
     Ok(Outcome::Done)
 }
 
-/// Counts by reading all peers: at most the limit and one command's, and only for a new peer.
+/// Forgets the oldest disconnected peers beyond the limit. Reads all peers, and so runs only when a
+/// peer is added.
 fn forget_oldest(work: &mut Work<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
     let mut seen: Vec<(u64, String)> = Vec::new();
+    let epoch = query::epoch(&work.rows)?.map(|current| current.epoch);
+    let mut connected = 0;
     let range = keys::formation_range(org, app);
     query::scan_records(&work.rows, Space::Peer, &range, false, &mut |_, peer: Peer| {
-        seen.push((peer.last_seen, peer.peer_id));
+        match peer.connected_since(epoch, work.entry.now) {
+            Some(_) => connected += 1,
+            None => seen.push((peer.last_seen, peer.peer_id)),
+        }
         true
     })?;
-    let surplus = seen.len().saturating_sub(PEERS_PER_FORMATION_MAX);
+    let surplus = (seen.len() + connected).saturating_sub(PEERS_PER_FORMATION_MAX);
     seen.sort_unstable();
     for (_, peer_id) in seen.iter().take(surplus) {
         work.rows.delete(Space::Peer, keys::peer(org, app, peer_id))?;

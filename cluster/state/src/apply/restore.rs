@@ -6,12 +6,12 @@
 //!     surviving disk               documents                origin and the audit entry
 //! ```
 //!
-//! Whatever the old cluster did after the moment that is restored is lost, but not unseen: sinks have
-//! got its events, clients hold its indexes. So nothing that comes later may be taken for it: the log
-//! index, and with it every epoch and revision, every organisation's `sequence` and every document's
-//! `document_sequence` go on [`RAISE`] higher. Rows that are in the journal keep the sequences under
-//! which they may have been delivered. Answers that are kept for retries stay: they are about what is
-//! contained. The seal domain stays, so that secrets open with the same key.
+//! The old cluster's writes after the backup are lost, but sinks may have their events and clients
+//! their indexes. So these numbers must never be reused: the log index, every epoch and revision,
+//! every organisation's `sequence` and every document's `document_sequence` go on [`RAISE`] higher.
+//! Rows that are in the journal keep the sequences under which they may have been delivered.
+//! Answers that are kept for retries stay, because the backup contains their effects. The seal
+//! domain stays, so that secrets open with the same key.
 
 use std::borrow::Cow;
 
@@ -24,7 +24,8 @@ use crate::ids::{Hash32, OrgId};
 use crate::keys;
 use crate::query;
 use crate::record::{
-    AuditAction, ClusterKey, ClusterOrigin, Cursor, Document, EnrollmentToken, OrganizationCounters,
+    ApiToken, AuditAction, ClusterKey, ClusterOrigin, Cursor, Document, EnrollmentToken,
+    OrganizationCounters,
 };
 use crate::space::{ReadError, Reader, Space};
 
@@ -34,7 +35,7 @@ pub const RAISE: u64 = 1_000_000_000;
 /// Cursors that one step looks at.
 const CURSORS_PER_STEP: usize = 1_024;
 
-/// What the new cluster is, and what it comes from.
+/// The new cluster's identity and origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Facts {
     /// The new cluster's id.
@@ -47,20 +48,23 @@ pub struct Facts {
     pub from_state_hash: Hash32,
     /// What was read, for the audit log: `snapshot <file>` or `disk of node <id>`.
     pub source: String,
-    /// Who restores.
+    /// The operator that the audit entry of the restore names.
     pub actor: Actor,
-    /// Unix time in ms by the clock of who restores.
+    /// Unix time in ms by the clock of the restoring machine.
     pub time_ms: u64,
     /// Term of the new cluster's first position.
     pub term: u64,
-    /// Where the state is a backup: what is made of what it doesn't know. `None`: it is the newest that there is.
+    /// Set where the state comes from a backup, which may be outdated; `None` for the newest
+    /// existing state.
     pub backup: Option<Backup>,
 }
 
-/// What becomes of a backup's state. What was revoked, used up or closed after it is valid in it.
+/// The options for restoring a backup, which knows nothing of later revocations, token uses or
+/// closed formations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Backup {
-    /// Whether enrolment tokens stay valid. One that was used up since would admit somebody again.
+    /// Whether enrolment tokens stay valid. A token that was used up after the backup would admit
+    /// devices again.
     pub keeps_tokens: bool,
     /// Whether the new cluster delivers and observes meshes without an operator's word.
     pub is_released: bool,
@@ -73,8 +77,9 @@ pub fn raised(number: u64) -> Option<u64> {
     number.checked_add(RAISE)
 }
 
-/// Returns what a row of the old cluster becomes. Every row goes through here, in any order, before
-/// the first [`Restoration::step`]. `ends_tokens`: enrolment tokens admit nobody any more.
+/// Converts a row of the old cluster. Every row goes through here, in any order, before the first
+/// [`Restoration::step`]. `ends_tokens`: enrolment tokens admit nobody any more, and API tokens end
+/// until they are rotated.
 ///
 /// # Errors
 /// The row is no such record.
@@ -100,6 +105,11 @@ pub fn raise(space: Space, value: &[u8], ends_tokens: bool) -> Result<Cow<'_, [u
             let token: EnrollmentToken = codec::decode(value).map_err(wrong)?;
             codec::encode(&EnrollmentToken { revoked: true, ..token })
         }
+        Space::ApiToken if ends_tokens => {
+            let mut token: ApiToken = codec::decode(value).map_err(wrong)?;
+            (token.secret.until, token.previous) = (token.stamp.changed_at, None);
+            codec::encode(&token)
+        }
         _ => return Ok(Cow::Borrowed(value)),
     }))
 }
@@ -113,7 +123,7 @@ pub struct Restoration {
 }
 
 impl Restoration {
-    /// Begins.
+    /// Starts a restoration that has seen no rows yet.
     pub fn new(facts: Facts) -> Self {
         Self { facts, after: Vec::new() }
     }
@@ -123,8 +133,8 @@ impl Restoration {
         raised(self.facts.from_index).unwrap_or(u64::MAX)
     }
 
-    /// Does the next part on an overlay over the rows as they are now. Returns whether more is left;
-    /// write what changed before the next call.
+    /// Runs the next step on an overlay over the current rows, and returns whether more steps are
+    /// left. Write the overlay's changes before the next call.
     ///
     /// # Errors
     /// The rows can't be read.
@@ -136,8 +146,8 @@ impl Restoration {
         Ok(false)
     }
 
-    /// Moves the cursors that had everything to the raised end: there is nothing between for them.
-    /// The others pass the gap when they get there.
+    /// Moves fully caught-up cursors to the raised end of the journal. Cursors that lag skip the
+    /// gap on reaching it.
     fn raise_cursors(&mut self, overlay: &mut Overlay<'_>) -> Result<bool, ReadError> {
         let (start, end) = keys::after(keys::whole_space(), &self.after);
         let mut page: Vec<(Vec<u8>, Cursor)> = Vec::new();
@@ -173,6 +183,10 @@ impl Restoration {
         }
         // The old cluster's nodes are not the new one's, which say by themselves which keys they have.
         overlay.delete_range(Space::NodeKeys, &keys::whole_space(), &|_| true)?;
+        // A session may have been ended, and an approval used, after the snapshot was saved.
+        for space in [Space::Session, Space::Approval] {
+            overlay.delete_range(space, &keys::whole_space(), &|_| true)?;
+        }
         let as_of = query::clock(overlay)?.now;
         let now = as_of.max(facts.time_ms);
         let before = query::origin(overlay)?;

@@ -1,5 +1,5 @@
-//! Keys that seal secrets. Nothing here opens an envelope: that it holds the same secret was checked by whoever
-//! re-wrapped it.
+//! Keys that seal secrets. Nothing here opens an envelope: the leader that re-wrapped an envelope
+//! has checked that the secret is the same.
 
 use super::audit;
 use super::settings;
@@ -57,7 +57,7 @@ pub(super) fn begin(work: &mut Work<'_>, command: BeginRewrap) -> Decided {
     Ok(Outcome::Rewrap(rewrap))
 }
 
-/// Only its audit entry matters.
+/// Decides an export of credentials, whose only effect is its audit entry.
 pub(super) fn export(work: &mut Work<'_>, command: &ExportCredentials) -> Decided {
     let ExportCredentials { org_id, app_id } = command;
     found(query::formation(&work.rows, org_id, app_id)?, || {
@@ -90,7 +90,8 @@ pub(super) fn rewrap(work: &mut Work<'_>, actor: &Actor, command: RewrapSecrets)
     Ok(Outcome::Done)
 }
 
-/// Finishes it where this pass found nothing and nothing can come late any more; else begins the next pass.
+/// Finishes the re-wrapping where this pass found nothing and nothing can come late any more; else
+/// begins the next pass.
 fn end_pass(work: &mut Work<'_>, actor: &Actor, rewrap: &mut KeyRewrap) -> Decided<()> {
     let now = work.entry.now;
     if rewrap.found == 0 && rewrap.pass_began_at >= rewrap.began_at + REWRAP_LATE_WRITES_MS {
@@ -106,7 +107,8 @@ fn end_pass(work: &mut Work<'_>, actor: &Actor, rewrap: &mut KeyRewrap) -> Decid
     Ok(())
 }
 
-/// Replaces one envelope if it is still the one that was read; returns whether it was.
+/// Replaces an envelope unless the row changed since being read; returns whether the envelope was
+/// replaced.
 fn replace(work: &mut Work<'_>, row: RewrappedRow) -> Decided<bool> {
     let Some(space) = Space::from_byte(row.space).filter(|space| SEALED.contains(space)) else {
         let detail = format!("space {} holds no sealed secrets", row.space);

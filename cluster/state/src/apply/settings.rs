@@ -1,4 +1,4 @@
-//! The cluster's settings.
+//! Applies the commands that write the cluster's settings.
 
 use super::audit;
 use super::work::{Decided, Work, refuse};
@@ -24,7 +24,7 @@ pub(super) fn initialize(
     Ok(Outcome::Done)
 }
 
-/// Changes settings.
+/// Checks and stores the settings that the command gives; the others stay.
 pub(super) fn update(work: &mut Work<'_>, command: &UpdateSettings) -> Decided {
     let Some(mut settings) = query::settings(&work.rows)? else {
         return Ok(not_initialized().into());

@@ -1,7 +1,7 @@
 //! Sinks, their credentials and where they begin.
 
 use super::work::{Decided, Work, check_revision, found, refuse, shown};
-use super::{cascade, cursors, delivery, version};
+use super::{cascade, cursors, sink_history, version};
 use crate::command::{CreateSink, DELIVERY_FROM, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 use crate::ids::{DOCUMENT_KEY_BYTES_MAX, NAME_BYTES_MAX, OrgId, SinkId};
 use crate::keys;
@@ -15,8 +15,17 @@ use crate::space::Space;
 
 /// Creates a sink with its cursor, enabled.
 pub(super) fn create(work: &mut Work<'_>, command: CreateSink) -> Decided {
-    let CreateSink { org_id, sink_id, sink_type, filter, start, credentials, order, attempts_max } =
-        command;
+    let CreateSink {
+        org_id,
+        sink_id,
+        sink_type,
+        filter,
+        start,
+        credentials,
+        order,
+        attempts_max,
+        name,
+    } = command;
     if let Err(invalid) = SinkId::parse(sink_id.as_str()) {
         return refuse(RefusalKind::Invalid, code::INVALID_SINK_ID, invalid.0);
     }
@@ -35,13 +44,10 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateSink) -> Decided {
     }
     counters.sinks += 1;
     work.rows.put_record(Space::OrganizationCounters, keys::organization(&org_id), &counters)?;
-    if let Some(credentials) = credentials {
-        write_credentials(work, &org_id, &sink_id, credentials)?;
-    }
     let mut cursor = Cursor::default();
     cursors::place(&mut cursor, SeekTarget::Start(start), &counters)?;
     cursors::write(work, (&org_id, &sink_id), cursor)?;
-    let sink = Sink {
+    let mut sink = Sink {
         sink_id,
         org_id,
         sink_type,
@@ -52,7 +58,16 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateSink) -> Decided {
         order,
         attempts_max: attempts_max.filter(|most| *most > 0),
         halt: None,
+        changed: None,
+        name: None,
+        credentials_set_at: None,
     };
+    if let Some(credentials) = credentials {
+        write_credentials(work, &mut sink, credentials)?;
+    }
+    if let Some(name) = name {
+        rename(work, &mut sink, name)?;
+    }
     write(work, sink)
 }
 
@@ -68,11 +83,12 @@ pub(super) fn update(work: &mut Work<'_>, command: UpdateSink) -> Decided {
         credentials,
         order,
         attempts_max,
+        name,
     } = command;
     let mut sink = existing(work, &org_id, &sink_id)?;
     check_revision(expected_revision, sink.revision)?;
     if sink.enabled && (sink_type.is_some() || credentials.is_some() || filter.is_some()) {
-        delivery::begin_anew(work, &sink)?;
+        sink_history::begin_anew(work, &sink)?;
     }
     if let Some(sink_type) = sink_type {
         if sink_type.name() != sink.sink_type.name() {
@@ -87,7 +103,10 @@ pub(super) fn update(work: &mut Work<'_>, command: UpdateSink) -> Decided {
         sink.filter = filter;
     }
     if let Some(credentials) = credentials {
-        write_credentials(work, &org_id, &sink_id, credentials)?;
+        write_credentials(work, &mut sink, credentials)?;
+    }
+    if let Some(name) = name {
+        rename(work, &mut sink, name)?;
     }
     sink.order = order.or(sink.order);
     sink.attempts_max = attempts_max.or(sink.attempts_max).filter(|most| *most > 0);
@@ -101,7 +120,7 @@ pub(super) fn update(work: &mut Work<'_>, command: UpdateSink) -> Decided {
 /// Enables a sink that stood still.
 pub(super) fn resume(work: &mut Work<'_>, sink: Sink) -> Decided {
     cursors::catch_up_with_trimming(work, &sink.org_id, &sink.sink_id)?;
-    delivery::begin_anew(work, &sink)?;
+    sink_history::begin_anew(work, &sink)?;
     write(work, Sink { enabled: true, halt: None, ..sink })
 }
 
@@ -121,7 +140,7 @@ pub(super) fn seek(work: &mut Work<'_>, command: &SeekSink) -> Decided {
     cursors::place(&mut cursor, *to, &query::counters(&work.rows, org_id)?)?;
     cursor.round = Some(work.entry.index);
     cursors::write(work, (org_id, sink_id), cursor)?;
-    delivery::begin_anew(work, &sink)?;
+    sink_history::begin_anew(work, &sink)?;
     write(work, sink)
 }
 
@@ -149,8 +168,30 @@ pub(super) fn existing(work: &Work<'_>, org: &OrgId, sink: &SinkId) -> Decided<S
     found(record, || format!("sink '{}/{}'", shown(org.as_str()), shown(sink.as_str())))
 }
 
+/// Gives a sink a name that no other sink of its organisation has; an empty name removes the old one.
+fn rename(work: &Work<'_>, sink: &mut Sink, name: String) -> Decided<()> {
+    if name.len() > NAME_BYTES_MAX {
+        let detail = format!("a sink's name may have {NAME_BYTES_MAX} bytes, not {}", name.len());
+        return refuse(RefusalKind::Invalid, code::INVALID_DISPLAY_NAME, detail);
+    }
+    let has_it = |other: &&Sink| {
+        other.sink_id != sink.sink_id
+            && other.name.as_ref().is_some_and(|taken| taken.eq_ignore_ascii_case(&name))
+    };
+    if let Some(other) =
+        query::sinks(&work.rows, &sink.org_id, None, usize::MAX)?.iter().find(has_it)
+    {
+        let detail =
+            format!("the sink {} is called '{name}' already; choose another name", other.sink_id);
+        return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
+    }
+    sink.name = Some(name).filter(|name| !name.is_empty());
+    Ok(())
+}
+
 fn write(work: &mut Work<'_>, mut sink: Sink) -> Decided {
     sink.revision = work.entry.index;
+    sink.changed = work.last_change()?;
     work.rows.put_record(Space::Sink, keys::sink(&sink.org_id, &sink.sink_id), &sink)?;
     work.effects.configuration = true;
     work.effects.sinks = true;
@@ -161,10 +202,11 @@ fn write(work: &mut Work<'_>, mut sink: Sink) -> Decided {
 /// both win, and an older envelope can't come back.
 fn write_credentials(
     work: &mut Work<'_>,
-    org: &OrgId,
-    sink: &SinkId,
+    record: &mut Sink,
     credentials: SealedSecret,
 ) -> Decided<()> {
+    record.credentials_set_at = work.last_change()?.map(|change| change.at);
+    let (org, sink) = (&record.org_id, &record.sink_id);
     let stored = query::sink_credentials(&work.rows, org, sink)?;
     let next = stored.map_or(1, |stored| stored.record_version.saturating_add(1));
     if credentials.record_version != next {

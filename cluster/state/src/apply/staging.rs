@@ -1,4 +1,4 @@
-//! Parts of what is too large for one command.
+//! Stages the parts of a payload that is too large for one command.
 
 use super::overlay::Overlay;
 use super::version;
@@ -13,8 +13,8 @@ use crate::keys;
 use crate::outcome::{Outcome, RefusalKind, code};
 use crate::space::{ReadError, Reader, Space};
 
-/// The cluster's version from which on a refused command takes the parts along that it names. Before, they stayed until
-/// the next leader's first entry.
+/// The first cluster version in which a refused command deletes its staged parts. In earlier
+/// versions the parts stay until the next leader's first entry.
 const TAKEN_ALONG: u16 = 4;
 
 /// The keys of the parts that a command names.
@@ -49,7 +49,7 @@ pub(super) fn named_by(command: &Command) -> Vec<Vec<u8>> {
     named
 }
 
-/// Deletes the parts that a refused command named: whoever tries again stages them again.
+/// Deletes the parts that a refused command named: a retry stages them again.
 pub(super) fn forget(rows: &mut Overlay<'_>, parts: Vec<Vec<u8>>) -> Result<(), ReadError> {
     if parts.is_empty() || version::current(rows)? < TAKEN_ALONG {
         return Ok(());

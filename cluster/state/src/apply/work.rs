@@ -1,19 +1,20 @@
-//! One command being decided: the rows as it sees and changes them, and where its entry stands.
+//! The context in which one command is decided: an overlay of rows, and the entry's position.
 
 use super::overlay::Overlay;
-use super::{ApplyError, Effects};
+use super::{ApplyError, Effects, version};
+use crate::command::IDENTITY_FROM;
 use crate::ids::{AppId, OrgId};
 use crate::outcome::{Outcome, Refusal, RefusalKind, code};
 use crate::query;
-use crate::record::{Formation, Organization};
+use crate::record::{Formation, LastChange, Organization};
 use crate::space::ReadError;
 
 /// Where the entry stands, with the cluster's clock after it.
 #[derive(Clone, Copy)]
 pub(super) struct Entry {
-    /// Its log index.
+    /// The entry's log index, which becomes the revision of the records that it writes.
     pub(super) index: u64,
-    /// Its term.
+    /// The term of the leader that appended the entry, by which leader work is fenced.
     pub(super) term: u64,
     /// The cluster's clock, Unix ms: never below an earlier entry's.
     pub(super) now: u64,
@@ -23,10 +24,12 @@ pub(super) struct Entry {
 pub(super) struct Work<'w> {
     /// All rows, with what this command changed.
     pub(super) rows: Overlay<'w>,
-    /// Its entry.
+    /// The position and time of the command's entry.
     pub(super) entry: Entry,
-    /// What it changed, for the workers of this node.
+    /// What the command changed, for the workers of this node.
     pub(super) effects: Effects,
+    /// The principal that sent the command.
+    principal: &'w str,
 }
 
 /// Why a decision ended early.
@@ -55,9 +58,11 @@ pub(super) fn refuse<T>(kind: RefusalKind, code: &str, detail: impl Into<String>
 pub(super) fn attempt(
     overlay: &mut Overlay<'_>,
     entry: Entry,
+    principal: &str,
     decide: impl FnOnce(&mut Work<'_>) -> Decided,
 ) -> Result<(Outcome, Effects), ApplyError> {
-    let mut work = Work { rows: Overlay::new(overlay), entry, effects: Effects::default() };
+    let mut work =
+        Work { rows: Overlay::new(overlay), entry, effects: Effects::default(), principal };
     match decide(&mut work) {
         Ok(outcome) => {
             let effects = work.effects;
@@ -71,7 +76,14 @@ pub(super) fn attempt(
 }
 
 impl Work<'_> {
-    /// The organisation in which something else is to be done.
+    /// Returns what a record notes of this command; `None` while the cluster may have older builds, which note nothing.
+    pub(super) fn last_change(&self) -> Result<Option<LastChange>, ReadError> {
+        let is_noted = version::current(&self.rows)? >= IDENTITY_FROM;
+        Ok(is_noted
+            .then(|| LastChange { by: shown(self.principal).to_owned(), at: self.entry.now }))
+    }
+
+    /// Returns the organisation that contains a command's target.
     pub(super) fn parent_organization(&self, org: &OrgId) -> Decided<Organization> {
         match query::organization(&self.rows, org)? {
             Some(organization) => Ok(organization),

@@ -3,33 +3,33 @@
 use minicbor::{Decode, Encode};
 
 use crate::ids::{AppId, Hash32, MeshNodeId, OrgId, PublicKey, TokenId};
-use crate::record::Tier;
+use crate::record::{Tier, Voucher};
 
-/// A certificate as it was signed before it was proposed.
+/// A certificate that the proposer has already signed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SignedCertificate {
     /// The mesh node's id.
     #[n(0)]
     pub node_id: MeshNodeId,
-    /// Its key.
+    /// The public key that is certified.
     #[n(1)]
     pub subject: PublicKey,
-    /// Where it stands.
+    /// The mesh node's level in the mesh's hierarchy.
     #[n(2)]
     pub tier: Tier,
     /// Bits of [`crate::record::permission`].
     #[n(3)]
     pub permissions: u8,
-    /// Unix time in ms from which it is valid.
+    /// Unix time in ms from which the certificate is valid.
     #[n(4)]
     pub issued_at: u64,
-    /// Unix time in ms from which it isn't valid any more; 0 is never.
+    /// Unix time in ms from which the certificate isn't valid any more; 0 is never.
     #[n(5)]
     pub expires_at: u64,
-    /// Who signed it.
+    /// The public key of the signer.
     #[n(6)]
     pub issuer: PublicKey,
-    /// The certificate as mesh nodes read it; the fields above are what it says.
+    /// The certificate in the mesh's wire format; the other fields repeat its claims.
     #[cbor(n(7), with = "minicbor::bytes")]
     pub encoded: Vec<u8>,
 }
@@ -43,60 +43,75 @@ pub enum Entitlement {
     /// A token's secret was shown.
     #[n(1)]
     Token {
-        /// Which token.
+        /// The token whose use is counted.
         #[n(0)]
         token_id: TokenId,
-        /// SHA-256 of what was shown.
+        /// SHA-256 of the secret that the device presented.
         #[n(1)]
         secret_hash: Hash32,
     },
     /// An operator approves the key's request.
     #[n(2)]
     Request,
-    /// An operator wants it.
+    /// An operator ordered the certificate.
     #[n(3)]
     Operator,
     /// The issuer is a mesh node of the formation that may enrol others.
     #[n(4)]
     Delegate,
+    /// A proof of the organisation's identity provider was checked, and an admission rule admits its holder.
+    #[n(5)]
+    Provider {
+        /// Whose proof it was, and which rule matched.
+        #[n(0)]
+        voucher: Box<Voucher>,
+        /// Unix time in ms from which on the proof is refused anyway, so that its use can be forgotten.
+        #[n(1)]
+        proof_ends_at: u64,
+        /// The [`crate::query::rules_revision`] at which the rules were evaluated.
+        #[n(2)]
+        rules_revision: u64,
+    },
 }
 
-/// Uses up what entitles to it, stores a certificate and counts it, in one step.
+/// Spends the entitlement, stores a certificate and counts it, in one step.
 ///
-/// A key that asks again, after a lost answer, gets the certificate that it has and uses up nothing; an
-/// operator's word replaces it. Refused: `formation_not_found`, `formation_suspended`, `invalid_node_id`,
-/// `invalid_certificate`, `node_id_taken`, `key_taken`, `key_revoked`, `policy_forbids`, `token_refused`,
-/// `request_not_found`, `issuer_refused`, `quota_exceeded`, `enrollment_quota_exceeded`.
+/// A key that asks again, after a lost answer, gets its existing certificate and uses up nothing;
+/// only an operator's order replaces that certificate. Refused: `formation_not_found`,
+/// `formation_suspended`, `invalid_node_id`, `invalid_certificate`, `node_id_taken`, `key_taken`,
+/// `key_revoked`, `policy_forbids`, `token_refused`, `request_not_found`, `issuer_refused`,
+/// `quota_exceeded`, `enrollment_quota_exceeded`, `proof_used`, `rules_changed`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct IssueCertificate {
-    /// The organisation.
+    /// The organisation that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation.
+    /// The formation in whose mesh the certificate counts.
     #[n(1)]
     pub app_id: AppId,
-    /// What was signed.
+    /// The new certificate, signed by the proposing node.
     #[n(2)]
     pub certificate: SignedCertificate,
-    /// Why.
+    /// The ground on which the key is certified, which `apply` checks and uses up.
     #[n(3)]
     pub entitlement: Entitlement,
 }
 
-/// Replaces a certificate by one for the same key, node id, tier and permissions, once two thirds of its time are over;
-/// before that it changes nothing and is answered with the certificate that there is.
+/// Replaces a certificate by one for the same key, node id, tier and permissions, once two thirds
+/// of its time are over; before that the command changes nothing and returns the existing
+/// certificate.
 ///
 /// Refused: `not_found`, `precondition_failed` where the newest certificate is another one,
 /// `certificate_revoked`, `certificate_expired`, `invalid_certificate`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RenewCertificate {
-    /// The organisation.
+    /// The organisation that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation.
+    /// The formation in whose mesh the certificate counts.
     #[n(1)]
     pub app_id: AppId,
-    /// What was signed.
+    /// The new certificate, signed by the proposing node.
     #[n(2)]
     pub certificate: SignedCertificate,
     /// The certificate whose key asked.
@@ -106,26 +121,27 @@ pub struct RenewCertificate {
 
 /// Revokes a mesh node's certificate, and its key for ever.
 ///
-/// Refused: `not_found`, `certificate_revoked`, `invalid_reason`; `node_id_taken` where it ejects and names no key, but
-/// the node id had another one before.
+/// Refused: `not_found`, `certificate_revoked`, `invalid_reason`; `node_id_taken` where an ejection
+/// names no key although the node id has had several keys.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RevokeCertificate {
-    /// The organisation.
+    /// The organisation that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation.
+    /// The formation in whose mesh the certificate counts.
     #[n(1)]
     pub app_id: AppId,
-    /// Which mesh node.
+    /// The mesh node whose certificate is revoked.
     #[n(2)]
     pub node_id: MeshNodeId,
-    /// For people; at most [`crate::record::REASON_BYTES_MAX`] bytes.
+    /// The operator's reason; at most [`crate::record::REASON_BYTES_MAX`] bytes.
     #[n(3)]
     pub reason: String,
-    /// Whether all that it signed goes too, and what those signed.
+    /// Whether the certificates that the node signed are revoked too, transitively.
     #[n(4)]
     pub eject: bool,
-    /// Whose certificate: a key that has the node id, or had it and was revoked. `None` is the one that has it.
+    /// The certificate's key: the node id's current holder, or a revoked former holder. `None`
+    /// means the current holder.
     #[n(5)]
     pub subject: Option<PublicKey>,
 }

@@ -9,10 +9,10 @@ use crate::record::Tier;
 /// `invalid_token`, `quota_exceeded`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CreateToken {
-    /// The organisation.
+    /// The organisation that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation.
+    /// The formation that the token admits devices to.
     #[n(1)]
     pub app_id: AppId,
     /// Made by the proposer.
@@ -21,19 +21,19 @@ pub struct CreateToken {
     /// SHA-256 of the secret, which the proposer shows once.
     #[n(3)]
     pub secret_hash: Hash32,
-    /// Shown to people.
+    /// A text by which operators recognise the token.
     #[n(4)]
     pub label: String,
-    /// How many keys it may certify, at least 1.
+    /// How many keys the token may certify, at least 1.
     #[n(5)]
     pub max_uses: Option<u32>,
-    /// Unix time in ms from which it isn't honoured any more.
+    /// Unix time in ms from which the token isn't honoured any more.
     #[n(6)]
     pub expires_at: Option<u64>,
-    /// The tier of those whom it admits.
+    /// The tier of the certificates that the token gives.
     #[n(7)]
     pub tier: Tier,
-    /// Their permissions.
+    /// The permission bits of the certificates that the token gives.
     #[n(8)]
     pub permissions: u8,
     /// How long their certificates are valid, ms; `None` is the formation's.
@@ -41,13 +41,14 @@ pub struct CreateToken {
     pub certificate_validity_ms: Option<u64>,
 }
 
-/// Ends a token; it stays to be seen. Revoked again it changes nothing. Refused: `not_found`.
+/// Revokes a token, which stays listed. Repeating the command changes nothing. Refused:
+/// `not_found`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RevokeToken {
-    /// The organisation.
+    /// The organisation that owns the token.
     #[n(0)]
     pub org_id: OrgId,
-    /// Which.
+    /// The token to revoke.
     #[n(1)]
     pub token_id: TokenId,
 }
@@ -55,33 +56,34 @@ pub struct RevokeToken {
 /// Deletes a token. Refused: `not_found`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteToken {
-    /// The organisation.
+    /// The organisation that owns the token.
     #[n(0)]
     pub org_id: OrgId,
-    /// Which.
+    /// The token to delete.
     #[n(1)]
     pub token_id: TokenId,
 }
 
-/// Notes that a mesh node wants to be enrolled. Asked again it changes nothing, whatever tier is wanted then.
+/// Notes that a mesh node wants to be enrolled. A repeated request changes nothing, even with
+/// another tier.
 ///
 /// Refused: `formation_not_found`, `formation_suspended`, `invalid_node_id`, `node_id_taken`, `key_taken` also where
 /// the key waits under another node id, `key_revoked`, `policy_forbids`, `too_many_requests`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RequestEnrollment {
-    /// The organisation.
+    /// The organisation that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation.
+    /// The formation that the device asks to join.
     #[n(1)]
     pub app_id: AppId,
-    /// Its key, which it has proved to hold.
+    /// The public key whose private half the device has proved to hold.
     #[n(2)]
     pub subject: PublicKey,
-    /// The node id that it wants.
+    /// The node id that the device wants.
     #[n(3)]
     pub node_id: MeshNodeId,
-    /// The tier that it wants.
+    /// The tier that the device wants.
     #[n(4)]
     pub tier: Tier,
 }
@@ -90,16 +92,30 @@ pub struct RequestEnrollment {
 /// `invalid_reason`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DenyEnrollment {
-    /// The organisation.
+    /// The organisation that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation.
+    /// The formation that the device asks to join.
     #[n(1)]
     pub app_id: AppId,
-    /// Whose request.
+    /// The public key of the device whose request is denied.
     #[n(2)]
     pub subject: PublicKey,
     /// The device is told.
     #[n(3)]
     pub reason: String,
+}
+
+/// Takes a denial back, so that the device waits again. Refused: `request_not_found`, `too_many_requests`.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ReopenEnrollment {
+    /// The organisation of the formation.
+    #[n(0)]
+    pub org_id: OrgId,
+    /// The formation that the device asked to join.
+    #[n(1)]
+    pub app_id: AppId,
+    /// The device's key.
+    #[n(2)]
+    pub subject: PublicKey,
 }

@@ -10,7 +10,7 @@ use crate::record::{EnrollmentPolicy, EnrollmentSettings, FormationStatus, Seale
 /// Refused: `organization_not_found`, `already_exists`, `mesh_id_taken`, `quota_exceeded`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CreateFormation {
-    /// The organisation.
+    /// The organisation that gets the formation, and whose quota counts.
     #[n(0)]
     pub org_id: OrgId,
     /// The formation's id.
@@ -19,7 +19,7 @@ pub struct CreateFormation {
     /// Derived from the genesis by the proposer: 8 upper-case hex characters.
     #[n(2)]
     pub mesh_id: String,
-    /// Who may enrol.
+    /// What a device needs in order to be enrolled.
     #[n(3)]
     pub enrollment_policy: EnrollmentPolicy,
     /// The genesis, sealed before it was proposed; record version 1.
@@ -36,19 +36,19 @@ pub struct CreateFormation {
 /// Changes a formation; fields that are `None` stay. Refused: `not_found`, `precondition_failed`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UpdateFormation {
-    /// The organisation.
+    /// The organisation that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// Which.
+    /// The formation to change.
     #[n(1)]
     pub app_id: AppId,
     /// The revision that the client saw (`If-Match`).
     #[n(2)]
     pub expected_revision: Option<u64>,
-    /// Who may enrol.
+    /// The new rule for what a device needs in order to be enrolled.
     #[n(3)]
     pub enrollment_policy: Option<EnrollmentPolicy>,
-    /// Suspends or resumes.
+    /// Suspends or resumes the observation of the mesh.
     #[n(4)]
     pub status: Option<FormationStatus>,
     /// Addresses of mesh nodes to dial.
@@ -62,10 +62,10 @@ pub struct UpdateFormation {
 /// Deletes a formation with its genesis, peers and documents. Its events stay in the journal.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteFormation {
-    /// The organisation.
+    /// The organisation that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// Which.
+    /// The formation to delete.
     #[n(1)]
     pub app_id: AppId,
     /// The revision that the client saw (`If-Match`).

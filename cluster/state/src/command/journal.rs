@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::leader::Fence;
-use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
+use crate::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use crate::record::EventKind;
 
 /// Most bytes of one part of an event or saved form that is too large for one command.
@@ -20,10 +20,10 @@ pub const STAGED_PARTS_MAX: u32 = 64;
 /// skipped: a mesh node that syncs again after a failover adds nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AppendChanges {
-    /// Refused if stale.
+    /// The proposer's leadership; a deposed leader's command is refused.
     #[n(0)]
     pub fence: Fence,
-    /// The organisation whose journal it is.
+    /// The organisation whose journal gets the events.
     #[n(1)]
     pub org_id: OrgId,
     /// In the order in which they were observed; a document may occur more than once.
@@ -38,7 +38,7 @@ pub struct AppendChanges {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum RowForm {
-    /// Events of one document that follow one another share a row, and what they have in common.
+    /// Consecutive events of one document share a row, and their common fields are stored once.
     #[n(0)]
     Shared,
 }
@@ -46,15 +46,18 @@ pub enum RowForm {
 /// Events of one document, in its order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DocumentBatch {
-    /// The formation.
+    /// The formation in whose mesh the document lives.
     #[n(0)]
     pub app_id: AppId,
-    /// The document.
+    /// The document that all events of the batch belong to.
     #[n(1)]
     pub document: DocumentKey,
-    /// At least one.
+    /// The events in the document's order; never empty.
     #[n(2)]
     pub events: Vec<SequencedEvent>,
+    /// The mesh node that sent the events. Needs version 7.
+    #[n(3)]
+    pub sender: Option<PublicKey>,
 }
 
 /// An event, or where its parts are.
@@ -65,8 +68,8 @@ pub enum SequencedEvent {
     Inline(#[n(0)] NewEvent),
     /// An event that was staged before; its CBOR bytes are the parts in order.
     ///
-    /// The command deletes the parts it uses; a leader that doesn't know the outcome stages them
-    /// again before it proposes again.
+    /// The command deletes its parts. After an unknown outcome, the leader stages the parts again
+    /// before retrying.
     #[n(1)]
     Staged {
         /// The id under which the parts were staged.
@@ -78,7 +81,7 @@ pub enum SequencedEvent {
     },
 }
 
-/// An event as the leader observed it. `apply` gives it its id and its sequences.
+/// An event that the leader observed. `apply` assigns the id and the sequences.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct NewEvent {
     /// Automerge change hash; SHA-256 of sorted heads (snapshot) or of the payload (tombstone).
@@ -112,35 +115,35 @@ pub enum EventBody {
     /// One change. All of `deps` must be committed or earlier in the same batch, else the command is refused.
     #[n(0)]
     Change {
-        /// Hashes that it builds on.
+        /// The hashes of the changes that this change builds on.
         #[n(0)]
         deps: Vec<Hash32>,
-        /// Its raw Automerge chunk.
+        /// The change as a raw Automerge chunk.
         #[cbor(n(1), with = "minicbor::bytes")]
         bytes: Vec<u8>,
     },
     /// The whole document as it is now (after the merge or replacement that the observer decided).
     #[n(1)]
     Snapshot {
-        /// Its heads, sorted.
+        /// The document's heads, sorted.
         #[n(0)]
         heads: Vec<Hash32>,
-        /// Hashes of changes in it that the index may not have.
+        /// Hashes of changes in the snapshot that the index may not have.
         #[n(1)]
         hashes: Vec<Hash32>,
-        /// Its saved form; replaces base and changes.
+        /// The document's saved form; replaces base and changes.
         #[cbor(n(2), with = "minicbor::bytes")]
         saved: Vec<u8>,
     },
     /// The document is deleted: base and changes go, the index stays, later changes are refused.
     #[n(2)]
     Tombstone,
-    /// The whole document as it is now, as with [`EventBody::Snapshot`], where it contains all that is committed: only
-    /// what it adds is stored. So an update of a document with a long history costs as much as the update.
+    /// Like [`EventBody::Snapshot`], for a state that contains all committed changes: only the new
+    /// changes are stored, so that a long history doesn't make an update dearer.
     ///
-    /// What it adds takes one place among the document's changes, however many changes it is. The command is refused
-    /// where one of `deps` isn't committed, or where the document has got something that this doesn't contain. Needs
-    /// cluster version 5.
+    /// The new changes together take one place among the document's changes. The command is refused
+    /// where one of `deps` isn't committed, or where the document has a change that the extension
+    /// lacks. Needs cluster version 5.
     #[n(3)]
     Extension {
         /// The document's heads, sorted.
@@ -162,16 +165,16 @@ pub enum EventBody {
 /// dropped when the next epoch is claimed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StagePart {
-    /// Refused if stale.
+    /// The proposer's leadership; a deposed leader's command is refused.
     #[n(0)]
     pub fence: Fence,
-    /// The organisation.
+    /// The organisation that owns the formation.
     #[n(1)]
     pub org_id: OrgId,
-    /// The formation.
+    /// The formation in whose mesh the document lives.
     #[n(2)]
     pub app_id: AppId,
-    /// The document.
+    /// The document that the staged bytes belong to.
     #[n(3)]
     pub document: DocumentKey,
     /// SHA-256 of all parts together; checked when they are used.
@@ -180,7 +183,7 @@ pub struct StagePart {
     /// This part's number, from 0.
     #[n(5)]
     pub part: u32,
-    /// Its bytes, at most [`PART_BYTES_MAX`].
+    /// The part's bytes, at most [`PART_BYTES_MAX`].
     #[cbor(n(6), with = "minicbor::bytes")]
     pub bytes: Vec<u8>,
 }
@@ -188,16 +191,16 @@ pub struct StagePart {
 /// Replaces a document's base and the changes that it covers by one saved form. No event.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CompactDocument {
-    /// Refused if stale.
+    /// The proposer's leadership; a deposed leader's command is refused.
     #[n(0)]
     pub fence: Fence,
-    /// The organisation.
+    /// The organisation that owns the formation.
     #[n(1)]
     pub org_id: OrgId,
-    /// The formation.
+    /// The formation in whose mesh the document lives.
     #[n(2)]
     pub app_id: AppId,
-    /// The document.
+    /// The document whose changes are replaced by the saved form.
     #[n(3)]
     pub document: DocumentKey,
     /// The document sequence up to which the saved form covers everything; later changes stay.
@@ -211,10 +214,10 @@ pub struct CompactDocument {
 /// A saved form in a command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum SavedForm {
-    /// The bytes.
+    /// The saved document itself, small enough for one command.
     #[n(0)]
     Inline(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
-    /// Where they were staged.
+    /// Names the parts in which a larger saved document was staged.
     #[n(1)]
     Staged {
         /// The id under which the parts were staged.

@@ -5,7 +5,8 @@ use minicbor::{Decode, Encode};
 use crate::ids::{AppId, Epoch, NodeId, OrgId, SinkId};
 use crate::record::Peer;
 
-/// What a leader believes about itself. `apply` refuses the command when it isn't so any more.
+/// The term and epoch under which a leader proposes. `apply` refuses a command with an outdated
+/// fence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Fence {
     /// The Raft term in which the command was proposed; must be its entry's term.
@@ -22,7 +23,7 @@ pub struct ClaimEpoch {
     /// The Raft term of the proposer.
     #[n(0)]
     pub term: u64,
-    /// The proposer.
+    /// The new leader that claims the epoch.
     #[n(1)]
     pub node: NodeId,
 }
@@ -30,10 +31,11 @@ pub struct ClaimEpoch {
 /// Moves cursors forward, for several sinks at once.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CommitCursors {
-    /// Refused if stale.
+    /// The proposer's leadership; a deposed leader's command is refused.
     #[n(0)]
     pub fence: Fence,
-    /// One per sink. A single one that would move backwards, or past the journal, is dropped; the others count.
+    /// One advance per sink. An advance that would move backwards or past the journal is dropped,
+    /// without affecting the rest.
     #[n(1)]
     pub advances: Vec<CursorAdvance>,
 }
@@ -44,13 +46,13 @@ pub struct CursorAdvance {
     /// The sink's organisation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The sink.
+    /// The sink whose cursor moves.
     #[n(1)]
     pub sink_id: SinkId,
     /// Everything up to and including this sequence is acknowledged.
     #[n(2)]
     pub acknowledged: u64,
-    /// Acknowledged ranges above it: inclusive, ascending, disjoint, at most 256.
+    /// Acknowledged ranges above the cursor: inclusive, ascending, disjoint, at most 256.
     #[n(3)]
     pub ahead: Vec<(u64, u64)>,
     /// The [`crate::record::Cursor::round`] in which the worker began.
@@ -65,10 +67,10 @@ pub struct CursorAdvance {
 /// [`crate::record::OrganizationCounters::journal_trimmed`] moves.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct TrimJournal {
-    /// Refused if stale.
+    /// The proposer's leadership; a deposed leader's command is refused.
     #[n(0)]
     pub fence: Fence,
-    /// The organisation.
+    /// The organisation whose journal is trimmed.
     #[n(1)]
     pub org_id: OrgId,
     /// The last sequence that may go.
@@ -82,13 +84,13 @@ pub const PEERS_PER_COMMAND_MAX: usize = 64;
 /// Remembers where mesh nodes were reached, so that the next leader dials them at once.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RememberPeers {
-    /// Refused if stale.
+    /// The proposer's leadership; a deposed leader's command is refused.
     #[n(0)]
     pub fence: Fence,
-    /// The organisation.
+    /// The organisation that owns the formation.
     #[n(1)]
     pub org_id: OrgId,
-    /// The formation.
+    /// The formation in whose mesh the peers were met.
     #[n(2)]
     pub app_id: AppId,
     /// At most 64; each replaces the record of its `peer_id`.
@@ -96,13 +98,13 @@ pub struct RememberPeers {
     pub peers: Vec<Peer>,
 }
 
-/// Raises the cluster's version: from here on commands up to it are used, and older builds can't come
-/// back. To a version that the cluster has, or has passed, it changes nothing.
+/// Raises the cluster's version, which enables that version's commands and locks older builds out.
+/// Does nothing if the cluster has already reached the version.
 ///
 /// Proposed only when every member has said that it understands the version.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RaiseVersion {
-    /// Refused if stale.
+    /// The proposer's leadership; a deposed leader's command is refused.
     #[n(0)]
     pub fence: Fence,
     /// The new version.

@@ -4,27 +4,28 @@ use minicbor::{Decode, Encode};
 
 use super::leader::Fence;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId, SinkId};
-use crate::record::LetterChoice;
+use crate::record::{AnswerHeader, LetterChoice};
 
 /// Most entries of one report.
 pub const REPORT_ENTRIES_MAX: usize = 256;
 
-/// Says what became of events that a sink's destination refused, and moves its cursor past those that are set aside.
+/// Says what became of events that a sink's destination refused, and moves its cursor past the
+/// events that are set aside.
 ///
 /// What names an event that is neither in the journal nor a dead letter is passed over: somebody discarded it. Refused:
 /// `dead_letters_full`, where the sink has no room for all that is to be set aside.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SettleLetters {
-    /// Refused if stale.
+    /// The proposer's leadership; a deposed leader's command is refused.
     #[n(0)]
     pub fence: Fence,
-    /// The organisation.
+    /// The organisation that owns the sink.
     #[n(1)]
     pub org_id: OrgId,
-    /// The sink.
+    /// The sink whose destination refused or took the events.
     #[n(2)]
     pub sink_id: SinkId,
-    /// What happened.
+    /// The events to set aside, and the results of redriven letters.
     #[n(3)]
     pub report: LetterReport,
 }
@@ -38,18 +39,31 @@ pub struct LetterReport {
     /// Dead letters that the destination has now.
     #[n(1)]
     pub delivered: Vec<u64>,
-    /// Dead letters that it refused again.
+    /// Dead letters that the destination refused again.
     #[n(2)]
     pub refused: Vec<Refused>,
+}
+
+impl LetterReport {
+    pub(super) fn has_answer_headers(&self) -> bool {
+        self.set_aside.iter().chain(&self.refused).any(|event| event.answer_headers.is_some())
+    }
+
+    /// Makes the report acceptable to a cluster below version 7.
+    pub fn drop_answer_headers(&mut self) {
+        for event in self.set_aside.iter_mut().chain(&mut self.refused) {
+            event.answer_headers = None;
+        }
+    }
 }
 
 /// An event that a destination refused, or that waits behind such a one.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Refused {
-    /// Its place in the organisation's journal.
+    /// The event's position in the organisation's journal.
     #[n(0)]
     pub sequence: u64,
-    /// How often it was tried since it was reported last; 0 where it only waits.
+    /// Attempts since the last report; 0 where the event only waits behind another.
     #[n(1)]
     pub attempts: u32,
     /// What the destination answered last.
@@ -58,6 +72,9 @@ pub struct Refused {
     /// Where the event is, if the sink got it while catching up by content: the journal doesn't hold such events.
     #[n(3)]
     pub staged: Option<StagedLetter>,
+    /// The headers of the last answer, where the destination speaks HTTP. Needs cluster version 7.
+    #[n(4)]
+    pub answer_headers: Option<Vec<AnswerHeader>>,
 }
 
 /// A [`crate::record::JournalRow`] of one event, staged by [`super::StagePart`].
@@ -80,10 +97,10 @@ pub struct StagedLetter {
 /// Has refused dead letters delivered again. Refused: `not_found`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RedriveLetters {
-    /// The organisation.
+    /// The organisation that owns the sink.
     #[n(0)]
     pub org_id: OrgId,
-    /// The sink.
+    /// The sink whose dead letters are delivered again.
     #[n(1)]
     pub sink_id: SinkId,
     /// Which of its dead letters.
@@ -94,16 +111,16 @@ pub struct RedriveLetters {
 /// Gives dead letters up for good. Refused: `not_found`, `invalid_reason`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DiscardLetters {
-    /// The organisation.
+    /// The organisation that owns the sink.
     #[n(0)]
     pub org_id: OrgId,
-    /// The sink.
+    /// The sink whose dead letters are discarded.
     #[n(1)]
     pub sink_id: SinkId,
     /// Which of its dead letters.
     #[n(2)]
     pub choice: LetterChoice,
-    /// Why; it stands in the audit log.
+    /// The operator's reason, for the audit log.
     #[n(3)]
     pub reason: String,
 }

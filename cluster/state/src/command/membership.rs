@@ -7,12 +7,12 @@ use crate::ids::NodeId;
 
 /// Records a change of the cluster's members before it is made: without the entry there is no effect.
 ///
-/// The membership itself belongs to consensus and is no row. What a removal decides is one: the id is
-/// retired with this command, and a leader that finds a retired node among the members finishes the
+/// The membership itself belongs to consensus and is no row, but a removal writes a row that
+/// retires the node's id. A leader that finds a retired node among the members finishes the
 /// removal.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RecordMembership {
-    /// Refused if stale.
+    /// The proposer's leadership; a deposed leader's command is refused.
     #[n(0)]
     pub fence: Fence,
     /// What is about to be done.
@@ -29,20 +29,20 @@ pub enum MembershipChange {
     /// A learner gets a vote.
     #[n(1)]
     Promote {
-        /// The learner.
+        /// The learner that gets the vote.
         #[n(0)]
         node: NodeId,
-        /// The member whose place it takes; that one is removed in the same change.
+        /// The member that the learner replaces, and that is removed in the same change.
         #[n(1)]
         replaces: Option<MemberRecord>,
     },
     /// A member is removed for good.
     #[n(2)]
     Remove {
-        /// Who.
+        /// The member whose id is retired.
         #[n(0)]
         member: MemberRecord,
-        /// Why it is removed although the voters that answer are too few without it.
+        /// The operator's reason for a removal after which the voters that answer are no quorum.
         #[n(1)]
         forced: Option<String>,
     },
@@ -55,7 +55,7 @@ pub enum MembershipChange {
     /// Leadership is handed on.
     #[n(5)]
     Transfer {
-        /// To whom; `None`: to whoever is closest.
+        /// The next leader; `None` picks the voter whose log is closest to the leader's.
         #[n(0)]
         to: Option<NodeId>,
     },
@@ -64,10 +64,10 @@ pub enum MembershipChange {
 /// A member as it is recorded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct MemberRecord {
-    /// Its id.
+    /// The id that was minted for the member's data directory.
     #[n(0)]
     pub node: NodeId,
-    /// What the operator calls it.
+    /// The node's name for people, from `PEAT_NODE_NAME`.
     #[n(1)]
     pub name: String,
     /// `host:port` of its peer listener.

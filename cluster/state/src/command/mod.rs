@@ -1,20 +1,24 @@
 //! What may be asked of the state: a closed set.
 //!
-//! A command is either a *request* of a client, proposed by any node and forwarded to the leader, or
-//! *leader work*, proposed only by the node that holds the epoch it carries, and never forwarded.
-//! A new variant gets the next number and a version; it is proposed only once every member reads it:
-//! [`version`] says how. A node that meets a variant it doesn't know stops: skipping it would make the nodes
-//! differ.
+//! A command is either a *request* of a client, proposed by any node and forwarded to the leader,
+//! or *leader work*, proposed only by the node that holds the epoch it carries, and never
+//! forwarded. A new variant gets the next number and a version; the variant is proposed only once
+//! every member can read it: [`version`] says how. A node that meets an unknown variant stops,
+//! because skipping the entry would make the nodes differ.
 
+mod access;
+mod audit;
 mod certificate;
 mod delivery;
 mod enrollment;
 mod formation;
+mod job;
 mod journal;
 mod leader;
 mod letter;
 mod membership;
 mod organization;
+mod rule;
 mod sealing;
 mod settings;
 mod sink;
@@ -23,12 +27,19 @@ pub mod version;
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
+pub use access::{
+    ChangeAccess, CreateApiToken, EndProviderSessions, OpenSession, PutProvider, RotateApiToken,
+};
+pub use audit::{AccessRecord, RecordAccesses, ReportForwarding, SetForwarding, SignAudit};
 pub use certificate::{
     Entitlement, IssueCertificate, RenewCertificate, RevokeCertificate, SignedCertificate,
 };
 pub use delivery::{ReportSink, SinkNews};
-pub use enrollment::{CreateToken, DeleteToken, DenyEnrollment, RequestEnrollment, RevokeToken};
+pub use enrollment::{
+    CreateToken, DeleteToken, DenyEnrollment, ReopenEnrollment, RequestEnrollment, RevokeToken,
+};
 pub use formation::{CreateFormation, DeleteFormation, UpdateFormation};
+pub use job::{CancelJob, ReportJob, StartJob};
 pub use journal::{
     AppendChanges, CompactDocument, DocumentBatch, EventBody, NewEvent, PART_BYTES_MAX, RowForm,
     STAGED_BYTES_MAX, STAGED_PARTS_MAX, SavedForm, SequencedEvent, StagePart,
@@ -43,6 +54,7 @@ pub use letter::{
 };
 pub use membership::{MemberRecord, MembershipChange, RecordMembership};
 pub use organization::{CreateOrganization, DeleteOrganization, QuotaChanges, UpdateOrganization};
+pub use rule::{ChangeRule, RuleChange};
 pub use sealing::{
     BeginRewrap, ExportCredentials, REWRAP_LATE_WRITES_MS, REWRAP_ROWS_PER_SECOND, ReportKeys,
     RewrapSecrets, RewrappedRow,
@@ -52,14 +64,14 @@ pub use settings::{
     RefusalRecord, UpdateSettings,
 };
 pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
-pub use version::{ACCESS_FROM, DELIVERY_FROM, FIRST_VERSION, RELEASE_FROM};
+pub use version::{ACCESS_FROM, DELIVERY_FROM, FIRST_VERSION, IDENTITY_FROM, RELEASE_FROM};
 
 use crate::ids::Hash32;
 
-/// Most bytes of one encoded envelope; the proposer splits what is larger into staged parts.
+/// Most bytes of one encoded envelope; the proposer splits a larger payload into staged parts.
 pub const ENVELOPE_BYTES_MAX: usize = 1 << 20;
 
-/// A command with all that `apply` needs to decide it, as the log carries it.
+/// A command with all the inputs that `apply` needs, in the form that the log stores.
 ///
 /// The leader's time stamp and the entry's position are outside, in [`crate::EntryPosition`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -67,30 +79,47 @@ pub struct Envelope {
     /// What [`Command::minimum_version`] says; a build of an older version stops here.
     #[n(0)]
     pub version: u16,
-    /// Who asked.
+    /// The caller that the command's audit entry names.
     #[n(1)]
     pub actor: Actor,
-    /// Present where the client may retry. Leader work ignores it.
+    /// Present where the client may retry. Leader work ignores the key.
     #[n(2)]
     pub idempotency: Option<Idempotency>,
     /// What is asked.
     #[n(3)]
     pub command: Command,
+    /// Why the actor asks, for the audit log. Needs version 7.
+    #[n(4)]
+    pub reason: Option<String>,
 }
 
 impl Envelope {
     /// Wraps a command, with the version that it needs.
     pub fn new(actor: Actor, command: Command) -> Self {
-        Self { version: command.minimum_version(), actor, idempotency: None, command }
+        let of_actor = if actor.method.is_some() { IDENTITY_FROM } else { FIRST_VERSION };
+        Self {
+            version: command.minimum_version().max(of_actor),
+            actor,
+            idempotency: None,
+            command,
+            reason: None,
+        }
     }
 
     /// Reads the version from the front of an encoded envelope; `None` if the bytes are no envelope.
     ///
-    /// For who passes envelopes on and need not know what is in them.
+    /// For nodes that pass an envelope on without decoding its command.
     pub fn version_of(bytes: &[u8]) -> Option<u16> {
         let mut decoder = minicbor::Decoder::new(bytes);
         decoder.array().ok()?;
         decoder.u16().ok()
+    }
+
+    /// Adds the reason that a client gave.
+    #[must_use]
+    pub fn with_reason(self, reason: Option<String>) -> Self {
+        let needed = if reason.is_some() { IDENTITY_FROM } else { FIRST_VERSION };
+        Self { version: self.version.max(needed), reason, ..self }
     }
 
     /// Adds a client's idempotency key.
@@ -101,10 +130,10 @@ impl Envelope {
     }
 }
 
-/// Who asked for something; stands in the audit log.
+/// The caller behind a command, as the audit log shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
 pub struct Actor {
-    /// `admin`, `loopback`, `node:<id>`.
+    /// `admin`, `loopback`, `node:<id>`, or a name with its provider in brackets.
     #[n(0)]
     pub principal: String,
     /// The client's address without port; empty for nodes.
@@ -113,6 +142,10 @@ pub struct Actor {
     /// The request's `x-request-id`; empty for leader work.
     #[n(2)]
     pub request_id: String,
+    /// How a person signed in, or which proof a device showed. Set from [`IDENTITY_FROM`] on only.
+    #[n(3)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub method: Option<String>,
 }
 
 /// A client's promise that a request with the same key is the same request.
@@ -168,10 +201,14 @@ pub enum Command {
     RevokeToken(#[n(0)] RevokeToken),
     #[n(17)]
     DeleteToken(#[n(0)] DeleteToken),
+    #[n(88)]
+    ChangeRule(#[n(0)] ChangeRule),
     #[n(18)]
     RequestEnrollment(#[n(0)] RequestEnrollment),
     #[n(19)]
     DenyEnrollment(#[n(0)] DenyEnrollment),
+    #[n(104)]
+    ReopenEnrollment(#[n(0)] ReopenEnrollment),
     #[n(20)]
     ReportKeys(#[n(0)] ReportKeys),
     #[n(21)]
@@ -184,6 +221,18 @@ pub enum Command {
     DiscardLetters(#[n(0)] DiscardLetters),
     #[n(25)]
     SeekSink(#[n(0)] SeekSink),
+    #[n(64)]
+    ChangeAccess(#[n(0)] Box<ChangeAccess>),
+    #[n(96)]
+    RecordAccesses(#[n(0)] RecordAccesses),
+    #[n(97)]
+    SignAudit(#[n(0)] SignAudit),
+    #[n(98)]
+    SetForwarding(#[n(0)] SetForwarding),
+    #[n(99)]
+    StartJob(#[n(0)] StartJob),
+    #[n(100)]
+    CancelJob(#[n(0)] CancelJob),
     // Leader work.
     #[n(32)]
     InitializeCluster(#[n(0)] InitializeCluster),
@@ -211,6 +260,10 @@ pub enum Command {
     ReportSink(#[n(0)] ReportSink),
     #[n(60)]
     RewrapSecrets(#[n(0)] RewrapSecrets),
+    #[n(101)]
+    ReportForwarding(#[n(0)] ReportForwarding),
+    #[n(102)]
+    ReportJob(#[n(0)] ReportJob),
 }
 
 impl Command {
@@ -232,11 +285,13 @@ impl Command {
             Command::SettleLetters(c) => Some(c.fence),
             Command::ReportSink(c) => Some(c.fence),
             Command::RewrapSecrets(c) => Some(c.fence),
+            Command::ReportForwarding(c) => Some(c.fence),
+            Command::ReportJob(c) => Some(c.fence),
             _ => None,
         }
     }
 
-    /// Whether only the leader may propose it, and never forwarded.
+    /// Whether only the leader may propose the command, which is then never forwarded.
     pub fn is_leader_work(&self) -> bool {
         self.fence().is_some()
     }

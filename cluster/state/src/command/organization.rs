@@ -8,13 +8,13 @@ use crate::record::OrganizationQuotas;
 /// Creates an organisation. Refused: `already_exists`, `invalid_display_name`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CreateOrganization {
-    /// Its id.
+    /// The id that the caller chose; unique in the cluster.
     #[n(0)]
     pub org_id: OrgId,
-    /// 1–1024 bytes.
+    /// The name that is shown to people, 1–1024 bytes.
     #[n(1)]
     pub display_name: String,
-    /// What it may hold.
+    /// Limits on what the organisation may hold.
     #[n(2)]
     pub quotas: OrganizationQuotas,
 }
@@ -22,13 +22,13 @@ pub struct CreateOrganization {
 /// Changes an organisation; fields that are `None` stay. Refused: `not_found`, `precondition_failed`, `invalid_display_name`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UpdateOrganization {
-    /// Which.
+    /// The organisation to change.
     #[n(0)]
     pub org_id: OrgId,
     /// The revision that the client saw (`If-Match`).
     #[n(1)]
     pub expected_revision: Option<u64>,
-    /// 1–1024 bytes.
+    /// A new name to show to people, 1–1024 bytes.
     #[n(2)]
     pub display_name: Option<String>,
     /// Quotas to change.
@@ -57,7 +57,7 @@ pub struct QuotaChanges {
 /// Deletes an organisation with its formations, sinks, documents and journal. Its audit chain stays.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteOrganization {
-    /// Which.
+    /// The organisation to delete.
     #[n(0)]
     pub org_id: OrgId,
     /// The revision that the client saw (`If-Match`).

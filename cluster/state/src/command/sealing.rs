@@ -1,4 +1,5 @@
-//! Keys that seal secrets: what nodes have, and re-wrapping under another one.
+//! Commands about sealing keys: the nodes' reports of their keys, and re-wrapping under another
+//! key.
 
 use minicbor::{Decode, Encode};
 
@@ -14,10 +15,10 @@ pub const REWRAP_LATE_WRITES_MS: u64 = 15_000;
 /// Says which keys a node can use. Proposed by the node itself when that has changed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ReportKeys {
-    /// The node.
+    /// The gateway node that has these keys.
     #[n(0)]
     pub node: NodeId,
-    /// Their names; the first is the one that its configuration would seal with.
+    /// The keys' names; the first is the key that the node's configuration would seal with.
     #[n(1)]
     pub keys: Vec<String>,
 }
@@ -36,35 +37,35 @@ pub struct BeginRewrap {
     /// Most secrets that are looked at in a second.
     #[n(2)]
     pub rows_per_second: u32,
-    /// Sealed secrets that there are, for showing how far it is.
+    /// The number of sealed secrets, by which progress is shown.
     #[n(3)]
     pub total: u64,
 }
 
-/// Writes into the audit log that what admits a node to a mesh is shown to somebody; it is shown only when this
-/// is committed. Refused: `not_found`.
+/// Audits the export of a mesh's credentials. The credentials are shown only after this command is
+/// committed. Refused: `not_found`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ExportCredentials {
-    /// The organisation.
+    /// The organisation that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation.
+    /// The formation whose credentials are shown.
     #[n(1)]
     pub app_id: AppId,
 }
 
-/// Replaces envelopes by those under the new key, and moves on.
+/// Replaces envelopes by envelopes under the new key, and advances the re-wrapping's position.
 ///
 /// Refused with `stale_rewrap` where another re-wrapping has begun since.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RewrapSecrets {
-    /// Refused if stale.
+    /// The proposer's leadership; a deposed leader's command is refused.
     #[n(0)]
     pub fence: Fence,
-    /// [`crate::record::KeyRewrap::index`].
+    /// The re-wrapping that this step belongs to, by its [`crate::record::KeyRewrap::index`].
     #[n(1)]
     pub rewrap: u64,
-    /// What was re-wrapped. A row that isn't any more what was read is left alone; the next pass finds it.
+    /// The re-wrapped rows. A row that changed since being read is left for the next pass.
     #[n(2)]
     pub rows: Vec<RewrappedRow>,
     /// The last secret that was looked at: its space's byte and its key. Empty: the pass is at its end.
@@ -73,10 +74,10 @@ pub struct RewrapSecrets {
     /// Secrets that were looked at since the last command.
     #[n(4)]
     pub looked_at: u32,
-    /// Those among them that can't be re-wrapped.
+    /// How many of the rows that were looked at can't be re-wrapped.
     #[n(5)]
     pub failed: u32,
-    /// Why the first of them can't.
+    /// Why the first of the failed secrets can't be re-wrapped.
     #[n(6)]
     pub failure: Option<String>,
 }
@@ -87,7 +88,7 @@ pub struct RewrappedRow {
     /// The byte of its space: one of [`crate::space::SEALED`].
     #[n(0)]
     pub space: u8,
-    /// Its key.
+    /// The row's key within its space.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub key: Vec<u8>,
     /// SHA-256 of the envelope that was read.

@@ -26,7 +26,7 @@ pub struct UpdateSettings {
     /// How long delivered journal rows are kept, ms.
     #[n(1)]
     pub journal_retention_ms: Option<u64>,
-    /// Who finishes an upgrade.
+    /// Whether the leader or an operator finishes an upgrade.
     #[n(2)]
     pub upgrade: Option<Upgrade>,
     /// Has a restored cluster deliver and observe meshes from now on. Needs version 6.
@@ -42,7 +42,7 @@ pub const IDEMPOTENCY_RETENTION_MS: std::ops::RangeInclusive<u64> = 60_000..=86_
 /// Writes refusals into the audit log that a node collected for at most one minute.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RecordRefusals {
-    /// At most 256.
+    /// The counted refusals, at most 256.
     #[n(0)]
     pub refusals: Vec<RefusalRecord>,
 }
@@ -50,10 +50,11 @@ pub struct RecordRefusals {
 /// Refusals of one source, of one kind, in one minute.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RefusalRecord {
-    /// The organisation whose chain it belongs to, where it exists; else the cluster's.
+    /// The organisation whose chain gets the entry, if it exists; otherwise the cluster's chain
+    /// does.
     #[n(0)]
     pub org_id: Option<OrgId>,
-    /// Who was refused.
+    /// The caller whose requests were refused.
     #[n(1)]
     pub actor: Actor,
     /// What was asked: method and route.

@@ -8,22 +8,22 @@ use crate::record::{DeliveryOrder, SealedSecret, SinkFilter, SinkKind, SinkStart
 /// Creates a sink with its cursor. Refused: `organization_not_found`, `quota_exceeded`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CreateSink {
-    /// The organisation.
+    /// The organisation whose events the sink gets.
     #[n(0)]
     pub org_id: OrgId,
     /// Made by the proposer.
     #[n(1)]
     pub sink_id: SinkId,
-    /// Where and how.
+    /// The kind of destination, with its settings.
     #[n(2)]
     pub sink_type: SinkKind,
-    /// Which events.
+    /// Selects the events that the sink gets.
     #[n(3)]
     pub filter: SinkFilter,
-    /// Where it begins.
+    /// Decides which event the sink gets first.
     #[n(4)]
     pub start: SinkStart,
-    /// Its credentials, sealed before they were proposed; record version 1.
+    /// The destination's credentials, sealed before they were proposed; record version 1.
     #[n(5)]
     pub credentials: Option<SealedSecret>,
     /// See [`crate::record::Sink::order`]. Needs cluster version 6 where it is given.
@@ -32,15 +32,18 @@ pub struct CreateSink {
     /// See [`crate::record::Sink::attempts_max`]. Needs cluster version 6 where it is given.
     #[n(7)]
     pub attempts_max: Option<u32>,
+    /// See [`crate::record::Sink::name`]. Needs cluster version 7 where it is given.
+    #[n(8)]
+    pub name: Option<String>,
 }
 
 /// Changes a sink; fields that are `None` stay. Refused: `not_found`, `precondition_failed`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UpdateSink {
-    /// The organisation.
+    /// The organisation that owns the sink.
     #[n(0)]
     pub org_id: OrgId,
-    /// Which.
+    /// The sink to change.
     #[n(1)]
     pub sink_id: SinkId,
     /// The revision that the client saw (`If-Match`).
@@ -48,8 +51,9 @@ pub struct UpdateSink {
     pub expected_revision: Option<u64>,
     /// Starts or stops delivery.
     ///
-    /// A disabled sink doesn't hold the journal; enabled again it goes on from its cursor. Where that has been trimmed
-    /// it catches up by content, and before cluster version 6 it goes on from the oldest row.
+    /// A disabled sink doesn't hold the journal back, and goes on from its cursor when enabled
+    /// again. Where the journal was trimmed past the cursor, the sink catches up by content; before
+    /// cluster version 6, from the oldest row.
     #[n(3)]
     pub enabled: Option<bool>,
     /// Where and how; the kind itself can't change.
@@ -67,15 +71,18 @@ pub struct UpdateSink {
     /// See [`crate::record::Sink::attempts_max`]; 0 takes the limit away. Needs cluster version 6 where it is given.
     #[n(8)]
     pub attempts_max: Option<u32>,
+    /// A new name; an empty one removes the name. Needs cluster version 7 where it is given.
+    #[n(9)]
+    pub name: Option<String>,
 }
 
 /// Deletes a sink with its credentials and cursor.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteSink {
-    /// The organisation.
+    /// The organisation that owns the sink.
     #[n(0)]
     pub org_id: OrgId,
-    /// Which.
+    /// The sink to delete.
     #[n(1)]
     pub sink_id: SinkId,
     /// The revision that the client saw (`If-Match`).
@@ -86,10 +93,10 @@ pub struct DeleteSink {
 /// Sets a sink's cursor, backwards too. Refused: `not_found`, `precondition_failed`, `invalid_position`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SeekSink {
-    /// The organisation.
+    /// The organisation that owns the sink.
     #[n(0)]
     pub org_id: OrgId,
-    /// The sink.
+    /// The sink whose cursor is set.
     #[n(1)]
     pub sink_id: SinkId,
     /// The revision that the client saw (`If-Match`).

@@ -11,12 +11,15 @@
 //!   version 6   which mesh nodes a formation takes changes from, restored clusters that wait for an operator,
 //!               ids of organisations that differ in more than their case, dead letters, described kinds of sinks,
 //!               their states and attempts, catching up by content, seeks
+//!   version 7   identity providers, roles, API tokens, sessions, approvals, how an actor signed in,
+//!               details of audit entries, audited reads, checkpoints, forwarding, jobs, senders of changes,
+//!               response headers of dead letters
 //! ```
 //!
 //! # How to add a command, or a form of one
 //!
 //! 1. A new variant of [`Command`] gets the next free number, and its arm in
-//!    [`Command::minimum_version`]: the version of the release that brings it, today 6. The match has no
+//!    [`Command::minimum_version`]: the version of the release that brings it, today 7. The match has no
 //!    `_`, so that the compiler asks for the arm. A variant that the first release doesn't have and that claims its
 //!    version fails the test `commands_that_the_first_release_does_not_know_need_more`.
 //! 2. A new *form* of a variant (an optional field that is set, a new variant of an enum inside it, such
@@ -29,13 +32,16 @@
 //!    `version_not_enabled`; leader work asks `Handle::cluster_version` first, and waits.
 //! 4. While a release isn't out, its new commands share its version. The first change after a release
 //!    raises [`crate::VERSION`] by one, and pins that release in `tests/fixtures/compat`.
-//! 5. What `apply` does differently for commands that are there already, it does by the cluster's version as the
-//!    state has it. That takes a version that no build has yet, released or not: nodes of two builds apply the same
-//!    entries, and a node applies some again after a restart with another build.
+//! 5. A change to how `apply` treats existing commands must depend on the cluster's version in the
+//!    state. Such a change takes a version that no build has yet, released or not: nodes of two
+//!    builds apply the same entries, and a node applies some entries again after a restart with
+//!    another build.
 //!
 //! What a command needs is never changed afterwards: the logs of running clusters depend on it.
 
-use super::{Command, CreateFormation, EventBody, NewEvent, SequencedEvent, UpdateFormation};
+use super::{
+    Command, CreateFormation, Entitlement, EventBody, NewEvent, SequencedEvent, UpdateFormation,
+};
 use crate::record::{Peer, SinkFilter, SinkKind, SinkStart};
 
 /// The oldest version that a cluster can have; what every build understands.
@@ -46,15 +52,23 @@ pub const ACCESS_FROM: u16 = 6;
 pub const RELEASE_FROM: u16 = 6;
 /// The cluster's version from which on sinks have dead letters and states, and catch up by content.
 pub const DELIVERY_FROM: u16 = 6;
+/// The cluster's version from which on there are identity providers, roles, API tokens and sessions.
+pub const IDENTITY_FROM: u16 = 7;
 
 impl Command {
     /// Returns the version that a cluster must have for this command, and a build to understand it.
     ///
-    /// The two that set the version need the version that they set: a build that doesn't know it
-    /// stops at that entry, before anything that it could misread.
+    /// The two commands that set the version need that version themselves, so that an older build
+    /// stops at their entry, before anything that it could misread.
     #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
     pub fn minimum_version(&self) -> u16 {
         match self {
+            Command::IssueCertificate(c)
+                if matches!(c.entitlement, Entitlement::Provider { .. }) =>
+            {
+                IDENTITY_FROM
+            }
+            Command::ChangeRule(_) => IDENTITY_FROM,
             Command::CreateOrganization(_)
             | Command::UpdateOrganization(_)
             | Command::DeleteOrganization(_)
@@ -78,6 +92,13 @@ impl Command {
             | Command::TrimJournal(_)
             | Command::RecordMembership(_)
             | Command::RewrapSecrets(_) => FIRST_VERSION,
+            Command::ReopenEnrollment(_) => IDENTITY_FROM,
+            Command::CreateSink(c) if c.name.is_some() => {
+                sink_version(Some(&c.sink_type), None, true).max(IDENTITY_FROM)
+            }
+            Command::UpdateSink(c) if c.name.is_some() => {
+                sink_version(c.sink_type.as_ref(), None, true).max(IDENTITY_FROM)
+            }
             Command::CreateSink(c) => {
                 let is_new =
                     c.order.is_some() || c.attempts_max.is_some() || c.start == SinkStart::Snapshot;
@@ -91,11 +112,13 @@ impl Command {
                 false => FIRST_VERSION,
                 true => DELIVERY_FROM,
             },
+            Command::SettleLetters(c) if c.report.has_answer_headers() => IDENTITY_FROM,
             Command::RedriveLetters(_)
             | Command::DiscardLetters(_)
             | Command::SettleLetters(_)
             | Command::SeekSink(_)
             | Command::ReportSink(_) => DELIVERY_FROM,
+            Command::ChangeAccess(_) => IDENTITY_FROM,
             Command::UpdateSettings(c) => match c.releases_restored {
                 None => FIRST_VERSION,
                 Some(_) => RELEASE_FROM,
@@ -107,9 +130,22 @@ impl Command {
                     true => ACCESS_FROM,
                 }
             }
+            Command::RecordAccesses(_)
+            | Command::SignAudit(_)
+            | Command::SetForwarding(_)
+            | Command::StartJob(_)
+            | Command::CancelJob(_)
+            | Command::ReportForwarding(_)
+            | Command::ReportJob(_) => IDENTITY_FROM,
+            Command::AppendChanges(c) if c.batches.iter().any(|batch| batch.sender.is_some()) => {
+                IDENTITY_FROM
+            }
             Command::AppendChanges(c) => {
                 let events = c.batches.iter().flat_map(|batch| &batch.events);
                 events.map(SequencedEvent::minimum_version).fold(FIRST_VERSION, u16::max)
+            }
+            Command::RememberPeers(c) if c.peers.iter().any(|peer| peer.link.is_some()) => {
+                IDENTITY_FROM
             }
             Command::RememberPeers(c) => match c.peers.iter().any(Peer::has_details) {
                 false => FIRST_VERSION,
@@ -120,7 +156,8 @@ impl Command {
         }
     }
 
-    /// Whether it sets the cluster's version: it is not held to the version that is there.
+    /// Whether the command sets the cluster's version, and so may need more than the current
+    /// version.
     pub fn sets_version(&self) -> bool {
         matches!(self, Command::InitializeCluster(_) | Command::RaiseVersion(_))
     }
@@ -139,7 +176,8 @@ fn sink_version(kind: Option<&SinkKind>, filter: Option<&SinkFilter>, has_new_op
 }
 
 impl SequencedEvent {
-    /// What is staged doesn't show here: `apply` looks into it.
+    /// Returns the version that the event needs. A staged event's content isn't visible here, and
+    /// is checked by `apply`.
     fn minimum_version(&self) -> u16 {
         match self {
             SequencedEvent::Inline(event) => event.minimum_version(),

@@ -1,10 +1,12 @@
 //! Reads of the audit log.
 
-use super::{organization_row, record, scan_records};
+use std::ops::Range;
+
+use super::{organization, organization_row, record, scan_records};
 use crate::audit::entry_hash;
 use crate::ids::{Hash32, OrgId};
 use crate::keys;
-use crate::record::{AuditEntry, AuditHead};
+use crate::record::{AuditAction, AuditEntry, AuditHead};
 use crate::space::{ReadError, Reader, Space};
 
 /// What walking a chain found.
@@ -14,9 +16,9 @@ pub enum AuditVerdict {
     Intact(AuditHead),
     /// The chain is broken.
     Broken {
-        /// Number of the first entry that isn't as it must be.
+        /// Number of the first entry that fails verification.
         number: u64,
-        /// What is wrong with it.
+        /// The check that failed.
         fault: AuditFault,
     },
 }
@@ -32,6 +34,29 @@ pub enum AuditFault {
     Altered,
     /// The chain's head names another end.
     WrongHead,
+}
+
+impl AuditFault {
+    /// Returns what is wrong with an entry that should follow `end`.
+    pub fn of(entry: &AuditEntry, end: AuditHead) -> Option<Self> {
+        if entry.number.checked_sub(1) != Some(end.number) {
+            Some(Self::Missing)
+        } else if entry.previous != end.hash {
+            Some(Self::Unlinked)
+        } else {
+            (entry.hash != entry_hash(entry)).then_some(Self::Altered)
+        }
+    }
+
+    /// Returns the word that reports show.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Missing => "missing",
+            Self::Unlinked => "unlinked",
+            Self::Altered => "altered",
+            Self::WrongHead => "wrong_head",
+        }
+    }
 }
 
 /// Returns the end of a chain; `None` names the cluster's chain.
@@ -53,13 +78,9 @@ pub fn audit_entries(
     before: Option<u64>,
     limit: usize,
 ) -> Result<Vec<AuditEntry>, ReadError> {
-    let mut range = keys::audit_range(chain);
-    if let Some(before) = before {
-        range.1 = keys::audit(chain, before);
-    }
     let mut found = Vec::new();
     if limit > 0 {
-        scan_records(reader, Space::Audit, &range, true, &mut |_, entry| {
+        scan_audit(reader, chain, 1..before.unwrap_or(u64::MAX), true, &mut |entry| {
             found.push(entry);
             found.len() < limit
         })?;
@@ -67,23 +88,81 @@ pub fn audit_entries(
     Ok(found)
 }
 
-/// Walks a chain from its first entry to its head. Reads all of it, one entry at a time.
+/// Returns one entry of a chain.
+pub fn audit_entry(
+    reader: &dyn Reader,
+    chain: Option<&OrgId>,
+    number: u64,
+) -> Result<Option<AuditEntry>, ReadError> {
+    record(reader, Space::Audit, &keys::audit(chain, number))
+}
+
+/// Visits the entries with these numbers until `visit` returns `false`.
+pub fn scan_audit(
+    reader: &dyn Reader,
+    chain: Option<&OrgId>,
+    numbers: Range<u64>,
+    newest_first: bool,
+    visit: &mut dyn FnMut(AuditEntry) -> bool,
+) -> Result<(), ReadError> {
+    if numbers.is_empty() {
+        return Ok(());
+    }
+    let range = (keys::audit(chain, numbers.start), keys::audit(chain, numbers.end));
+    scan_records(reader, Space::Audit, &range, newest_first, &mut |_, entry| visit(entry))
+}
+
+/// Returns the number from which on a chain's entries were written at `time_ms` or later. The cluster's clock never goes
+/// back, so a binary search finds the number.
+pub fn audit_number_at(
+    reader: &dyn Reader,
+    chain: Option<&OrgId>,
+    time_ms: u64,
+) -> Result<u64, ReadError> {
+    let (mut low, mut high) = (1_u64, audit_head(reader, chain)?.number + 1);
+    while low < high {
+        let middle = low.midpoint(high);
+        match audit_entry(reader, chain, middle)? {
+            Some(entry) if entry.time < time_ms => low = middle + 1,
+            _ => high = middle,
+        }
+    }
+    Ok(low)
+}
+
+/// Returns the entry that created the organisation which has this id now. Earlier entries of the chain belong to a deleted
+/// organisation of the same id.
+pub fn founding_entry(reader: &dyn Reader, org: &OrgId) -> Result<Option<AuditEntry>, ReadError> {
+    let Some(organization) = organization(reader, org)? else { return Ok(None) };
+    let later = audit_number_at(reader, Some(org), organization.created_at + 1)?;
+    let mut founding = None;
+    scan_audit(reader, Some(org), 1..later, true, &mut |entry| {
+        founding = (entry.action == AuditAction::CreateOrganization && entry.result == "done")
+            .then_some(entry);
+        founding.is_none()
+    })?;
+    Ok(founding)
+}
+
+/// Returns the organisations that have a chain, deleted ones included. For background work only.
+pub fn audited_organizations(reader: &dyn Reader) -> Result<Vec<OrgId>, ReadError> {
+    let (mut found, (start, end)) = (Vec::new(), keys::whole_space());
+    // Counters outlive their organisation, as its chain does.
+    reader.scan(Space::OrganizationCounters, &start, &end, false, &mut |key, _| {
+        found.extend(keys::organization_id(key));
+        true
+    })?;
+    Ok(found)
+}
+
+/// Verifies a whole chain from its first entry to its head, reading one entry at a time.
 pub fn verify_audit(reader: &dyn Reader, chain: Option<&OrgId>) -> Result<AuditVerdict, ReadError> {
     let mut end = AuditHead { number: 0, hash: Hash32::default() };
     let mut broken = None;
     let range = keys::audit_range(chain);
     scan_records(reader, Space::Audit, &range, false, &mut |_, entry: AuditEntry| {
         let number = end.number + 1;
-        let fault = if entry.number != number {
-            Some(AuditFault::Missing)
-        } else if entry.previous != end.hash {
-            Some(AuditFault::Unlinked)
-        } else if entry.hash != entry_hash(&entry) {
-            Some(AuditFault::Altered)
-        } else {
-            None
-        };
-        broken = fault.map(|fault| AuditVerdict::Broken { number, fault });
+        broken = AuditFault::of(&entry, end).map(|fault| AuditVerdict::Broken { number, fault });
         end = AuditHead { number, hash: entry.hash };
         broken.is_none()
     })?;

@@ -12,7 +12,7 @@ pub fn settings(reader: &dyn Reader) -> Result<Option<ClusterSettings>, ReadErro
     record(reader, Space::Cluster, &keys::cluster(ClusterKey::Settings))
 }
 
-/// Whether the cluster has settings yet: without them it takes no requests.
+/// Whether the cluster has its settings, which every request needs.
 pub fn is_initialized(reader: &dyn Reader) -> Result<bool, ReadError> {
     reader.has(Space::Cluster, &keys::cluster(ClusterKey::Settings))
 }

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use super::{damaged, formations, record, records, scan_records};
+use super::{damaged, decode, formations, record, records, scan_records};
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 use crate::keys;
-use crate::record::{ChangeRow, Document, DocumentSummary, StoredChange};
+use crate::record::{Arrival, ChangeRow, Document, DocumentSummary, StoredChange};
 use crate::space::{ReadError, Reader, Space};
 
-/// All bytes of a document: those of the base and of the changes, one after the other, are what Automerge loads.
+/// All bytes of a document. Automerge loads the base followed by the changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DocumentContent {
-    /// Its head record.
+    /// The document's head record.
     pub document: Document,
     /// The saved form; empty where there is no base.
     pub base: Vec<u8>,
@@ -29,7 +29,8 @@ pub fn document(
     record(reader, Space::Document, &keys::document(org, app, document))
 }
 
-/// Returns at most `limit` documents of a formation by key, those after `after`; deleted ones too.
+/// Returns at most `limit` documents of a formation by key, starting behind `after`; deleted ones
+/// too.
 pub fn documents(
     reader: &dyn Reader,
     org: &OrgId,
@@ -37,27 +38,53 @@ pub fn documents(
     after: Option<&DocumentKey>,
     limit: usize,
 ) -> Result<Vec<DocumentSummary>, ReadError> {
-    let mut range = keys::formation_range(org, app);
-    if let Some(last) = after {
-        range = keys::after(range, &keys::document(org, app, last));
-    }
-    let mut found: Vec<DocumentSummary> = Vec::new();
-    let mut bad_key = false;
+    let mut found = Vec::new();
     if limit > 0 {
-        scan_records(reader, Space::Document, &range, false, &mut |key, record: Document| {
-            let Some(doc_id) = keys::document_key(key) else {
-                bad_key = true;
-                return false;
-            };
+        scan_documents(reader, (org, app), "", after, &mut |doc_id, record| {
             let Document { last_modified, deleted, .. } = record;
             found.push(DocumentSummary { doc_id, last_modified, deleted });
             found.len() < limit
         })?;
     }
+    Ok(found)
+}
+
+/// Visits a formation's documents whose keys begin with `prefix` and follow `after`, by key, until `visit` returns `false`.
+pub fn scan_documents(
+    reader: &dyn Reader,
+    (org, app): (&OrgId, &AppId),
+    prefix: &str,
+    after: Option<&DocumentKey>,
+    visit: &mut dyn FnMut(DocumentKey, Document) -> bool,
+) -> Result<(), ReadError> {
+    let mut range = keys::formation_range(org, app);
+    range.0 = keys::document(org, app, &DocumentKey::from_trusted(prefix));
+    if let Some(last) = after {
+        range = keys::after(range, &keys::document(org, app, last));
+    }
+    let mut bad_key = false;
+    scan_records(reader, Space::Document, &range, false, &mut |key, record| {
+        let key = keys::document_key(key);
+        bad_key = key.is_none();
+        key.is_some_and(|key| key.as_str().starts_with(prefix) && visit(key, record))
+    })?;
     if bad_key {
         return Err(damaged(Space::Document, "the key is no document's key"));
     }
-    Ok(found)
+    Ok(())
+}
+
+/// Returns how a change reached the gateway; `None` for a change that came before cluster version 7.
+pub fn arrival(
+    reader: &dyn Reader,
+    (org, app): (&OrgId, &AppId),
+    document: &DocumentKey,
+    hash: &Hash32,
+) -> Result<Option<Arrival>, ReadError> {
+    let key = keys::change_index(&keys::document(org, app, document), hash);
+    let row = reader.get(Space::ChangeIndex, &key)?.unwrap_or_default();
+    let encoded = row.get(size_of::<u64>()..).filter(|rest| !rest.is_empty());
+    encoded.map(|bytes| decode(Space::ChangeIndex, bytes)).transpose()
 }
 
 /// Returns the documents of an organisation whose newest event is above sequence `after`, by that sequence: the first `limit`

@@ -19,8 +19,8 @@ pub fn certificate(
     record(reader, Space::Certificate, &keys::certificate(org, app, node))
 }
 
-/// Returns at most `limit` certificates of a formation by node id, those after `after`; expired and revoked
-/// ones are among them until they are forgotten.
+/// Returns at most `limit` certificates of a formation by node id, starting behind `after`; expired
+/// and revoked certificates are included until forgotten.
 pub fn certificates(
     reader: &dyn Reader,
     org: &OrgId,
@@ -62,7 +62,8 @@ pub fn certificates_expiring(
 
 /// Counts the valid certificates of all formations that expire after `from` and up to `until` (Unix ms).
 ///
-/// Costs a look at each formation that has ever certified a key, and at what it counts: for metrics, not for requests.
+/// Reads every formation that has ever certified a key, and every counted row. Meant for metrics,
+/// not for requests.
 pub fn count_expiring(reader: &dyn Reader, from: u64, until: u64) -> Result<u64, ReadError> {
     let (start, end) = keys::whole_space();
     let mut formations = Vec::new();
@@ -125,7 +126,7 @@ pub fn revoked_key(
     }
 }
 
-/// Returns at most `limit` revocations of a formation by key, those after `after`.
+/// Returns at most `limit` revocations of a formation by key, starting behind `after`.
 pub fn revocations(
     reader: &dyn Reader,
     org: &OrgId,
@@ -145,7 +146,7 @@ pub fn token(
     record(reader, Space::EnrollmentToken, &keys::token(org, token))
 }
 
-/// Returns at most `limit` tokens of a formation by id, those after `after`.
+/// Returns at most `limit` tokens of a formation by id, starting behind `after`.
 pub fn tokens(
     reader: &dyn Reader,
     org: &OrgId,
@@ -181,7 +182,7 @@ pub fn enrollment_request(
     record(reader, Space::EnrollmentRequest, &keys::subject(org, app, subject))
 }
 
-/// Returns at most `limit` requests of a formation by key, those after `after`.
+/// Returns at most `limit` requests of a formation by key, starting behind `after`.
 pub fn enrollment_requests(
     reader: &dyn Reader,
     org: &OrgId,

@@ -17,7 +17,7 @@ pub fn formation(
     record(reader, Space::Formation, &keys::formation(org, app))
 }
 
-/// Returns at most `limit` formations of an organisation by id, those after `after`.
+/// Returns at most `limit` formations of an organisation by id, starting behind `after`.
 pub fn formations(
     reader: &dyn Reader,
     org: &OrgId,

@@ -20,9 +20,9 @@ pub struct JournalBounds {
 /// An event with its place in the organisation's order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JournalledEvent {
-    /// Its sequence.
+    /// The event's position in the organisation's journal.
     pub sequence: u64,
-    /// The event.
+    /// The event as the journal stores it.
     pub event: JournalEvent,
 }
 
@@ -36,8 +36,8 @@ pub fn journal_bounds(reader: &dyn Reader, org: &OrgId) -> Result<JournalBounds,
     })
 }
 
-/// Returns the organisations whose journals hold rows, by id. Costs one seek for each of them, and nothing for
-/// the others or for the rows behind the first.
+/// Returns the organisations whose journals hold rows, by id. Costs one seek for each organisation
+/// returned.
 pub fn journal_organizations(reader: &dyn Reader) -> Result<Vec<OrgId>, ReadError> {
     let mut found = Vec::new();
     let (mut start, end) = keys::whole_space();
@@ -77,8 +77,8 @@ pub fn journal_row(
 
 /// Returns events above sequence `after`, in sequence.
 ///
-/// At most `events_max`; about `bytes_max` bytes of payload (patches), but at least one event where
-/// there is one. Where `after` is below what was trimmed, the first event returned is the oldest
+/// At most `events_max`; about `bytes_max` bytes of payload (patches), but at least one event if
+/// any exists. Where `after` is below the trimmed position, the first event returned is the oldest
 /// that is left.
 pub fn journal_events(
     reader: &dyn Reader,

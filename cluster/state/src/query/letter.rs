@@ -16,7 +16,7 @@ pub fn letter(
     record(reader, Space::Letter, &keys::letter(org, sink, sequence))
 }
 
-/// Returns at most `limit` dead letters of a sink by sequence, those after `after`.
+/// Returns at most `limit` dead letters of a sink by sequence, starting behind `after`.
 pub fn letters(
     reader: &dyn Reader,
     org: &OrgId,

@@ -1,37 +1,53 @@
 //! Typed reads of one view: what `apply`, the API and the leader's workers share.
 //!
-//! Every listing takes a limit and the last key that the caller has seen, so that a page costs what
-//! it shows. Errors of every function here: the store failed, or a row isn't what this build writes;
-//! the caller stops using the view.
+//! Every listing takes a limit and the last key that the caller has seen, so that a page's cost
+//! depends only on its size. Errors of every function here: the store failed, or a row can't be
+//! decoded; the caller stops using the view.
 
+mod access;
 mod audit;
 mod cluster;
 mod document;
 mod enrollment;
+mod evidence;
 mod formation;
+mod job;
 mod journal;
 mod letter;
 mod membership;
 mod organization;
+mod rule;
 mod sealing;
 mod sink;
 
 use minicbor::Decode;
 
-pub use audit::{AuditFault, AuditVerdict, audit_entries, audit_head, verify_audit};
+pub use access::{
+    Scoped, bindings_at, bindings_of, has_two_person_rule, owned_by, provider_secret, scoped,
+    sessions_of,
+};
+pub use audit::{
+    AuditFault, AuditVerdict, audit_entries, audit_entry, audit_head, audit_number_at,
+    audited_organizations, founding_entry, scan_audit, verify_audit,
+};
 pub use cluster::{clock, epoch, idempotency_record, is_initialized, origin, settings};
 pub use document::{
-    DocumentContent, change_hashes, document, document_content, documents, documents_changed_after,
-    has_change,
+    DocumentContent, arrival, change_hashes, document, document_content, documents,
+    documents_changed_after, has_change, scan_documents,
 };
 pub use enrollment::{
     certificate, certificates, certificates_expiring, count_expiring, enrollment_counters,
     enrollment_request, enrollment_requests, enrollment_window, node_of_key, requests_of_source,
     revocation, revocations, revoked_key, token, tokens,
 };
+pub use evidence::{
+    admitted_by, audit_key, audit_mark, forwarding, forwarding_credentials, forwardings,
+    marked_entry,
+};
 pub use formation::{
     active_formations, formation, formations, genesis, mesh_id_owner, peer, peers,
 };
+pub use job::{job, job_progress, jobs, letters_of_job, running_jobs};
 pub use journal::{
     JournalBounds, JournalledEvent, journal_bounds, journal_events, journal_organizations,
     journal_row, observed_after, sequence_at,
@@ -39,6 +55,7 @@ pub use journal::{
 pub use letter::{letter, letter_event, letters};
 pub use membership::{removed_node, removed_nodes};
 pub use organization::{counters, has_organization, organization, organization_row, organizations};
+pub use rule::{has_provider, rules, rules_revision};
 pub use sealing::{SealedRow, key_rewrap, node_keys, scan_sealed};
 pub use sink::{all_sinks, cursor, sink, sink_credentials, sink_history, sinks};
 

@@ -24,7 +24,7 @@ pub fn has_organization(reader: &dyn Reader, org: &OrgId) -> Result<bool, ReadEr
     reader.has(Space::Organization, &keys::organization(org))
 }
 
-/// Returns at most `limit` organisations by id, those after `after`.
+/// Returns at most `limit` organisations by id, starting behind `after`.
 pub fn organizations(
     reader: &dyn Reader,
     after: Option<&OrgId>,

@@ -6,19 +6,19 @@ use crate::keys;
 use crate::record::{ClusterKey, KeyRewrap, NodeKeys, SealedSecret};
 use crate::space::{ReadError, Reader, SEALED, Space};
 
-/// A sealed secret and where it stands.
+/// A sealed secret with its space and key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SealedRow {
     /// One of [`SEALED`].
     pub space: Space,
-    /// Its key.
+    /// The row's key within its space.
     pub key: Vec<u8>,
-    /// The secret.
+    /// The envelope as stored, still sealed.
     pub secret: SealedSecret,
 }
 
 impl SealedRow {
-    /// Returns its space's byte and its key: where a pass over all of them stands after it.
+    /// Returns the space's byte and the row's key, from which a pass over all sealed rows resumes.
     pub fn position(&self) -> Vec<u8> {
         [&[self.space.byte()], self.key.as_slice()].concat()
     }

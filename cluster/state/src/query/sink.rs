@@ -11,7 +11,7 @@ pub fn sink(reader: &dyn Reader, org: &OrgId, sink: &SinkId) -> Result<Option<Si
     record(reader, Space::Sink, &keys::sink(org, sink))
 }
 
-/// Returns at most `limit` sinks of an organisation by id, those after `after`.
+/// Returns at most `limit` sinks of an organisation by id, starting behind `after`.
 pub fn sinks(
     reader: &dyn Reader,
     org: &OrgId,
@@ -25,7 +25,7 @@ pub fn sinks(
     records(reader, Space::Sink, &range, limit)
 }
 
-/// Returns all sinks of all organisations: what the leader delivers to, disabled ones included.
+/// Returns all sinks of all organisations, including disabled sinks.
 pub fn all_sinks(reader: &dyn Reader) -> Result<Vec<Sink>, ReadError> {
     records(reader, Space::Sink, &keys::whole_space(), usize::MAX)
 }

@@ -4,10 +4,10 @@ use minicbor::{Decode, Encode};
 use serde::Serialize;
 
 use crate::command::Actor;
-use crate::ids::Hash32;
+use crate::ids::{AppId, Hash32, MeshNodeId, OrgId};
 
 /// What was decided or done.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize)]
 #[cbor(index_only)]
 #[serde(rename_all = "snake_case")]
 pub enum AuditAction {
@@ -62,7 +62,7 @@ pub enum AuditAction {
     /// A certificate and its key were revoked.
     #[n(16)]
     RevokeCertificate,
-    /// A certificate was revoked with all that its holder had signed.
+    /// A certificate was revoked with all certificates that its holder had signed.
     #[n(17)]
     EjectNode,
     /// An enrolment token was made.
@@ -74,12 +74,24 @@ pub enum AuditAction {
     /// An enrolment token was deleted.
     #[n(21)]
     DeleteToken,
+    /// An admission rule was added.
+    #[n(64)]
+    CreateRule,
+    /// An admission rule got other terms.
+    #[n(65)]
+    ReplaceRule,
+    /// An admission rule was deleted.
+    #[n(66)]
+    DeleteRule,
     /// A mesh node asked to be enrolled.
     #[n(22)]
     RequestEnrollment,
     /// An operator denied a mesh node's request.
     #[n(23)]
     DenyEnrollment,
+    /// An operator took a denial back.
+    #[n(80)]
+    ReopenEnrollment,
     /// A node became a learner.
     #[n(24)]
     AddMember,
@@ -104,15 +116,39 @@ pub enum AuditAction {
     /// A node said which keys it can use.
     #[n(30)]
     ReportKeys,
-    /// The cluster seals with another key, or another version of it, and re-wraps what was sealed before.
+    /// The cluster seals with another key or key version, and re-wraps the existing secrets.
     #[n(31)]
     BeginRewrap,
     /// Nothing is sealed with an older key any more.
     #[n(32)]
     FinishRewrap,
-    /// What admits a node to a mesh was shown to somebody.
+    /// A mesh's credentials were exported.
     #[n(33)]
     ExportCredentials,
+    /// A document's content or history was read.
+    #[n(72)]
+    ReadDocument,
+    /// The journal was read or followed.
+    #[n(73)]
+    ReadJournal,
+    /// A dead letter's event was read.
+    #[n(74)]
+    ReadLetter,
+    /// A test event was sent to a destination.
+    #[n(75)]
+    TestSink,
+    /// An audit chain was exported.
+    #[n(76)]
+    ExportAudit,
+    /// The chain was signed; the details are a [`super::Checkpoint`].
+    #[n(77)]
+    Checkpoint,
+    /// The forwarding of an audit chain was set or ended.
+    #[n(78)]
+    ChangeForwarding,
+    /// A job was started or cancelled.
+    #[n(79)]
+    ChangeJob,
     /// A restored cluster began to deliver and to observe meshes.
     #[n(34)]
     ReleaseCluster,
@@ -128,6 +164,48 @@ pub enum AuditAction {
     /// The leader suspended a sink or switched it off; the target ends with the cause.
     #[n(38)]
     HaltSink,
+    /// An identity provider was added.
+    #[n(40)]
+    CreateProvider,
+    /// An identity provider was changed.
+    #[n(41)]
+    UpdateProvider,
+    /// An identity provider was deleted with its bindings and sessions.
+    #[n(42)]
+    DeleteProvider,
+    /// A person or group was given a role.
+    #[n(43)]
+    GrantRole,
+    /// A role was taken from a person or group.
+    #[n(44)]
+    WithdrawRole,
+    /// An API token was made.
+    #[n(45)]
+    CreateApiToken,
+    /// An API token got a new secret.
+    #[n(46)]
+    RotateApiToken,
+    /// An API token was deleted.
+    #[n(47)]
+    DeleteApiToken,
+    /// A session began.
+    #[n(48)]
+    SignIn,
+    /// Sessions were ended.
+    #[n(49)]
+    SignOut,
+    /// The two-person rule was switched on or off.
+    #[n(50)]
+    SetTwoPersonRule,
+    /// A second person's approval was requested.
+    #[n(51)]
+    RequestApproval,
+    /// A second person consented to an act.
+    #[n(52)]
+    Approve,
+    /// A request for consent was withdrawn or denied.
+    #[n(53)]
+    DeleteApproval,
 }
 
 /// One entry. `hash` = SHA-256(previous hash ‖ CBOR of all other fields).
@@ -142,19 +220,19 @@ pub struct AuditEntry {
     /// Log index of the command.
     #[n(2)]
     pub index: u64,
-    /// Who asked.
+    /// The caller that the entry is attributed to.
     #[n(3)]
     pub actor: Actor,
-    /// What.
+    /// What was done.
     #[n(4)]
     pub action: AuditAction,
-    /// On what: `formation/acme/alpha`, `sink/acme/01J…`.
+    /// The resource that the action was aimed at: `formation/acme/alpha`, `sink/acme/01J…`.
     #[n(5)]
     pub target: String,
     /// `done`, `decided` for a change of members (it follows), or the refusal's code.
     #[n(6)]
     pub result: String,
-    /// How many refusals this entry counts; 1 for everything else.
+    /// How many refusals or reads this entry counts; 1 for everything else.
     #[n(7)]
     pub count: u32,
     /// Hash of the entry before, zeros for the first.
@@ -165,6 +243,51 @@ pub struct AuditEntry {
     #[n(9)]
     #[serde(serialize_with = "crate::record::audit::as_hex")]
     pub hash: Hash32,
+    /// What changed and why. Written from cluster version 7 on; never an empty list.
+    #[n(10)]
+    pub details: Option<Vec<AuditDetail>>,
+}
+
+impl AuditEntry {
+    /// Returns the value of the detail with this name.
+    pub fn detail(&self, name: &str) -> Option<&str> {
+        let found = self.details.iter().flatten().find(|detail| detail.name == name);
+        found.map(|detail| detail.value.as_str())
+    }
+}
+
+/// One fact in an entry, such as a reason or a field that changed.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize)]
+pub struct AuditDetail {
+    /// The name of the fact or field.
+    #[n(0)]
+    pub name: String,
+    /// The value after the request; empty where there is none.
+    #[n(1)]
+    pub value: String,
+    /// The value before the request, if the request changed the field.
+    #[n(2)]
+    pub before: Option<String>,
+}
+
+impl AuditDetail {
+    /// Builds a fact that has no former value.
+    pub fn new(name: &str, value: impl ToString) -> Self {
+        Self { name: name.to_owned(), value: value.to_string(), before: None }
+    }
+}
+
+/// Names an entry that must be found without a search.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AuditMark<'m> {
+    /// The chain's newest checkpoint.
+    Checkpoint,
+    /// The entry that last set a formation's enrolment policy.
+    Policy(&'m AppId),
+    /// The entry that last admitted a device.
+    Admission(&'m AppId, &'m MeshNodeId),
+    /// The last entry of the named chain that the owner's forwarding is done with.
+    Forwarded(Option<&'m OrgId>),
 }
 
 /// The end of a chain.
@@ -173,7 +296,7 @@ pub struct AuditHead {
     /// Number of the newest entry; 0 before the first.
     #[n(0)]
     pub number: u64,
-    /// Its hash.
+    /// The hash of the last entry, which the next entry chains to.
     #[n(1)]
     pub hash: Hash32,
 }

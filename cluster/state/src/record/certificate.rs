@@ -10,13 +10,14 @@
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
+use super::Voucher;
 use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey, TokenId};
 
 /// Where in the hierarchy a mesh node stands; the number is the one on the mesh's wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
 #[cbor(index_only)]
 pub enum Tier {
-    /// The top.
+    /// The highest tier of the hierarchy.
     #[n(0)]
     Enterprise,
     /// Relays of a region.
@@ -25,13 +26,13 @@ pub enum Tier {
     /// Devices in the field.
     #[n(2)]
     Tactical,
-    /// Sensors.
+    /// The lowest tier, for sensors.
     #[n(3)]
     Edge,
 }
 
 impl Tier {
-    /// Whether it stands higher than another.
+    /// Whether this tier stands higher than another.
     pub fn is_above(self, other: Tier) -> bool {
         (self as u8) < other as u8
     }
@@ -63,21 +64,38 @@ pub enum Grounds {
     /// An operator approved the device's request.
     #[n(2)]
     Request,
-    /// An operator issued it without a request.
+    /// An operator issued the certificate without a request.
     #[n(3)]
     Operator,
-    /// A mesh node that may enrol others signed it, with this key.
+    /// A mesh node that may enrol others signed the certificate, with this key.
     #[n(4)]
     Delegate(#[n(0)] PublicKey),
+    /// The organisation's identity provider vouched for the device.
+    #[n(5)]
+    Provider(#[n(0)] Box<Voucher>),
+}
+
+impl Grounds {
+    /// Returns the word in audit entries.
+    pub const fn word(&self) -> &'static str {
+        match self {
+            Grounds::Open => "open",
+            Grounds::Token(_) => "token",
+            Grounds::Request => "request",
+            Grounds::Operator => "operator",
+            Grounds::Delegate(_) => "delegate",
+            Grounds::Provider(_) => "provider",
+        }
+    }
 }
 
 /// The newest certificate of a mesh node.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Certificate {
-    /// The organisation.
+    /// The organisation that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation.
+    /// The formation in whose mesh the certificate counts.
     #[n(1)]
     pub app_id: AppId,
     /// Unique in the formation.
@@ -92,19 +110,19 @@ pub struct Certificate {
     /// 1 for the first certificate of this key, one more with each renewal.
     #[n(5)]
     pub generation: u32,
-    /// Where it stands.
+    /// The mesh node's level in the mesh's hierarchy.
     #[n(6)]
     pub tier: Tier,
     /// Bits of [`permission`].
     #[n(7)]
     pub permissions: u8,
-    /// Unix time in ms from which it is valid.
+    /// Unix time in ms from which the certificate is valid.
     #[n(8)]
     pub issued_at: u64,
-    /// Unix time in ms from which it isn't valid any more; 0 is never.
+    /// Unix time in ms from which the certificate isn't valid any more; 0 is never.
     #[n(9)]
     pub expires_at: u64,
-    /// Who signed it: the mesh's authority, or a mesh node that may.
+    /// The signer's key: the mesh's authority, or a mesh node that may enrol others.
     #[n(10)]
     pub issuer: PublicKey,
     /// Why this key was certified first.
@@ -113,31 +131,31 @@ pub struct Certificate {
     /// The principal that asked for this certificate.
     #[n(12)]
     pub issued_by: String,
-    /// The certificate as mesh nodes read it.
+    /// The signed certificate in the mesh's wire format.
     #[cbor(n(13), with = "minicbor::bytes")]
     pub encoded: Vec<u8>,
-    /// Unix time in ms when it was revoked; `None` if it wasn't.
+    /// Unix time in ms of the revocation; `None` unless revoked.
     #[n(14)]
     pub revoked_at: Option<u64>,
 }
 
 impl Certificate {
-    /// Whether it is neither revoked nor expired at a time (Unix ms).
+    /// Whether the certificate is neither revoked nor expired at a time (Unix ms).
     pub fn is_valid_at(&self, now: u64) -> bool {
         self.revoked_at.is_none() && !self.is_expired_at(now)
     }
 
-    /// Whether its time is over.
+    /// Whether the certificate has expired at a time (Unix ms).
     pub fn is_expired_at(&self, now: u64) -> bool {
         self.expires_at != 0 && self.expires_at <= now
     }
 
-    /// Returns when it should be renewed; see [`renew_after`].
+    /// Returns when the certificate should be renewed; see [`renew_after`].
     pub fn renew_after(&self) -> Option<u64> {
         renew_after(self.issued_at, self.expires_at)
     }
 
-    /// Whether it may be renewed at a time (Unix ms).
+    /// Whether the certificate may be renewed at a time (Unix ms).
     pub fn is_due_at(&self, now: u64) -> bool {
         self.renew_after().is_some_and(|due| due <= now)
     }
@@ -147,8 +165,8 @@ impl Certificate {
 const RENEWAL_AFTER: u64 = 2;
 const RENEWAL_PARTS: u64 = 3;
 
-/// Returns when two thirds of a certificate's time are over, Unix ms: from then on it is renewed for its holder.
-/// `None` for one that never expires.
+/// Returns the time from which a certificate is renewed, Unix ms: after two thirds of its lifetime.
+/// `None` for a certificate that never expires.
 pub fn renew_after(issued_at: u64, expires_at: u64) -> Option<u64> {
     let lasts = expires_at.checked_sub(issued_at).filter(|_| expires_at != 0)?;
     Some(issued_at + lasts / RENEWAL_PARTS * RENEWAL_AFTER)
@@ -157,25 +175,25 @@ pub fn renew_after(issued_at: u64, expires_at: u64) -> Option<u64> {
 /// A key that must not be trusted in a formation any more.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Revocation {
-    /// The key.
+    /// The public key that is refused from now on.
     #[n(0)]
     pub subject: PublicKey,
-    /// The node id that it had.
+    /// The node id that the key was certified for.
     #[n(1)]
     pub node_id: MeshNodeId,
-    /// Its last certificate.
+    /// The serial of the key's last certificate.
     #[n(2)]
     pub serial: u64,
     /// Unix time in ms.
     #[n(3)]
     pub revoked_at: u64,
-    /// The principal that asked for it.
+    /// The principal that ordered the revocation.
     #[n(4)]
     pub revoked_by: String,
     /// What the operator wrote; may be empty.
     #[n(5)]
     pub reason: String,
-    /// The ejected mesh node that had signed its certificate, where it was revoked for that.
+    /// The mesh node whose ejection revoked this key's certificate, if any.
     #[n(6)]
     pub ejected_with: Option<MeshNodeId>,
 }

@@ -8,15 +8,15 @@ use crate::ids::{Epoch, Hash32, NodeId};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum ClusterKey {
-    /// [`ClusterSettings`].
+    /// The row of [`ClusterSettings`], which all nodes share.
     Settings = 1,
-    /// [`ClusterEpoch`].
+    /// The row of [`ClusterEpoch`], which fences leader work.
     Epoch = 2,
-    /// [`ClusterClock`].
+    /// The row of [`ClusterClock`], the time that `apply` goes by.
     Clock = 3,
-    /// [`ClusterOrigin`].
+    /// The row of [`ClusterOrigin`], in a restored or recovered cluster.
     Origin = 16,
-    /// [`super::KeyRewrap`].
+    /// The row of [`super::KeyRewrap`], the progress of a move to another key.
     Rewrap = 32,
 }
 
@@ -41,12 +41,12 @@ pub struct ClusterSettings {
     /// A known plaintext, sealed at initialisation: a node with a wrong key fails to open it and ends its start.
     #[cbor(n(5), with = "minicbor::bytes")]
     pub key_check: Vec<u8>,
-    /// Who finishes an upgrade; `None` is [`Upgrade::Auto`].
+    /// Whether the leader or an operator finishes an upgrade; `None` is [`Upgrade::Auto`].
     #[n(6)]
     pub upgrade: Option<Upgrade>,
 }
 
-/// Who raises the cluster's version when every member supports a newer one.
+/// How the cluster's version is raised once every member supports a newer one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Upgrade {
@@ -54,18 +54,18 @@ pub enum Upgrade {
     #[default]
     #[n(0)]
     Auto,
-    /// An operator.
+    /// Only an operator's `cluster upgrade` raises the version.
     #[n(1)]
     Manual,
 }
 
-/// Who may do leader work.
+/// The one leadership whose leader work is accepted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterEpoch {
     /// Log index of the `ClaimEpoch` entry.
     #[n(0)]
     pub epoch: Epoch,
-    /// The node that claimed it.
+    /// The node that claimed the epoch.
     #[n(1)]
     pub node: NodeId,
     /// The Raft term of that entry.
@@ -88,7 +88,7 @@ pub struct ClusterClock {
 /// Where the state came from. No row: the cluster was made empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterOrigin {
-    /// The cluster whose state it was.
+    /// The id of the cluster that the state was taken from.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub cluster_id: [u8; 16],
     /// That cluster's last entry that is contained.

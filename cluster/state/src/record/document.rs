@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
-use crate::ids::{DocumentKey, Hash32};
+use crate::ids::{DocumentKey, Hash32, PublicKey};
 
 /// A document's head record. Its bytes are a base (saved form, in parts) and changes after it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -41,8 +41,9 @@ pub struct Document {
 
 /// What one event has added after the base: an Automerge change, or several.
 ///
-/// Read it with `Automerge::load_incremental`, never as a single change: a [`crate::command::EventBody::Extension`]
-/// leaves several chunks. All that a document has, base first, is what `Automerge::load` reads.
+/// Read the bytes with `Automerge::load_incremental`, never as a single change: a
+/// [`crate::command::EventBody::Extension`] leaves several chunks. All that a document has, base
+/// first, is what `Automerge::load` reads.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StoredChange {
     /// The event's change hash: that of a single change, or of the document's heads.
@@ -59,10 +60,10 @@ pub struct ChangeRow {
     /// Hash of the first.
     #[n(0)]
     pub hash: Hash32,
-    /// Its raw bytes.
+    /// The change as a raw Automerge chunk.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub bytes: Vec<u8>,
-    /// Those after it; never empty.
+    /// The row's further changes, in order; `None` instead of an empty list.
     #[n(2)]
     pub following: Option<Vec<StoredChange>>,
 }
@@ -83,6 +84,17 @@ impl ChangeRow {
     }
 }
 
+/// When and from where a change reached the gateway. Mesh nodes write their changes with a random actor and without a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Arrival {
+    /// Unix time in ms.
+    #[n(0)]
+    pub at: u64,
+    /// The mesh node that sent the change: its writer, or a node that relayed the change.
+    #[n(1)]
+    pub sender: PublicKey,
+}
+
 /// A document in a listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct DocumentSummary {
@@ -90,6 +102,6 @@ pub struct DocumentSummary {
     pub doc_id: DocumentKey,
     /// Unix time in ms of its newest event.
     pub last_modified: u64,
-    /// Whether it is deleted.
+    /// Whether the document is deleted.
     pub deleted: bool,
 }

@@ -11,13 +11,13 @@ use crate::ids::{AppId, Hash32, MeshNodeId, OrgId, PublicKey, TokenId};
 /// What holders of a secret may enrol as. The secret itself is shown once and never stored.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EnrollmentToken {
-    /// Its id; may be shown and logged.
+    /// The token's public id, which may be shown and logged.
     #[n(0)]
     pub token_id: TokenId,
-    /// The organisation.
+    /// The organisation that owns the token.
     #[n(1)]
     pub org_id: OrgId,
-    /// The formation, with which it ends.
+    /// The formation that the token admits devices to, and is deleted with.
     #[n(2)]
     pub app_id: AppId,
     /// SHA-256 of the secret.
@@ -26,19 +26,19 @@ pub struct EnrollmentToken {
     /// Shown to people; 1–256 bytes.
     #[n(4)]
     pub label: String,
-    /// How many keys it may certify; `None` is any number.
+    /// How many keys the token may certify; `None` is any number.
     #[n(5)]
     pub max_uses: Option<u32>,
-    /// How many it has.
+    /// How many keys the token has certified.
     #[n(6)]
     pub uses: u32,
-    /// Unix time in ms from which it isn't honoured any more.
+    /// Unix time in ms from which the token isn't honoured any more.
     #[n(7)]
     pub expires_at: Option<u64>,
-    /// The tier of those whom it admits.
+    /// The tier of the certificates that the token gives.
     #[n(8)]
     pub tier: Tier,
-    /// Their permissions, bits of [`super::permission`].
+    /// The permissions of the certificates that the token gives, bits of [`super::permission`].
     #[n(9)]
     pub permissions: u8,
     /// How long their certificates are valid, ms; `None` is the formation's.
@@ -47,16 +47,16 @@ pub struct EnrollmentToken {
     /// Unix time in ms.
     #[n(11)]
     pub created_at: u64,
-    /// The principal that made it.
+    /// The principal that made the token.
     #[n(12)]
     pub created_by: String,
-    /// Whether an operator has revoked it.
+    /// Whether an operator has revoked the token.
     #[n(13)]
     pub revoked: bool,
 }
 
 impl EnrollmentToken {
-    /// Whether it still admits anybody at a time (Unix ms).
+    /// Whether the token still admits a device at a time (Unix ms).
     pub fn is_usable_at(&self, now: u64) -> bool {
         !self.revoked
             && self.expires_at.is_none_or(|end| now < end)
@@ -69,28 +69,29 @@ pub const TOKENS_PER_FORMATION_MAX: u32 = 1000;
 /// Most bytes of a token's label.
 pub const TOKEN_LABEL_BYTES_MAX: usize = 256;
 
-/// A mesh node that waits for an operator's word, or was denied. What it asks for stays as it is until then.
+/// A mesh node's request that awaits an operator's decision, or was denied. The node can't change a
+/// waiting request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EnrollmentRequest {
-    /// Its key; the request's identity.
+    /// The device's public key, which identifies the request.
     #[n(0)]
     pub subject: PublicKey,
-    /// The node id that it wants.
+    /// The node id that the device wants.
     #[n(1)]
     pub node_id: MeshNodeId,
-    /// The tier that it wants.
+    /// The tier that the device wants.
     #[n(2)]
     pub tier: Tier,
-    /// The address from which it asked.
+    /// The address from which the device asked.
     #[n(3)]
     pub source: String,
-    /// Unix time in ms when it asked.
+    /// Unix time in ms when the device asked.
     #[n(4)]
     pub requested_at: u64,
-    /// When it is forgotten, Unix time in ms.
+    /// When the request is forgotten, Unix time in ms.
     #[n(5)]
     pub forgotten_at: u64,
-    /// Why an operator denied it; `None` while it waits.
+    /// Why an operator denied the request; `None` while it waits.
     #[n(6)]
     pub denied: Option<String>,
     /// Log index of the command that wrote this version.
@@ -100,7 +101,7 @@ pub struct EnrollmentRequest {
 
 /// Most requests of a formation that wait for an operator; more are refused with `too_many_requests`.
 pub const REQUESTS_PER_FORMATION_MAX: u32 = 1000;
-/// Most of them from one [`source_network`]; more are refused with `too_many_requests`.
+/// Most waiting requests from one [`source_network`]; more are refused with `too_many_requests`.
 ///
 /// A depot may enrol its devices from one address, and twenty sources must work together before others find no place.
 pub const REQUESTS_PER_SOURCE_MAX: u32 = 50;
@@ -177,10 +178,10 @@ pub struct EnrollmentMinute {
     /// Minutes since 1970.
     #[n(0)]
     pub minute: u64,
-    /// How many.
+    /// The number of enrolments that count against the hourly quota.
     #[n(1)]
     pub enrollments: u32,
-    /// How many of them an open formation's policy alone admitted.
+    /// How many of these enrolments an open formation's policy alone admitted.
     #[cbor(n(2), skip_if = "is_zero")]
     pub openly: u32,
 }
@@ -194,24 +195,27 @@ fn is_zero(number: &u32) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum MeshAccess {
-    /// Whoever has the formation secret, until the formation has certified a node; from then on certified nodes only.
+    /// Any node with the formation secret, until the formation has certified a node; from then on
+    /// certified nodes only.
     #[n(0)]
     Automatic,
     /// Nodes with a valid certificate.
     #[n(1)]
     Certified,
-    /// Whoever has the formation secret, but for keys whose certificate was revoked or has expired.
+    /// Any node with the formation secret, but for keys whose certificate was revoked or has
+    /// expired.
     #[n(2)]
     Secret,
 }
 
-/// How a formation's certificates are made, and what they are needed for; `None` in a formation is the default.
+/// How a formation's certificates are made, and where certificates are required. A formation
+/// without settings uses the default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EnrollmentSettings {
     /// How long a certificate is valid, ms; 0 is for ever.
     #[n(0)]
     pub certificate_validity_ms: u64,
-    /// Whether who is enrolled gets the formation secret, without which the mesh admits nobody.
+    /// Whether an enrolled device gets the formation secret, without which the mesh admits nobody.
     #[n(1)]
     pub shares_secret: bool,
     /// Which mesh nodes the gateway takes changes from; `None` is [`MeshAccess::Automatic`]. Set by version 6 and later;

@@ -3,10 +3,11 @@
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
+use super::LastChange;
 use super::enrollment::EnrollmentSettings;
-use crate::ids::{AppId, OrgId};
+use crate::ids::{AppId, Epoch, OrgId};
 
-/// Who may enrol. The byte is also the mesh's membership policy.
+/// What a device needs in order to be enrolled. The byte is also the mesh's membership policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
 #[cbor(index_only)]
 pub enum EnrollmentPolicy {
@@ -16,7 +17,7 @@ pub enum EnrollmentPolicy {
     /// Holders of a token or of an identity that a rule admits.
     #[n(1)]
     Controlled,
-    /// Only whom an operator approves.
+    /// Only devices that an operator approves.
     #[n(2)]
     Strict,
 }
@@ -37,7 +38,7 @@ pub enum FormationStatus {
 /// A formation. Its genesis is sealed in a row of its own.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
 pub struct Formation {
-    /// The organisation that owns it.
+    /// The organisation that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
     /// Chosen by the user, never changed; also the mesh's formation id.
@@ -46,10 +47,10 @@ pub struct Formation {
     /// 8 upper-case hex characters, derived from the genesis; unique in the cluster.
     #[n(2)]
     pub mesh_id: String,
-    /// Who may enrol.
+    /// What a device needs in order to be enrolled.
     #[n(3)]
     pub enrollment_policy: EnrollmentPolicy,
-    /// Whether it is observed.
+    /// Whether the leader observes the formation's mesh.
     #[n(4)]
     pub status: FormationStatus,
     /// Unix time in ms.
@@ -69,13 +70,17 @@ pub struct Formation {
     #[n(9)]
     #[serde(skip)]
     pub enrollment: Option<EnrollmentSettings>,
-    /// Its place among the UDP ports of all formations of the cluster: a node listens for its mesh at the configured
-    /// port plus this. The same for its whole life, on all nodes.
+    /// The formation's offset from the configured UDP port; the same on all nodes, for the
+    /// formation's whole life.
     ///
-    /// `None` below cluster version 5, and where all [`MESH_SLOTS_MAX`] were taken when it was created.
+    /// `None` below cluster version 5, and where all [`MESH_SLOTS_MAX`] were taken when the
+    /// formation was created.
     #[n(10)]
     #[serde(skip)]
     pub mesh_slot: Option<u16>,
+    /// The principal that wrote this revision. Since version 7.
+    #[n(11)]
+    pub changed: Option<LastChange>,
 }
 
 impl Formation {
@@ -86,6 +91,7 @@ impl Formation {
 }
 
 /// Most mesh nodes remembered per formation; a further one replaces the one seen longest ago.
+/// Nodes that are connected are never replaced, so a larger mesh has more.
 pub const PEERS_PER_FORMATION_MAX: usize = 1024;
 /// Most addresses of one mesh node.
 pub const PEER_ADDRESSES_MAX: usize = 8;
@@ -101,10 +107,10 @@ pub const MESH_SLOTS_MAX: u16 = 4096;
 /// Which formation has a mesh id, or a slot.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct MeshIdOwner {
-    /// Its organisation.
+    /// The organisation that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation.
+    /// The formation that holds the mesh id or slot.
     #[n(1)]
     pub app_id: AppId,
 }
@@ -115,30 +121,56 @@ pub struct Peer {
     /// The node's endpoint id: 64 lower-case hex characters.
     #[n(0)]
     pub peer_id: String,
-    /// Socket addresses at which it was last reached, at most 8.
+    /// Socket addresses at which the node was last reached, at most 8.
     #[n(1)]
     pub addresses: Vec<String>,
-    /// Unix time in ms when it was last connected.
+    /// Unix time in ms when the node was last connected.
     #[n(2)]
     pub last_seen: u64,
-    /// How it authenticates, where that is known. Only clusters of version 5 and later note it.
+    /// How the node authenticates, if known. Noted from cluster version 5 on.
     #[n(3)]
     #[serde(skip)]
     pub dialect: Option<PeerDialect>,
-    /// Documents that it had when it was last connected and that weren't journalled yet. Noted by version 5 and later.
+    /// How many of the node's documents weren't journalled yet when it was last connected. Noted
+    /// from cluster version 5 on.
     #[n(4)]
     #[serde(skip)]
     pub documents_behind: Option<u64>,
+    /// The connection that was up at `last_seen`; `None` once it has closed. Since version 7.
+    #[n(5)]
+    #[serde(skip)]
+    pub link: Option<PeerLink>,
 }
 
+/// A mesh node's connection to the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PeerLink {
+    /// Unix time in ms at which the node connected.
+    #[n(0)]
+    pub since: u64,
+    /// The leader's epoch. A leader that dies can't report that its connections have closed.
+    #[n(1)]
+    pub epoch: Epoch,
+}
+
+/// How long a link counts without being reported again, ms. The leader reports every minute.
+const LINK_AGE_MS_MAX: u64 = 180_000;
+
 impl Peer {
-    /// Whether it says more than clusters below version 5 know.
+    /// Returns since when the node is connected to the leader of `epoch`, as of `now` (Unix ms).
+    pub fn connected_since(&self, epoch: Option<Epoch>, now: u64) -> Option<u64> {
+        let is_fresh = now.saturating_sub(self.last_seen) <= LINK_AGE_MS_MAX;
+        self.link.filter(|link| is_fresh && Some(link.epoch) == epoch).map(|link| link.since)
+    }
+
+    /// Whether the record has fields that clusters below version 5 don't know.
     pub fn has_details(&self) -> bool {
         self.dialect.is_some() || self.documents_behind.is_some()
     }
 }
 
-/// How a mesh node authenticates. Who connects has to speak first, so it must know.
+/// How a mesh node authenticates. The side that dials speaks first, and so must know the dialect
+/// beforehand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum PeerDialect {

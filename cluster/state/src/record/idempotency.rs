@@ -13,10 +13,10 @@ pub struct IdempotencyRecord {
     /// The encoded [`crate::Outcome`].
     #[cbor(n(1), with = "minicbor::bytes")]
     pub outcome: Vec<u8>,
-    /// Log index of the command that made it.
+    /// The log index at which the request was first decided.
     #[n(2)]
     pub index: u64,
-    /// Unix time in ms after which it is forgotten.
+    /// Unix time in ms after which the answer is forgotten.
     #[n(3)]
     pub expires_at: u64,
 }

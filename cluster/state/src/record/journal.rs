@@ -33,22 +33,22 @@ impl EventKind {
     }
 }
 
-/// One event as it is read from the journal: what a redelivery needs to give the same bytes again.
+/// One event read from the journal, with every field that a byte-identical redelivery needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JournalEvent {
-    /// See [`event_id`].
+    /// The id by which consumers recognise a redelivery; see [`event_id`].
     pub event_id: Hash32,
-    /// The formation.
+    /// The formation in whose mesh the document lives.
     pub app_id: AppId,
-    /// The document.
+    /// The document that the event belongs to.
     pub document: DocumentKey,
-    /// What happened.
+    /// Whether the event is a change, a snapshot or a deletion.
     pub kind: EventKind,
     /// The Automerge change hash; for a snapshot the SHA-256 of its sorted heads, for a tombstone of its payload.
     pub change_hash: Hash32,
     /// Position in the document's own order, from 1, without gaps.
     pub document_sequence: u64,
-    /// Unix time in ms when the leader observed it.
+    /// Unix time in ms when the leader observed the event.
     pub observed_at: u64,
     /// Automerge actor in hex; the deleting node for a tombstone; empty for a snapshot.
     pub actor: String,
@@ -85,13 +85,13 @@ pub struct EventRun {
     /// See [`JournalEvent::actor`]; the same for all.
     #[n(3)]
     pub actor: String,
-    /// Unix time in ms when the leader observed them.
+    /// Unix time in ms when the leader observed the run's events.
     #[n(4)]
     pub observed_at: u64,
-    /// Position of the first in the document's own order; the others follow without gaps.
+    /// Position of the first event in the document's own order; the others follow without gaps.
     #[n(5)]
     pub document_sequence: u64,
-    /// At least one.
+    /// The run's events in order; never empty.
     #[n(6)]
     pub events: Vec<RunEvent>,
 }
@@ -99,10 +99,10 @@ pub struct EventRun {
 /// What an event of a run has for itself. Its id follows from it and the run (see [`event_id`]).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RunEvent {
-    /// See [`JournalEvent::change_hash`].
+    /// Becomes [`JournalEvent::change_hash`] when the run is read.
     #[n(0)]
     pub change_hash: Hash32,
-    /// See [`JournalEvent::patches`].
+    /// Becomes [`JournalEvent::patches`] when the run is read.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub patches: Vec<u8>,
 }
@@ -122,7 +122,7 @@ impl JournalRow {
         Self { first_sequence: sequence, unused: [], runs: vec![run] }
     }
 
-    /// Returns a row that holds one of these events alone; `None` where it isn't one of them.
+    /// Returns a row with only the event at `sequence`; `None` if this row doesn't hold that event.
     pub fn alone(&self, sequence: u64) -> Option<JournalRow> {
         let mut first = self.first_sequence;
         for run in &self.runs {
@@ -144,7 +144,8 @@ impl JournalRow {
         None
     }
 
-    /// Returns its events from a sequence on, each with its own sequence. `org` is whose journal it is.
+    /// Returns the row's events from a sequence on, each with its own sequence. `org` owns the
+    /// journal.
     pub fn into_events(self, org: &OrgId, from: u64) -> impl Iterator<Item = (u64, JournalEvent)> {
         let mut next = self.first_sequence;
         self.runs.into_iter().flat_map(move |run| {
@@ -181,8 +182,8 @@ impl EventRun {
 
 /// Returns an event's identity: SHA-256 over formation, document key, kind and change hash.
 ///
-/// `apply`, `Nats-Msg-Id` and `webhook-id` deduplicate by it. The formation is its organisation and
-/// app id; each part is preceded by its length in 4 bytes, big-endian. (architecture.md §3)
+/// `apply`, `Nats-Msg-Id` and `webhook-id` deduplicate by this id. The formation is its organisation and
+/// app id; each part is preceded by its length in 4 bytes, big-endian.
 pub fn event_id(
     org: &OrgId,
     app: &AppId,

@@ -7,10 +7,10 @@ use crate::ids::NodeId;
 /// A removed node. Kept for ever: its id never comes back.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RemovedNode {
-    /// Its id.
+    /// The retired id, whose calls every member refuses.
     #[n(0)]
     pub node: NodeId,
-    /// What the operator called it.
+    /// The name that the node had as a member.
     #[n(1)]
     pub name: String,
     /// `host:port` of its peer listener.
@@ -19,7 +19,7 @@ pub struct RemovedNode {
     /// Unix time in ms of the removal.
     #[n(3)]
     pub removed_at: u64,
-    /// Log index of the command that retired it.
+    /// Log index of the command that retired the node's id.
     #[n(4)]
     pub index: u64,
 }

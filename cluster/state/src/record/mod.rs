@@ -1,31 +1,46 @@
 //! What is stored. One file per subject; every type here has golden bytes in `tests/golden`.
 
+mod approval;
 mod audit;
 mod certificate;
+mod checkpoint;
 mod cluster;
+mod credential;
 mod delivery;
 mod document;
 mod enrollment;
 mod formation;
+mod forwarding;
 mod idempotency;
+mod job;
 mod journal;
+mod last_change;
 mod letter;
 mod membership;
 mod organization;
+mod provider;
+mod role;
+mod rule;
 mod sealing;
 mod secret;
 mod sink;
 
-pub use audit::{AuditAction, AuditEntry, AuditHead};
+pub use approval::{APPROVAL_LIFE_MS, APPROVALS_MAX, Approval, GuardedAct};
+pub use audit::{AuditAction, AuditDetail, AuditEntry, AuditHead, AuditMark};
 pub use certificate::{
     CERTIFICATE_BYTES_MAX, CERTIFICATE_RETENTION_MS, Certificate, Grounds, REASON_BYTES_MAX,
     Revocation, Tier, permission, renew_after,
 };
+pub use checkpoint::Checkpoint;
 pub use cluster::{
     ClusterClock, ClusterEpoch, ClusterKey, ClusterOrigin, ClusterSettings, Upgrade,
 };
+pub use credential::{
+    API_TOKENS_MAX, ApiToken, Holder, SESSION_IDLE_MS, SESSION_LIFE_MS, SESSIONS_PER_PRINCIPAL_MAX,
+    Session, TimedHash,
+};
 pub use delivery::{ATTEMPTS_KEPT, Attempt, Halt, HaltCause, SinkHistory, Trouble};
-pub use document::{ChangeRow, Document, DocumentSummary, StoredChange};
+pub use document::{Arrival, ChangeRow, Document, DocumentSummary, StoredChange};
 pub use enrollment::{
     DENIED_PER_FORMATION_MAX, Due, EnrollmentCounters, EnrollmentMinute, EnrollmentRequest,
     EnrollmentSettings, EnrollmentToken, EnrollmentWindow, MeshAccess, REQUEST_RETENTION_MS,
@@ -35,16 +50,27 @@ pub use enrollment::{
 pub use formation::{
     EnrollmentPolicy, Formation, FormationStatus, MESH_SLOTS_MAX, MeshIdOwner,
     PEER_ADDRESS_BYTES_MAX, PEER_ADDRESSES_MAX, PEERS_PER_FORMATION_MAX, Peer, PeerDialect,
-    STATIC_PEERS_MAX,
+    PeerLink, STATIC_PEERS_MAX,
 };
+pub use forwarding::{Forwarding, ForwardingSettings};
 pub use idempotency::IdempotencyRecord;
+pub use job::{JOBS_KEPT, Job, JobProgress, JobState, JobTask};
 pub use journal::{EventKind, EventRun, JournalEvent, JournalRow, RunEvent, event_id};
+pub use last_change::LastChange;
 pub use letter::{
-    ANSWER_BYTES_MAX, DeadLetter, LETTER_BYTES_MAX, LETTERS_MAX, LetterChoice, LetterCount,
-    LetterState,
+    ANSWER_BYTES_MAX, AnswerHeader, DeadLetter, LETTER_BYTES_MAX, LETTERS_MAX, LetterChoice,
+    LetterCount, LetterState,
 };
 pub use membership::RemovedNode;
 pub use organization::{Organization, OrganizationCounters, OrganizationQuotas, OrganizationRow};
+pub use provider::{GROUPS_MAX, PROVIDER_SETTINGS_BYTES_MAX, PROVIDERS_MAX, Person, Provider};
+pub use role::{
+    BINDINGS_MAX, Grant, Grantee, PERSON_NAME_BYTES_MAX, Role, RoleBinding, Stamp, is_plain_name,
+};
+pub use rule::{
+    AdmissionRule, Allowance, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RULES_MAX, RuleTerms,
+    Voucher,
+};
 pub use sealing::{KeyRewrap, NodeKeys};
 pub use secret::SealedSecret;
 pub use sink::{

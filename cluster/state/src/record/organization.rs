@@ -5,7 +5,7 @@ use minicbor::encode::{Encoder, Error as EncodeError, Write};
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
-use super::AuditHead;
+use super::{AuditHead, LastChange};
 use crate::ids::OrgId;
 
 /// An organisation: a tenant whose data no other organisation sees.
@@ -26,6 +26,9 @@ pub struct Organization {
     /// Log index of the command that wrote this version; the `ETag`.
     #[n(4)]
     pub revision: u64,
+    /// The principal that wrote this revision. Since version 7.
+    #[n(5)]
+    pub changed: Option<LastChange>,
 }
 
 /// An organisation's row: the organisation, and behind it the end of its audit chain.
@@ -34,7 +37,7 @@ pub struct Organization {
 /// creates the organisation. Organisations that are gone have a row for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrganizationRow {
-    /// The organisation.
+    /// The organisation's record, the first CBOR value of the row.
     pub organization: Organization,
     /// The end of its audit chain; `None` while the organisation is being created.
     pub audit_head: Option<AuditHead>,
@@ -65,7 +68,7 @@ impl<'b, C> Decode<'b, C> for OrganizationRow {
 /// What an organisation may hold. Exceeding one refuses the command with `quota_exceeded`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
 pub struct OrganizationQuotas {
-    /// Formations.
+    /// Most formations that may exist at once.
     #[n(0)]
     pub max_formations: u32,
     /// Certificates that are valid in one formation.
@@ -74,7 +77,7 @@ pub struct OrganizationQuotas {
     /// Documents in one formation; a further one is left unanswered with an alarm.
     #[n(2)]
     pub max_documents_per_formation: u32,
-    /// Sinks.
+    /// Most sinks that may exist at once.
     #[n(3)]
     pub max_cdc_sinks: u32,
     /// Enrolments in one hour.

@@ -4,13 +4,14 @@ use minicbor::{Decode, Encode};
 
 use crate::ids::NodeId;
 
-/// The keys that a node's configuration gives it, as it said when it last started.
+/// The sealing keys in a node's configuration, as the node last reported them.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct NodeKeys {
-    /// The node.
+    /// The gateway node that has these keys.
     #[n(0)]
     pub node: NodeId,
-    /// Their names, such as `local:83f1c0…`; the first is the one that its configuration would seal with.
+    /// The keys' names, such as `local:83f1c0…`; the first is the key that the node's configuration
+    /// would seal with.
     #[n(1)]
     pub keys: Vec<String>,
     /// Unix time in ms.
@@ -20,11 +21,11 @@ pub struct NodeKeys {
 
 /// Re-wrapping of everything that is sealed, under one key. The newest one only is kept.
 ///
-/// It goes in passes over [`crate::space::SEALED`]. It is finished by a pass that found nothing to do, and that
-/// began when writes of nodes that hadn't heard of the new key were over.
+/// Re-wrapping goes in passes over [`crate::space::SEALED`]. Re-wrapping ends with a pass that
+/// found nothing to do, and that began when no write under the old key could arrive any more.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct KeyRewrap {
-    /// Log index of the command that began it: what leader work names it by.
+    /// Log index of the command that began the re-wrapping; serves as its id.
     #[n(0)]
     pub index: u64,
     /// The name of the key.
@@ -36,7 +37,7 @@ pub struct KeyRewrap {
     /// Most secrets that are looked at in a second.
     #[n(3)]
     pub rows_per_second: u32,
-    /// Sealed secrets that there were when it began.
+    /// The number of sealed secrets when the re-wrapping began.
     #[n(4)]
     pub total: u64,
     /// The pass, from 1.
@@ -57,13 +58,13 @@ pub struct KeyRewrap {
     /// Secrets that were re-wrapped, in all passes.
     #[n(10)]
     pub rewrapped: u64,
-    /// Secrets that this pass could not re-wrap: they stay as they are.
+    /// The number of secrets that this pass could not re-wrap and left unchanged.
     #[n(11)]
     pub failed: u64,
-    /// Why the first of them could not be.
+    /// Why the first of the failed secrets can't be re-wrapped.
     #[n(12)]
     pub failure: Option<String>,
-    /// When it was finished.
+    /// Unix time in ms at which the last pass ended; `None` until then.
     #[n(13)]
     pub finished_at: Option<u64>,
 }

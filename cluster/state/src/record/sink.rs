@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
-use super::{EventKind, Halt, LetterCount, Trouble};
+use super::{EventKind, Halt, LastChange, LetterCount, Trouble};
 use crate::ids::{AppId, DocumentKey, Epoch, OrgId, SinkId};
 
 /// Most acknowledged ranges above the watermark that a cursor holds.
@@ -22,10 +22,10 @@ pub struct Sink {
     /// Made by the proposing node.
     #[n(0)]
     pub sink_id: SinkId,
-    /// The organisation whose events it gets; never another's.
+    /// The organisation whose events the sink gets; never another's.
     #[n(1)]
     pub org_id: OrgId,
-    /// Where and how.
+    /// The kind of destination, with its settings.
     #[n(2)]
     pub sink_type: SinkKind,
     /// Whether events are delivered. A disabled sink doesn't hold the journal.
@@ -49,6 +49,15 @@ pub struct Sink {
     /// Why and since when the sink isn't enabled. Since version 6.
     #[n(9)]
     pub halt: Option<Halt>,
+    /// The principal that wrote this revision. Since version 7.
+    #[n(10)]
+    pub changed: Option<LastChange>,
+    /// What people call the sink; unique in its organisation. Since version 7.
+    #[n(11)]
+    pub name: Option<String>,
+    /// Unix time in ms at which the credentials were last written. Since version 7.
+    #[n(12)]
+    pub credentials_set_at: Option<u64>,
 }
 
 /// What happens to later events of a document of which the destination refused one.
@@ -56,11 +65,11 @@ pub struct Sink {
 #[cbor(index_only)]
 #[serde(rename_all = "snake_case")]
 pub enum DeliveryOrder {
-    /// They wait behind the refused one.
+    /// Later events wait behind the refused event.
     #[default]
     #[n(0)]
     Strict,
-    /// They are delivered.
+    /// Later events are delivered, and so overtake the refused event.
     #[n(1)]
     Relaxed,
 }
@@ -123,7 +132,7 @@ impl SinkKind {
 /// Which of an organisation's events a sink gets. Empty lists match everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode, Serialize)]
 pub struct SinkFilter {
-    /// Formations.
+    /// Only events of these formations.
     #[n(0)]
     pub app_ids: Vec<AppId>,
     /// Collections: the part of a document key before the first `:`.
@@ -160,7 +169,7 @@ pub enum SinkStart {
     /// With the oldest event that the journal still holds.
     #[n(1)]
     Earliest,
-    /// With each document as it is now, and then with what changes. Since version 6.
+    /// The sink first gets each document's current content, then later changes. Since version 6.
     #[n(2)]
     Snapshot,
 }
@@ -174,17 +183,17 @@ pub struct Cursor {
     /// Acknowledged ranges above the watermark: inclusive, ascending, disjoint, at most 256.
     #[n(1)]
     pub ahead: Vec<(u64, u64)>,
-    /// The epoch that wrote it last.
+    /// The epoch that wrote the cursor last.
     #[n(2)]
     pub epoch: Epoch,
     /// Unix time in ms of the last write.
     #[n(3)]
     pub updated_at: u64,
-    /// Its dead letters; `None` where it has none. Since version 6.
+    /// The count of the sink's dead letters; `None` where there are none. Since version 6.
     #[n(4)]
     pub letters: Option<LetterCount>,
-    /// The first and last sequence of what was trimmed while the sink stood still last. The sink got the documents instead of
-    /// these events. Since version 6.
+    /// The first and last sequence of the events trimmed during the sink's last halt. The sink got
+    /// the documents instead of these events. Since version 6.
     #[n(5)]
     pub missed: Option<(u64, u64)>,
     /// Up to this sequence the sink gets documents as they are, instead of the journal's events. Since version 6.

@@ -1,4 +1,4 @@
-//! Where the ends of audit chains stand, and that no chain breaks when its end moves.
+//! Where the head of an audit chain is stored, and that moving the head breaks no chain.
 
 use peat_gateway_state::query::{self, AuditVerdict};
 use peat_gateway_state::{Space, keys};

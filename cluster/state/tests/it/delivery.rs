@@ -1,4 +1,4 @@
-//! Seeks, halts, reports, and what catching up by content rests on.
+//! Seeks, halts, reports, and the state needed for catching up by content.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::outcome::code;

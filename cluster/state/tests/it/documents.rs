@@ -96,7 +96,7 @@ fn a_tombstone_drops_the_bytes_keeps_the_index_and_ends_the_document() {
     assert!(listed.len() == 1 && listed[0].deleted && listed[0].doc_id == doc("a"));
 }
 
-/// Events that are all known, or come too late.
+/// Checks that known or late events add nothing.
 #[track_caller]
 fn leaves_nothing(cluster: &mut Cluster, events: Vec<NewEvent>) {
     let before = cluster.rows.clone();
@@ -115,7 +115,7 @@ fn a_new_snapshot_brings_a_deleted_document_back_from_version_5_on() {
 
     let fence = cluster.fence();
     cluster.done(Command::RaiseVersion(RaiseVersion { fence, version: 5 }));
-    // What came before the deletion is known.
+    // A snapshot from before the deletion is still known.
     leaves_nothing(&mut cluster, vec![make::snapshot("s", b"saved")]);
     append(&mut cluster, vec![make::snapshot("r", b"new"), make::change("2", &["r"])]);
     let now = content(&cluster);
@@ -148,7 +148,7 @@ fn an_extension_is_one_event_and_one_change_however_much_it_adds() {
     let event = &journalled[0].event;
     assert_eq!((journalled.len(), event.kind), (1, EventKind::Snapshot));
     assert_eq!(event.change_hash, make::sha256(&hash("x").0));
-    // The same document, whichever way it comes again.
+    // The same document adds nothing, whether as changes or as a snapshot.
     leaves_nothing(&mut cluster, vec![extension, make::snapshot("x", b"saved")]);
 
     append(&mut cluster, vec![make::change("4", &["x", "3"])]);

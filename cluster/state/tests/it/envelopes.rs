@@ -1,4 +1,4 @@
-//! No bytes make `apply` panic: what isn't understood stops the node, without a trace.
+//! No bytes make `apply` panic. An unknown envelope stops the node and changes no row.
 
 use std::time::{Duration, Instant};
 

@@ -115,7 +115,7 @@ fn one_entry_forgets_a_bounded_number_and_the_backlog_goes() {
     assert_eq!(left(&cluster), 50);
     cluster.now += 100_000;
     for expected in [34, 18, 2, 0, 0] {
-        // Leader work forgets as well.
+        // Leader work also deletes expired answers.
         cluster.claim();
         assert_eq!(left(&cluster), expected);
     }
@@ -130,7 +130,7 @@ fn an_expired_answer_that_is_not_forgotten_yet_counts_no_more() {
         send(&mut cluster, "admin", &key, "b", make::rename_organization("ghost", "x"));
     }
     cluster.now += 100_000;
-    // The last of 20 is beyond the 16 that this very entry forgets.
+    // This entry deletes only 16 of the 20 expired answers, so the last answer is still stored.
     let applied = send(&mut cluster, "admin", "k19", "other", make::create_organization("acme"));
     assert_eq!(code(&applied), "done");
     cluster.now += 1;

@@ -186,7 +186,12 @@ fn stage(cluster: &mut Cluster, bytes: &[u8], size: usize) -> SequencedEvent {
 }
 
 fn staged(event: SequencedEvent) -> Vec<DocumentBatch> {
-    vec![DocumentBatch { app_id: app("alpha"), document: doc("a"), events: vec![event] }]
+    vec![DocumentBatch {
+        app_id: app("alpha"),
+        document: doc("a"),
+        events: vec![event],
+        sender: None,
+    }]
 }
 
 #[test]
@@ -234,7 +239,7 @@ fn a_staged_event_that_is_newer_than_the_cluster_is_refused() {
     let event = codec::encode(&make::extension("x", &[]));
     let place = stage(&mut cluster, &event, 10);
     let outcome = append(&mut cluster, staged(place));
-    // As by a build that doesn't know such an event.
+    // The refusal is the same as from a build that doesn't know this kind of event.
     let Outcome::Refused(refusal) = outcome else { panic!("{outcome:?}") };
     assert_eq!(refusal.code, "invalid_staged_bytes");
     assert!(refusal.detail.contains("needs cluster version 5"), "{}", refusal.detail);

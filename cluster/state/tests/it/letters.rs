@@ -124,7 +124,7 @@ fn a_cursor_without_room_for_a_range_stays_and_the_letter_counts() {
     let last = 2 * CURSOR_RANGES_MAX as u64 + 8;
     settle(&mut cluster, LetterReport { set_aside: vec![refused(last, 1, "x")], ..report() });
     assert_eq!(cursor(&cluster).ahead, ahead);
-    // Between two ranges there is always room, and at the watermark.
+    // A full cursor still takes an event that joins two ranges or touches the watermark.
     settle(&mut cluster, LetterReport { set_aside: vec![refused(4, 1, "x")], ..report() });
     assert_eq!(cursor(&cluster).ahead[0], (3, 5));
     settle(&mut cluster, LetterReport { set_aside: vec![refused(2, 1, "x")], ..report() });
@@ -152,4 +152,21 @@ fn a_full_sink_sets_nothing_aside_and_what_it_missed_while_paused_is_named() {
 
 fn report() -> LetterReport {
     LetterReport::default()
+}
+
+#[test]
+fn a_letter_keeps_a_bounded_part_of_its_last_answers_headers_from_version_7_on() {
+    let header = |bytes| AnswerHeader { name: "via".into(), value: Some("x".repeat(bytes)) };
+    let with = |headers| vec![Refused { answer_headers: Some(headers), ..refused(1, 1, "no") }];
+    let mut cluster = journalled();
+    let first = LetterReport { set_aside: with(vec![header(1); 100]), ..report() };
+    let again = LetterReport { refused: with([600, 600, 2].map(header).into()), ..report() };
+    for (mut report, kept) in [(first, vec![header(1); 24]), (again, vec![header(600), header(2)])]
+    {
+        settle(&mut cluster, report.clone());
+        assert_eq!(letters(&cluster)[0].answer_headers, Some(kept));
+        assert_eq!(make::settle(cluster.fence(), report.clone()).minimum_version(), IDENTITY_FROM);
+        report.drop_answer_headers();
+        assert_eq!(make::settle(cluster.fence(), report).minimum_version(), DELIVERY_FROM);
+    }
 }

@@ -1,18 +1,21 @@
-//! Tests of the replicated state: what it promises, shown on rows in memory.
+//! Tests the promises of the replicated state on rows in memory.
 
 mod access;
+mod callers;
 mod chains;
 mod cursors;
 mod delivery;
 mod documents;
 mod enrollment;
 mod envelopes;
+mod evidence;
 mod golden;
 mod idempotency;
 mod invariants;
 mod journal;
 mod keys;
 mod letters;
+mod links;
 mod membership;
 mod overlay;
 mod queries;

@@ -1,4 +1,4 @@
-//! Typed reads: pages, bounds, and damage that is told.
+//! Typed reads: pages, bounds, and errors for damaged rows.
 
 use peat_gateway_state::query;
 use peat_gateway_state::record::MeshIdOwner;

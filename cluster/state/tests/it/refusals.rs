@@ -234,7 +234,7 @@ fn leader_work(fence: Fence) -> Vec<Case> {
         (code::DOCUMENT_QUOTA_EXCEEDED, TooMany, append("alpha", "third", change())),
         (code::MISSING_ANCESTOR, Conflict, append("alpha", "a", make::change("new", &["no"]))),
         (code::MISSING_ANCESTOR, Conflict, append("alpha", "a", make::extension("x", &["no"]))),
-        // The document has "1", which this doesn't contain.
+        // The extension doesn't build on the document's change "1".
         (code::MISSING_ANCESTOR, Conflict, append("alpha", "a", make::extension("x", &[]))),
         (code::INVALID_SAVED_FORM, Invalid, append("alpha", "a", empty_extension)),
         (code::INVALID_SAVED_FORM, Invalid, append("alpha", "a", make::snapshot("s", b""))),
@@ -263,7 +263,7 @@ fn leader_work(fence: Fence) -> Vec<Case> {
     ]
 }
 
-/// Codes that need a state of their own; these tests show them.
+/// Codes that need a state of their own, listed under the files that test them.
 const SHOWN_ELSEWHERE: &[&str] = &[
     // enrollment/mod.rs
     code::ENROLLMENT_QUOTA_EXCEEDED,
@@ -281,7 +281,13 @@ const SHOWN_ELSEWHERE: &[&str] = &[
     code::NOT_INITIALIZED,
     // sealing.rs
     code::STALE_REWRAP,
-    // versions.rs
+    // callers.rs, enrollment/vouched.rs and versions.rs
+    code::APPROVAL_REQUIRED,
+    code::INVALID_GRANT,
+    code::OWN_REQUEST,
+    code::PROOF_USED,
+    code::INVALID_RULE,
+    code::RULES_CHANGED,
     code::VERSION_NOT_ENABLED,
 ];
 

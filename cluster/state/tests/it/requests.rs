@@ -1,4 +1,4 @@
-//! Requests of clients: what they leave behind, and what the audit log says of them (INV-9, INV-11).
+//! The rows and audit entries that clients' requests leave (INV-9, INV-11).
 
 use peat_gateway_state::audit::entry_hash;
 use peat_gateway_state::query::{self, AuditFault, AuditVerdict};
@@ -175,6 +175,7 @@ fn deleting_a_formation_leaves_the_journal_and_frees_its_mesh_id() {
         Space::Cluster,
         Space::Audit,
         Space::AuditHead,
+        Space::AuditMark,
         Space::OrganizationCounters,
         Space::Journal,
     ];
@@ -208,7 +209,10 @@ fn suspending_and_resuming_a_formation_keeps_everything_else() {
     assert!(query::active_formations(&cluster.rows).unwrap().is_empty());
     cluster.done(make::update_formation("acme", "alpha", Some(FormationStatus::Active)));
     let after = query::formation(&cluster.rows, &acme, &alpha).unwrap().unwrap();
-    assert_eq!(after, Formation { revision: after.revision, ..before });
+    assert_eq!(
+        after,
+        Formation { revision: after.revision, changed: after.changed.clone(), ..before }
+    );
     assert_eq!(query::active_formations(&cluster.rows).unwrap(), vec![after]);
 }
 

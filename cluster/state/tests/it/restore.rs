@@ -118,7 +118,7 @@ fn after_a_restore_every_new_number_is_above_all_that_the_old_cluster_could_have
     let journalled = query::journal_events(&new.rows, &org("acme"), 0, 100, 1 << 20).unwrap();
     let places: Vec<_> =
         journalled.iter().map(|e| (e.sequence, e.event.document_sequence)).collect();
-    // What may have been delivered keeps its numbers.
+    // Events that may have been delivered keep their numbers.
     assert_eq!(places, [(1, 1), (2, 2), (3, 1), (RAISE + 4, RAISE + 3)]);
     let renamed = new.done(make::rename_organization("acme", "New"));
     let Outcome::Organization(organization) = renamed.outcome else { panic!("{renamed:?}") };
@@ -136,7 +136,7 @@ fn cursors_go_on_where_they_were_and_one_that_had_everything_lags_by_nothing() {
     assert_eq!((bounds.trimmed, bounds.last), (0, RAISE + 3));
     assert_eq!(cursor(&new, "S1").acknowledged, bounds.last);
     assert_eq!(cursor(&new, "S2").acknowledged, 1);
-    // The one that was behind gets what it lacks and then passes the gap.
+    // The lagging sink gets its missing events and then passes the gap.
     let fence = new.claim();
     for acknowledged in [3, RAISE + 3] {
         new.done(make::commit(fence, vec![make::advance("acme", "S2", acknowledged, &[])]));
@@ -178,7 +178,7 @@ fn the_new_cluster_says_what_it_comes_from_and_keeps_the_seal_domain() {
     assert!(entry.target.ends_with("at index 12 by snapshot acme.snapshot"), "{}", entry.target);
     let verdict = query::verify_audit(&new.rows, None).unwrap();
     assert!(matches!(verdict, AuditVerdict::Intact(head) if head.number == entry.number));
-    // The time of the audit log never goes back, whatever the clock of who restores says.
+    // The time of the audit log never goes back, whatever the restoring machine's clock says.
     assert_eq!(entry.time, query::clock(&old.rows).unwrap().now);
 
     let again = restore(&new.rows, Facts { from_cluster: NEW_CLUSTER, ..facts(new.index) });
@@ -267,7 +267,7 @@ fn a_restored_backup_waits_for_its_release_and_its_tokens_admit_nobody() {
     let release = UpdateSettings { releases_restored: Some(true), ..UpdateSettings::default() };
     new.done(Command::UpdateSettings(release));
     assert_eq!(is_held(&new.rows), Some(false));
-    // What one surviving disk has is no backup.
+    // A recovery from a surviving disk isn't held, unlike a restore from a backup.
     let newest = Facts { backup: None, ..facts(old.log.len() as u64) };
     assert_eq!(is_held(&restore(&old.rows, newest).rows), Some(false));
 }

@@ -8,7 +8,7 @@ use peat_gateway_state::record::*;
 use crate::golden::{change, enrollment_commands, filter, kinds};
 use crate::support::make::{self, app, doc, hash, org, sink_id};
 
-/// A choice of dead letters that gives everything.
+/// A choice of dead letters with every field set.
 pub(crate) fn choice() -> LetterChoice {
     LetterChoice {
         sequences: vec![7, 300],
@@ -137,6 +137,7 @@ pub(crate) fn commands(fence: Fence) -> Vec<(&'static str, Command)> {
                 ..make::sink_change("acme", "S1")
             }),
         ),
+        ("ReopenEnrollment", crate::support::enroll::reopen("acme", "alpha", 1)),
         ("SeekSink", make::seek(SeekTarget::Start(SinkStart::Earliest))),
         ("ReportSink", make::report(fence, 5, SinkNews::CatchesUp(300))),
         ("RedriveLetters", make::redrive(choice())),
@@ -213,6 +214,7 @@ pub(crate) fn commands(fence: Fence) -> Vec<(&'static str, Command)> {
                     app_id: app_id.clone(),
                     document: document.clone(),
                     events: vec![staged],
+                    sender: None,
                 }],
             ),
         ),

@@ -58,7 +58,7 @@ fn a_secret_gets_its_new_envelope_only_while_it_is_the_one_that_was_read() {
     };
     cluster.done(step(&cluster, &before, b"new"));
     assert_eq!(genesis(&cluster), SealedSecret { envelope: b"new".to_vec(), ..make::sealed(1) });
-    // A leader that is tried again, or one that read before somebody else wrote.
+    // A repeated step, or a step based on an outdated read, changes nothing.
     cluster.done(step(&cluster, &before, b"late"));
     assert_eq!(genesis(&cluster).envelope, b"new");
     // A formation that was deleted meanwhile doesn't get its genesis back.

@@ -80,7 +80,7 @@ fn raising_the_version_gives_slots_in_the_order_in_which_formations_were_created
     for id in ["acme", "beta"] {
         cluster.done(make::create_organization(id));
     }
-    // The last two at the same time: then their ids decide.
+    // The last two formations are created at the same time, so their ids decide the order.
     for (number, (id, app_id)) in (1..).zip([("beta", "z"), ("acme", "y"), ("beta", "x")]) {
         cluster.now += 1;
         create(&mut cluster, id, app_id, number);
@@ -97,7 +97,7 @@ fn raising_the_version_gives_slots_in_the_order_in_which_formations_were_created
     assert_eq!(slots(&cluster, "acme"), named([("x", 2), ("y", 1)]));
     assert_eq!(slots(&cluster, "beta"), named([("x", 3), ("z", 0)]));
     assert_eq!(revision(&cluster), before, "a client's condition would fail for it");
-    // Once only.
+    // A second raise assigns no slots again.
     cluster.done(make::delete_formation("beta", "z"));
     raise(&mut cluster);
     assert_eq!(slots(&cluster, "acme"), named([("x", 2), ("y", 1)]));
@@ -123,7 +123,7 @@ fn formations_beyond_the_last_slot_have_none() {
     create(&mut cluster, "acme", &id(surplus), surplus);
     assert_eq!(slot(&cluster, surplus), None);
 
-    // What is free again is for a new one.
+    // A freed slot goes to the next new formation.
     cluster.done(make::delete_formation("acme", &id(7)));
     cluster.done(make::delete_formation("acme", &id(surplus - 1)));
     create(&mut cluster, "acme", &id(surplus + 1), surplus + 1);

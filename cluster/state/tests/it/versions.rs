@@ -1,4 +1,4 @@
-//! The cluster's version: what needs it, who is refused, and how it is raised (INV-10).
+//! The cluster's version: which commands need which, refusals, and raising (INV-10).
 
 use std::collections::BTreeSet;
 
@@ -95,6 +95,7 @@ fn forms_of_commands_that_the_first_release_does_not_know_need_more() {
         ("CreateFormation-access", 6),
         ("CreateSink-order", 6),
         ("UpdateSink-order", 6),
+        ("ReopenEnrollment", 7),
         ("SeekSink", 6),
         ("ReportSink", 6),
         ("RedriveLetters", 6),
@@ -103,6 +104,7 @@ fn forms_of_commands_that_the_first_release_does_not_know_need_more() {
         ("UpdateSettings-release", 6),
         ("AppendChanges-extension", 5),
         ("RememberPeers-dialect", 5),
+        ("ChangeRule", 7),
     ];
     assert_eq!(newer, expected);
 }

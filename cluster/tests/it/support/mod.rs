@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use peat_gateway_cluster::config::Timing;
+use peat_gateway_cluster::config::{StorageLimits, Timing};
 use peat_gateway_cluster::{
     ClusterConfig, Committed, Consistency, Handle, Leadership, MembershipChanged, MembershipConfig,
     MembershipError, MembershipOrder, Node, NodeStatus, ProposeError, Role, StartError, View,
@@ -51,6 +51,8 @@ pub(crate) fn config(directory: &Path, address: &str, peers: &[String]) -> Clust
             heartbeat_interval: Duration::from_millis(100),
             election_timeout_min: Duration::from_millis(500),
             election_timeout_max: Duration::from_millis(1000),
+            // A slow sync on a busy machine must not make the leader step down.
+            storage: StorageLimits { stall: PATIENCE, ..StorageLimits::default() },
             ..Timing::default()
         },
         membership: MembershipConfig {
@@ -94,6 +96,8 @@ impl Cluster {
         }
         cluster.wait_ready().await;
         initialize_at(&cluster.running(), version).await;
+        // One follower may still lack the settings, and could then win no election.
+        cluster.wait_agreement().await;
         cluster
     }
 
@@ -134,8 +138,8 @@ impl Cluster {
         self.directories.push(directory);
     }
 
-    /// Waits until the leader sees exactly so many voters and learners, all answering, and no change
-    /// under way.
+    /// Waits until the first running node sees a leader and exactly these numbers of voters and
+    /// learners, all reachable, with no change under way.
     pub(crate) async fn wait_members(&self, voters: usize, learners: usize) -> Vec<NodeStatus> {
         let end = Instant::now() + PATIENCE;
         loop {
@@ -163,7 +167,7 @@ impl Cluster {
         self.handle(through).change_members(order, actor(), None, TIMEOUT).await
     }
 
-    /// Starts a node; waits for data directory and address where the node that had them is still ending.
+    /// Starts a node, once its predecessor has released the data directory and the address.
     pub(crate) async fn start(&mut self, place: usize) {
         let end = Instant::now() + PATIENCE;
         loop {
@@ -194,7 +198,7 @@ impl Cluster {
         self.nodes[place].take().unwrap().stop().await;
     }
 
-    /// Pulls the plug.
+    /// Ends a node as a crash would. Its tasks end a moment later; [`closed`] waits for that.
     pub(crate) fn kill(&mut self, place: usize) {
         drop(self.nodes[place].take().unwrap());
     }
@@ -268,8 +272,8 @@ pub(crate) async fn wait<T, E: std::fmt::Debug>(
     }
 }
 
-/// Waits until no node has this data directory. One that ends in this process, which goes on, closes its database a
-/// moment later than it stops; until then files come and go there.
+/// Waits until no node holds this data directory. An in-process node closes its database a moment
+/// after stopping, and files change until then.
 pub(crate) async fn closed(data_dir: &Path) {
     wait("the data directory is free", || match File::open(data_dir.join("LOCK")) {
         Ok(lock) => lock.try_lock(),
@@ -280,7 +284,12 @@ pub(crate) async fn closed(data_dir: &Path) {
 }
 
 pub(crate) fn actor() -> Actor {
-    Actor { principal: "admin".into(), source: "127.0.0.1".into(), request_id: String::new() }
+    Actor {
+        principal: "admin".into(),
+        source: "127.0.0.1".into(),
+        request_id: String::new(),
+        method: None,
+    }
 }
 
 /// Writes the cluster's settings by its first leader, as the gateway does.

@@ -1,24 +1,34 @@
 //! Free loopback ports below the range from which the system takes ports for outgoing connections.
 
-use std::collections::BTreeSet;
 use std::net::{TcpListener, UdpSocket};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::Mutex;
 
-static TAKEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+/// Most claims of one process; a further one ends the oldest.
+const CLAIMS_MAX: usize = 400;
+
+/// A named socket for each port that was handed out. The name keeps tests in other processes from taking the port while
+/// its node is not running.
+static CLAIMS: Mutex<Vec<UnixDatagram>> = Mutex::new(Vec::new());
 
 /// Returns a port that is free for TCP and UDP on loopback, and never returns it again.
 pub(crate) fn free() -> u16 {
-    let mut taken = TAKEN.lock().expect("no test panics while it holds the lock");
-    let start = std::process::id() as u16 % 10_000;
-    for step in 0..12_000u16 {
-        let port = 18_000 + (start + step * 7) % 12_000;
-        if taken.contains(&port) {
-            continue;
-        }
+    let mut claims = CLAIMS.lock().expect("no test panics while it holds the lock");
+    // All tests in one process claim more ports than the usual limit of 1024 open files allows.
+    if claims.len() == CLAIMS_MAX {
+        claims.remove(0);
+    }
+    // Tests that run side by side have neighbouring process ids, and begin far apart all the same.
+    let start = std::process::id() % 12_000 * 397;
+    for step in 0..12_000 {
+        let port = 18_000 + ((start + step * 7) % 12_000) as u16;
+        let name = SocketAddr::from_abstract_name(format!("peat-gateway-test-port-{port}"));
+        let Ok(claim) = name.and_then(|name| UnixDatagram::bind_addr(&name)) else { continue };
         let free = TcpListener::bind(("127.0.0.1", port)).is_ok()
             && UdpSocket::bind(("127.0.0.1", port)).is_ok();
         if free {
-            taken.insert(port);
+            claims.push(claim);
             return port;
         }
     }

@@ -13,8 +13,8 @@ const SUCCESSES_NEEDED: u32 = 2;
 
 /// The circuit breaker of one peer.
 ///
-/// An open one lets nothing through, and only the failure of a sync that began before may have it tried again. So on
-/// published nodes it mostly stays open for ever.
+/// An open breaker lets nothing through, and only the failure of an earlier sync can start a trial.
+/// So on published nodes a breaker mostly stays open for ever.
 #[derive(Debug)]
 pub(in crate::node) struct Breaker {
     failures_max: u32,
@@ -30,7 +30,7 @@ enum State {
     Open {
         since: Instant,
     },
-    /// Everything passes, and one failure opens it again.
+    /// Everything passes, and one failure opens the breaker again.
     Tried,
 }
 

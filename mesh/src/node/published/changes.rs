@@ -6,7 +6,7 @@
 //! | a document was stored, and not pushed in the last 2 s | that document | yes |
 //! | 50 ms after a document was stored | all that were stored meanwhile, in a batch | no |
 //!
-//! A document is also stored when a peer sends it, or answers that it has it.
+//! A document also counts as stored when a peer sends or acknowledges it.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -81,7 +81,7 @@ pub(super) async fn batch(published: Published) {
     }
 }
 
-/// Notes what is to be sent: everything, where nobody knows which events were missed.
+/// Notes the keys to send. After missed events, all keys are noted.
 fn note(published: &Published, keys: &mut BTreeSet<String>, event: Result<Event, RecvError>) {
     match event {
         Ok(Event::Stored { key, .. }) => {

@@ -10,7 +10,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// How long a peer may say nothing on the stream; then the next frame begins a new one.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// How much of what a peer says there is read at once; none of it counts.
+/// Most bytes read at once from the peer's half of the stream. The bytes are discarded.
 const CHUNK_BYTES_MAX: usize = 64 << 10;
 
 /// A stream that stays open, or none yet. What is written after the peer has stopped reading is lost.
@@ -27,8 +27,8 @@ struct Stream {
 }
 
 impl Channel {
-    /// Writes a frame after those before it, and returns whether all of it is in QUIC's hands. Waits for as long as the
-    /// peer takes nothing.
+    /// Writes a frame behind earlier frames, and returns whether QUIC took every byte. Waits for as
+    /// long as the peer reads nothing.
     pub(super) async fn write(&self, connection: &Connection, frame: [Bytes; 2]) -> bool {
         let mut stream = self.stream.lock().await;
         if stream.as_ref().is_none_or(|stream| stream.listening.is_finished()) {

@@ -1,4 +1,5 @@
-//! Devices with peat-protocol 0.9.0-rc.1: whom they dial, whom they accept, and which connection stays.
+//! Devices with peat-protocol 0.9.0-rc.1: dialling, accepting, and choosing between two
+//! connections.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -18,13 +19,15 @@ use crate::node::habits::PeatProtocol;
 /// How long a device waits between two rounds of dialling, while there is something new, and at most.
 const DIAL_DELAY_MIN: Duration = Duration::from_secs(1);
 const DIAL_DELAY_MAX: Duration = Duration::from_secs(5);
-/// After how many rounds without a new connection it waits longer.
+/// After how many rounds without a new connection the device waits longer.
 const QUIET_ROUNDS_MAX: u32 = 3;
-/// How long a connection that it dialled may be closed in favour of the peer's own, before it authenticates on it.
+/// The pause between dialling and authenticating, in which the connection may be closed in favour
+/// of the peer's own.
 const CONFLICT_DELAY: Duration = Duration::from_millis(10);
 
-/// Close codes and reasons of the connection that gives way to another one between the same two nodes: one that the peer
-/// dialled, given up for ours; ours, given up for the peer's; ours, when the peer's arrives; the peer's, when it arrives.
+/// Close codes and reasons for a duplicate connection. In order: the peer's existing connection
+/// yields to our new connection; our new connection yields to the peer's; our existing connection
+/// yields to an incoming connection; the incoming connection yields.
 const CONFLICTS: [(u32, &[u8]); 4] = [
     (100, b"conflict_connect_lower_wins"),
     (101, b"conflict_connect_yield"),
@@ -32,7 +35,7 @@ const CONFLICTS: [(u32, &[u8]); 4] = [
     (103, b"conflict_accept_reject_incoming"),
 ];
 
-/// Who began a connection.
+/// The side that opened a connection.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum DialledBy {
     Us,
@@ -109,8 +112,8 @@ impl Device {
         Ok(())
     }
 
-    /// Accepts peers one at a time: whoever doesn't authenticate in the device's own dialect keeps all others out until it
-    /// goes.
+    /// Accepts peers one at a time: a peer that doesn't authenticate in the device's own dialect
+    /// blocks all other peers while connected.
     async fn accept(&self) {
         while let Some(incoming) = self.endpoint.quic().accept().await {
             let Ok(connection) = incoming.await else { continue };
@@ -124,8 +127,8 @@ impl Device {
         }
     }
 
-    /// Keeps one of two connections to the same peer: that which the node with the lower endpoint id began. Returns whether
-    /// it is the new one.
+    /// Of two connections to a peer, keeps the connection dialled by the lower endpoint id. Returns
+    /// whether the new connection was kept.
     fn enter(&self, connection: &Connection, dialled_by: DialledBy) -> bool {
         let peer = connection.remote_id();
         let is_lower = self.endpoint.id().as_bytes() < peer.as_bytes();
@@ -150,7 +153,7 @@ impl Device {
         true
     }
 
-    /// Waits for the end of a connection, or ends it when it is old.
+    /// Waits for the end of a connection, and closes a connection that gets too old.
     async fn watch(self, connection: Connection) {
         if timeout(self.habits.connection_age_max, connection.closed()).await.is_err() {
             connection.close(0_u32.into(), b"disconnecting");

@@ -1,4 +1,5 @@
-//! How published nodes authenticate whoever dials them. Unlike the gateway each knows one dialect only.
+//! How published nodes authenticate incoming connections. Unlike the gateway each knows one dialect
+//! only.
 
 use std::error::Error;
 use std::io;

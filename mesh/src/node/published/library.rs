@@ -30,8 +30,8 @@ pub(super) struct Library {
     pub(super) config: Arc<NodeConfig>,
 }
 
-/// The node's entry for a peer. When it is dropped the peer has none, although another connection may have taken its place:
-/// that one is still read, but nothing is sent on it.
+/// The node's entry for a peer. Dropping the value removes the peer's entry even if a newer
+/// connection has taken over; the newer connection is then read, but never written.
 struct Entry(Published, Connection);
 
 impl Drop for Entry {
@@ -113,7 +113,8 @@ impl Library {
         self.published.read_streams(&connection).await;
     }
 
-    /// Offers everything to everybody, one after the other: a peer that takes no streams keeps all others waiting.
+    /// Offers all documents to each peer in turn, so a peer that takes no streams blocks the later
+    /// peers.
     async fn poll(&self) {
         if !self.habits.polls {
             return;

@@ -5,10 +5,11 @@
 //!   poll, changes ──► Replica: breaker, limiter, sync state ──► a stream for each document
 //! ```
 //!
-//! Whatever is sent waits until the peer takes another stream. An answer holds the stream of its question meanwhile, so
-//! a peer that doesn't read what it is sent can't send either after 100 questions: both wait for ever.
+//! Each send waits until the peer accepts another stream, and an answer keeps its question's stream
+//! open meanwhile. So a peer that stops reading can't send either after 100 questions, and both
+//! sides wait for ever.
 
-mod breaker;
+pub(super) mod breaker;
 mod changes;
 mod channel;
 mod device;
@@ -25,6 +26,7 @@ use iroh::endpoint::{Connection, RecvStream};
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
+use super::event::Event;
 use super::habits::{PeatMesh, PeatProtocol};
 use super::{NodeConfig, NodeHandle, frame_bytes};
 use crate::batch::SyncBatch;
@@ -33,29 +35,9 @@ use crate::formation_key::FormationKey;
 use crate::frame::{Frame, FrameError, FrameKind, FrameLimits, read_frame};
 use crate::negentropy;
 use crate::tombstone::{Direction, Tombstone};
-pub(super) use breaker::FAILURES_MAX;
 use device::Device;
 use library::Library;
 use sync::{Answer, batch};
-
-/// How many events a slow task may miss; then it misses the oldest.
-pub(super) const EVENTS_MAX: usize = 8192;
-
-/// What happened to a node's documents.
-#[derive(Clone, Debug)]
-pub(super) enum Event {
-    /// A document was stored.
-    Stored {
-        /// The document's key.
-        key: String,
-        /// Whether the node wrote it, and not a peer.
-        is_own: bool,
-    },
-    /// The node deleted a document.
-    Deleted(Tombstone),
-    /// Every peer is to be asked for everything.
-    Asked,
-}
 
 /// Runs a node of peat-mesh 0.6 until it is dropped, which ends all of its connections.
 pub(super) async fn run_library(
@@ -92,7 +74,7 @@ struct Published {
     offline: CancellationToken,
 }
 
-/// Ends what a node does beside its main task, and its connections.
+/// Ends a node's background tasks and connections when dropped.
 struct Offline(Published);
 
 impl Drop for Offline {
@@ -103,12 +85,13 @@ impl Drop for Offline {
 }
 
 impl Published {
-    /// Runs something beside everything else, for as long as the node is online.
+    /// Spawns a task that ends when the node goes offline.
     fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         tokio::spawn(self.offline.clone().run_until_cancelled_owned(work));
     }
 
-    /// Returns what happens from now on. It never ends, since this node holds the sender.
+    /// Subscribes to the node's events. The channel never closes, because this node holds the
+    /// sender.
     fn events(&self) -> broadcast::Receiver<Event> {
         self.node.lock().events.subscribe()
     }
@@ -120,13 +103,13 @@ impl Published {
             let node = self.clone();
             self.spawn(async move {
                 node.take_one_frame(peer, receive).await;
-                // Until here the stream counts as one of those that the peer may have open.
+                // Until here the stream counts against the peer's limit of open streams.
                 drop(send);
             });
         }
     }
 
-    /// Reads one frame and works on it; nobody reads what may follow it.
+    /// Reads and handles one frame, ignoring the rest of the stream.
     async fn take_one_frame(&self, peer: EndpointId, mut receive: RecvStream) {
         let frame = match read_frame(&mut receive, &FrameLimits::default()).await {
             Ok(Some(frame)) => frame,
@@ -163,7 +146,7 @@ impl Published {
         }
     }
 
-    /// Sends a frame; returns whether it is on its way. Waits for as long as the peer takes no further stream.
+    /// Sends a frame; returns whether the frame is under way. Waits while the peer takes no further stream.
     async fn send(&self, peer: &EndpointId, frame: Frame) -> bool {
         let is_document = matches!(frame.kind, FrameKind::DeltaSync | FrameKind::StateSnapshot);
         if self.has_channels && is_document {
@@ -251,7 +234,7 @@ impl Published {
         }
     }
 
-    /// Sends a tombstone to every peer but the one it came from, unless it goes one way only.
+    /// Sends a tombstone to every peer but its sender, unless the tombstone is directional.
     async fn spread(&self, tombstone: &Tombstone, from: Option<&EndpointId>) {
         if matches!(tombstone.direction, Direction::UpOnly | Direction::DownOnly) {
             return;

@@ -20,7 +20,7 @@ pub(in crate::node) struct Peers {
     known: BTreeMap<EndpointId, Peer>,
 }
 
-/// One of them. Limits and failures outlast its connections.
+/// What is kept of one peer. Limits and failures outlast the peer's connections.
 #[derive(Debug)]
 pub(in crate::node) struct Peer {
     entry: Option<Entry>,
@@ -70,7 +70,7 @@ impl Peers {
         peer.entry = Some(Entry { connection, is_greeted });
     }
 
-    /// Has documents sent on a connection, if it is still the one that is used.
+    /// Allows sending documents on a connection, if that is still the peer's current connection.
     pub(super) fn greet(&mut self, connection: &Connection) {
         let entry = self.peer(&connection.remote_id()).entry.as_mut();
         if let Some(entry) = entry.filter(|entry| entry.uses(connection)) {
@@ -85,7 +85,7 @@ impl Peers {
         peer.states.clear();
     }
 
-    /// Does so only where it is this connection that is used.
+    /// Forgets a peer's connection, but only if this is the connection in use.
     pub(super) fn remove_only(&mut self, connection: &Connection) {
         let id = connection.remote_id();
         if self.peer(&id).entry.as_ref().is_some_and(|entry| entry.uses(connection)) {
@@ -93,7 +93,7 @@ impl Peers {
         }
     }
 
-    /// Uses no connection at all any more, and closes those that nobody else holds.
+    /// Drops all connections. A connection closes unless another task holds it.
     pub(super) fn hang_up(&mut self) {
         for peer in self.known.values_mut() {
             peer.entry = None;
@@ -114,17 +114,17 @@ impl Peers {
         (entry.is_greeted && entry.is_alive()).then(|| entry.connection.clone())
     }
 
-    /// Returns those that are sent documents.
+    /// Returns the peers that have a connection, and so are sent documents.
     pub(in crate::node) fn connected(&self) -> impl Iterator<Item = EndpointId> {
         self.known.keys().copied().filter(move |id| self.connection(id).is_some())
     }
 
-    /// Returns how many of them are offered nothing any more.
+    /// Returns how many peers have an open circuit breaker, and so are offered nothing.
     pub(in crate::node) fn blocked(&self) -> usize {
         self.known.values().filter(|peer| peer.breaker.is_open()).count()
     }
 
-    /// Forgets how far a document is synced, with everybody.
+    /// Forgets a document's sync state with every peer.
     pub(super) fn forget_document(&mut self, key: &str) {
         for peer in self.known.values_mut() {
             peer.states.remove(key);

@@ -1,4 +1,4 @@
-//! What a published node makes of frames, and which frames it makes of its documents. No IO, no waiting.
+//! A published node's handling of received frames, and its frames for documents. No IO, no waiting.
 
 use automerge::AutoCommit;
 use automerge::sync::{Message, State, SyncDoc as _};
@@ -20,15 +20,15 @@ pub(super) enum Answer {
     Nothing,
     /// A frame of the same document.
     Frame(Frame),
-    /// All documents.
+    /// An offer of every document that the node has.
     Everything,
     /// Nothing, but the other peers are told.
     PassOn(Tombstone),
 }
 
 impl Replica {
-    /// Begins to sync a document with a peer: returns what to send, and how far it is synced once that was sent. None if
-    /// the breaker, the limiter or the sync state forbid it.
+    /// Begins to sync a document with a peer: returns the frame, and the sync state to keep after
+    /// sending. None if the breaker, the limiter or the sync state forbid a sync.
     pub(super) fn begin(&mut self, id: &EndpointId, key: &str) -> Option<(Frame, State)> {
         let peer = self.peers.peer(id);
         if peer.breaker.is_open() || !peer.limiter.admit(key) {
@@ -60,7 +60,7 @@ impl Replica {
         }
     }
 
-    /// Takes a frame, and returns what is to be done about it.
+    /// Handles a frame, and returns the reaction.
     pub(super) fn take(&mut self, from: &EndpointId, frame: &Frame) -> Answer {
         match frame.kind {
             FrameKind::DeltaSync => {
@@ -78,7 +78,7 @@ impl Replica {
                 }),
                 Err(error) => self.malformed(&frame.key, &error),
             },
-            // Whatever it lists, nothing of it equals what the node has.
+            // Nothing that the request lists ever matches what a published node has.
             FrameKind::NegentropyInit => return Answer::Everything,
             FrameKind::NegentropyResponse | FrameKind::TombstoneAck => {}
             FrameKind::WindowedHistory | FrameKind::NegentropyRequest | FrameKind::SyncBatch => {
@@ -162,8 +162,8 @@ impl Replica {
     }
 }
 
-/// Returns a batch as it stands on the wire: what precedes the entries, and the entries. It may be larger than any frame
-/// that we would take.
+/// Returns a batch's wire form: the header and the entries. The batch may exceed our own limit on
+/// frames.
 pub(super) fn batch(frames: &[Frame]) -> [Bytes; 2] {
     let mut entries = BytesMut::new();
     let mut count = 0;

@@ -10,14 +10,14 @@ use super::wait::until;
 
 /// The formation of all nodes in the tests.
 pub const FORMATION: &str = "acme.alpha";
-/// Its secret.
+/// The formation secret that the tests' nodes share.
 pub const SECRET: [u8; 32] = [7; 32];
 
 pub fn config(name: &str) -> NodeConfig {
     NodeConfig::new(name, FORMATION, Zeroizing::new(SECRET))
 }
 
-/// Starts a node that others dial, and one that dials it.
+/// Starts a listening node, and a second node that dials the first.
 pub async fn pair(change: impl Fn(&mut NodeConfig)) -> (MeshNode, MeshNode) {
     let mut first = config("node-a");
     change(&mut first);

@@ -1,4 +1,4 @@
-//! Peers that use QUIC by themselves: they read and answer only what a test wants.
+//! Peers on raw QUIC, which read and answer only as a test directs.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -23,7 +23,7 @@ pub fn key() -> FormationKey {
     FormationKey::from_secret(FORMATION, &SECRET).unwrap()
 }
 
-/// Opens an endpoint on loopback that takes so many streams of a connection at a time.
+/// Opens an endpoint on loopback that allows `streams_max` open streams per connection.
 pub async fn endpoint(secret: [u8; 32], streams_max: u32) -> Endpoint {
     let limits =
         QuicTransportConfig::builder().max_concurrent_bidi_streams(streams_max.into()).build();
@@ -87,7 +87,7 @@ pub fn snapshot(key: &str, document: &mut AutoCommit) -> Frame {
     Frame { key: key.to_owned(), kind: FrameKind::StateSnapshot, payload }
 }
 
-/// Frames that a peer was sent, those in batches one by one.
+/// The frames that a peer was sent, with batches unpacked.
 #[derive(Clone, Debug, Default)]
 pub struct Inbox {
     frames: Arc<Mutex<Vec<Frame>>>,
@@ -103,7 +103,7 @@ impl Inbox {
         inbox
     }
 
-    /// Also reads those of another connection.
+    /// Also reads the frames of another connection.
     pub fn read(&self, connection: &Connection) {
         let (inbox, connection) = (self.clone(), connection.clone());
         tokio::spawn(async move {
@@ -141,7 +141,7 @@ impl Inbox {
         self.frames.lock().unwrap().iter().filter(|frame| frame.key == key).cloned().collect()
     }
 
-    /// Waits until there are so many frames of a document.
+    /// Waits until a document has at least `frames` frames.
     pub async fn until(&self, key: &str, frames: usize) -> Vec<Frame> {
         until(key, async || self.about(key), |found| found.len() >= frames).await
     }

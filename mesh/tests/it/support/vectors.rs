@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-/// Returns `tests/vectors/<name>.json`.
+/// Reads and parses `tests/vectors/<name>.json`.
 pub fn vector_file(name: &str) -> Value {
     let root = std::env::var("CARGO_MANIFEST_DIR").unwrap();
     let path = Path::new(&root).join(format!("tests/vectors/{name}.json"));

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 /// How long a condition may take to come true.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Waits until `look` returns what `is_right` accepts; panics with the last seen otherwise.
+/// Polls `look` until `is_right` accepts the value. Panics with the last value after a timeout.
 pub async fn until<T: Debug>(
     what: &str,
     mut look: impl AsyncFnMut() -> T,

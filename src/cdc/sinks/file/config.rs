@@ -18,10 +18,10 @@ use crate::cdc::sinks::{Invalid, Kind, NodeSettings};
 pub(crate) struct FileSink {
     /// Name of the directory: 1 to 128 letters, digits, `_` and `-`.
     pub(crate) name: String,
-    /// A file that would grow beyond this is followed by a new one: 4 KiB to 1 TiB; 256 MiB where nothing is said.
+    /// A file that would grow beyond this is followed by a new one: 4 KiB to 1 TiB; 256 MiB by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) rotate_bytes: Option<u64>,
-    /// A file that is this old gets no further events: a second to a year; no limit where nothing is said.
+    /// A file that is this old gets no further events: a second to a year; no limit by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) rotate_ms: Option<u64>,
 }

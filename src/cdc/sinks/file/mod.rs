@@ -20,6 +20,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use peat_gateway_state::audit::CLUSTER_CHAIN;
 use peat_gateway_state::ids::OrgId;
 
 use super::{Delivery, Destination, Failure, Invalid, Open, Opening, Receipt, Shape};
@@ -40,9 +41,11 @@ impl Open for FileSink {
     fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         let mut directory = opening.node.file_sink_root.clone();
         for component in [opening.org.as_str(), &self.name] {
-            // The rules of ids exclude separators and dots.
-            OrgId::parse(component)
-                .map_err(|error| Invalid::new("name", format!("file sink name: {error}")))?;
+            // The rules of ids exclude separators and dots. They also reserve the name of the cluster's audit chain.
+            if component != CLUSTER_CHAIN {
+                OrgId::parse(component)
+                    .map_err(|error| Invalid::new("name", format!("file sink name: {error}")))?;
+            }
             directory.push(component);
         }
         let writer = Writer::new(directory, opening.epoch)
@@ -84,7 +87,7 @@ impl Destination for FileDestination {
                 Ok(Err(error)) => error.to_string(),
                 Err(error) => error.to_string(),
             };
-            // Whatever a disk refuses, it refuses for all events alike.
+            // A disk error affects all events alike.
             Err(Failure::down(reason))
         })
     }

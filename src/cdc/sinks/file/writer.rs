@@ -22,11 +22,11 @@ pub(crate) enum WriteError {
     /// The file system refused.
     #[error("could not {action} {path}: {reason}")]
     Io {
-        /// What was attempted.
+        /// The operation that failed, worded to fit into the error's message.
         action: &'static str,
-        /// On which file or directory.
+        /// The file or directory that the operation failed on.
         path: String,
-        /// Why.
+        /// The operating system's error.
         reason: io::Error,
     },
     /// Each file was moved or removed while lines were written to it.
@@ -35,13 +35,13 @@ pub(crate) enum WriteError {
          let whoever does so leave the newest file alone"
     )]
     Moved {
-        /// Where the files are.
+        /// The sink's directory.
         directory: String,
     },
     /// Another sink of this organisation has the same name.
     #[error("could not use {path}: another sink writes to it; give one of them another name")]
     InUse {
-        /// Which file.
+        /// The file that the other sink holds.
         path: String,
     },
 }
@@ -71,7 +71,7 @@ struct Open {
 }
 
 impl Open {
-    /// Whether readers who list the directory still find this file under its name.
+    /// Whether the directory still has this file under its name.
     fn is_in_place(&self) -> bool {
         match (self.file.metadata(), std::fs::metadata(&self.path)) {
             (Ok(open), Ok(named)) => (open.dev(), open.ino()) == (named.dev(), named.ino()),
@@ -108,7 +108,7 @@ impl Writer {
     /// Appends whole lines and syncs them; returns the file's name.
     ///
     /// A file that somebody moved or removed is left for a new one, and lines that went into such a
-    /// file meanwhile are written again: whoever moved the file may have finished reading.
+    /// file meanwhile are written again: the program that moved the file may have finished reading.
     ///
     /// # Errors
     /// The lines count as not written.
@@ -196,7 +196,7 @@ impl Writer {
     }
 }
 
-/// Cuts the torn last line of an earlier epoch's file, unless somebody still writes to it.
+/// Cuts the torn last line of an earlier epoch's file, unless a writer still holds the file.
 fn cut_left_behind(path: &Path) -> Result<(), WriteError> {
     let file = open_for_append(path, false)?;
     match lock(&file, path) {
@@ -239,7 +239,7 @@ fn open_for_append(path: &Path, create: bool) -> Result<File, WriteError> {
     opened.map_err(|error| failed("open", path, error))
 }
 
-/// Takes the file for this writer until it is closed; a crash frees it.
+/// Locks the file for this writer. Closing the file or a crash releases the lock.
 fn lock(file: &File, path: &Path) -> Result<(), WriteError> {
     file.try_lock().map_err(|error| match error {
         TryLockError::WouldBlock => WriteError::InUse { path: path.display().to_string() },

@@ -10,6 +10,7 @@ use utoipa::ToSchema;
 
 use crate::cdc::sinks::credentials::SinkCredentials;
 use crate::cdc::sinks::{Invalid, Kind, NodeSettings};
+use crate::config::addresses::{check_brokers, listed};
 
 /// Stands for the event's formation in a topic.
 pub(super) const FORMATION: &str = "{app_id}";
@@ -20,7 +21,7 @@ const TOPIC_BYTES_MAX: usize = 249;
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct KafkaSink {
-    /// Letters, digits, `.`, `_` and `-`. `{app_id}` in it gives each formation a topic of its own.
+    /// The topic for events: letters, digits, `.`, `_` and `-`. `{app_id}` in the name gives each formation a topic of its own.
     pub(super) topic: String,
     /// `host:port`, or several separated by commas; without it, the brokers of the node's configuration.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -82,7 +83,7 @@ impl Kind for KafkaSink {
             );
             return Err(Invalid::of("topic", &why));
         }
-        check_brokers(&self.brokers(node)?)
+        check_brokers(&self.brokers(node)?).map_err(|why| Invalid::new("brokers", why))
     }
 
     fn credential_fields(&self) -> &'static [&'static str] {
@@ -114,28 +115,4 @@ impl Kind for KafkaSink {
     fn request(&self) -> String {
         format!("produce to {}", self.topic)
     }
-}
-
-/// Checks a list of brokers.
-///
-/// # Errors
-/// An entry is no `host:port`. The error doesn't repeat the entry, which may hold a password.
-pub(crate) fn check_brokers(brokers: &str) -> Result<(), Invalid> {
-    let is_address = |broker: &&str| {
-        broker.rsplit_once(':').is_some_and(|(host, port)| {
-            let is_host = host.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-[]:".contains(&b));
-            is_host && !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0)
-        })
-    };
-    match listed(brokers) {
-        brokers if !brokers.is_empty() && brokers.iter().all(is_address) => Ok(()),
-        _ => Err(Invalid::of(
-            "brokers",
-            "must be host:port, or several with commas between, without a scheme",
-        )),
-    }
-}
-
-fn listed(brokers: &str) -> Vec<&str> {
-    brokers.split([',', ';', ' ', '\n']).map(trim).filter(|broker| !broker.is_empty()).collect()
 }

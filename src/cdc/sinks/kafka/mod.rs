@@ -13,4 +13,4 @@ mod config;
 #[cfg(feature = "kafka")]
 mod producer;
 
-pub(crate) use config::{KafkaSink, check_brokers};
+pub(crate) use config::KafkaSink;

@@ -1,4 +1,4 @@
-//! One producer of librdkafka: its settings, and what it says beside its answers.
+//! One producer of librdkafka: its settings, and the errors reported outside delivery results.
 
 use std::ops::Deref;
 
@@ -72,12 +72,12 @@ pub(super) fn settings(sink: &KafkaSink, opening: &Opening<'_>) -> Result<Client
 
 /// A running producer. Dropping it gives up all records that aren't acknowledged.
 pub(super) struct Producer {
-    /// `None` only while it is dropped.
+    /// `None` only while the producer is being dropped.
     client: Option<FutureProducer<Listener>>,
     complaints: watch::Sender<Complaint>,
 }
 
-/// What the library said last about its connections. A record that waits says nothing of the cause.
+/// The library's latest connection error. A waiting record reports no cause of its own.
 #[derive(Default)]
 struct Complaint {
     reason: String,
@@ -134,7 +134,7 @@ impl Drop for Producer {
     }
 }
 
-/// Hears the library's errors and log lines.
+/// Receives librdkafka's errors and log lines.
 pub(super) struct Listener(watch::Sender<Complaint>);
 
 impl ClientContext for Listener {

@@ -2,40 +2,21 @@
 
 use std::error::Error;
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_nats::jetstream::context::{PublishError, PublishErrorKind};
 use async_nats::jetstream::message::PublishMessage;
 use async_nats::jetstream::{self, ErrorCode};
 use futures_util::future::BoxFuture;
-use peat_gateway_state::ids::OrgId;
 use tokio::sync::OnceCell;
 
 use super::connection::{self, Connection};
+use super::target::{LANES, Target};
 use super::{NatsSink, subject};
 use crate::cdc::sinks::credentials::SinkCredentials;
 use crate::cdc::sinks::{
     Delivery, Destination, Failure, FailureClass, Invalid, Open, Opening, Receipt, Shape,
     cloudevents,
 };
-
-/// How long an ack may take before the event is published again.
-pub(super) const ACK_TIMEOUT: Duration = Duration::from_secs(5);
-/// Lanes, each with at most one message without an ack.
-pub(super) const LANES: usize = 256;
-
-/// Where a sink's messages go.
-#[derive(Clone, Debug)]
-pub(crate) struct Target {
-    /// `nats://host:port` or `tls://host:port`; several of one cluster are separated by commas, and each is tried.
-    pub(crate) url: String,
-    /// First token of all subjects.
-    pub(crate) org: OrgId,
-    /// The tokens behind it.
-    pub(crate) prefix: String,
-    /// Replicas of a stream that has to be created.
-    pub(crate) replicas: usize,
-}
 
 /// A JetStream stream.
 struct NatsDestination {

@@ -16,7 +16,7 @@ use crate::cdc::sinks::{Invalid, Kind, NodeSettings, server_url};
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NatsSink {
-    /// Tokens of letters, digits, `_` and `-`, joined by dots.
+    /// The beginning of every subject: tokens of letters, digits, `_` and `-`, joined by dots.
     pub(crate) subject_prefix: String,
     /// `nats://host:port` or `tls://host:port`, or several servers of one cluster, separated by commas; without it, the
     /// server of the node's configuration.

@@ -13,8 +13,8 @@ use async_nats::jetstream::stream::{Config, StorageType};
 use async_nats::{Client, ConnectOptions, Event, ServerError};
 use tokio::sync::watch;
 
-use super::client::{ACK_TIMEOUT, LANES, Target};
 use super::subject;
+use super::target::{ACK_TIMEOUT, LANES, Target};
 use crate::cdc::sinks::Invalid;
 use crate::cdc::sinks::credentials::SinkCredentials;
 use crate::cdc::sinks::destination::CONNECT_TIMEOUT;
@@ -25,11 +25,11 @@ const DESCRIPTION: &str = "Document changes of Peat meshes";
 /// How long a stream that we create remembers message ids; covers a failover with a long outage.
 const DUPLICATE_WINDOW: Duration = Duration::from_secs(10 * 60);
 
-/// What the server's message begins with when a user may not do something, in small letters.
+/// The start of the server's message about a denied operation, in lower case.
 const DENIAL: &str = "permissions violation";
-/// Most different ones that are remembered of a connection.
+/// Most distinct denials that are remembered per connection.
 const DENIALS_MAX: usize = 4;
-/// What the subjects of requests about streams begin with.
+/// The subject prefix of requests that manage streams.
 const STREAM_REQUESTS: &str = "$JS.API";
 
 /// An open connection. The client reconnects by itself for as long as this exists.
@@ -39,9 +39,10 @@ pub(super) struct Connection {
     pub(super) context: Context,
     /// Counts lost connections.
     losses: watch::Receiver<u64>,
-    /// What the server said that this user may not do. It says so beside the request, which stays unanswered.
+    /// The server's reports of permission violations. These arrive separately, and the denied
+    /// request stays unanswered.
     denied: watch::Receiver<Vec<String>>,
-    /// Whether the stream was found fit since it was last doubted.
+    /// Whether the stream has passed its check since the last reset.
     stream_checked: AtomicBool,
 }
 
@@ -66,7 +67,7 @@ impl Connection {
                     Event::Disconnected | Event::Closed => {
                         count_loss.send_modify(|count| *count += 1);
                     }
-                    // The server may have got other rules meanwhile.
+                    // The server's permissions may have changed since the last connection.
                     Event::Connected => deny.send_modify(Vec::clear),
                     Event::ServerError(ServerError::Other(said))
                         if said.to_lowercase().contains(DENIAL) =>
@@ -92,7 +93,7 @@ impl Connection {
         Ok(Self { client, context, losses, denied, stream_checked: AtomicBool::new(false) })
     }
 
-    /// Whether the server is there now.
+    /// Whether the client is connected to a server.
     pub(super) fn is_connected(&self) -> bool {
         self.client.connection_state() == State::Connected
     }
@@ -103,13 +104,13 @@ impl Connection {
         losses.mark_unchanged();
         async move {
             if losses.changed().await.is_err() {
-                // The client ended, and with it its callback: no ack comes any more.
+                // The client and its callback have ended, so no acknowledgement can arrive.
                 tracing::debug!("the NATS client ended");
             }
         }
     }
 
-    /// What the server said that this user may not do, as the end of a message; empty where it said nothing.
+    /// Returns the reported permission violations as the end of a message; empty if there are none.
     pub(super) fn denial(&self) -> String {
         match self.denied.borrow().join(", ") {
             said if said.is_empty() => said,
@@ -123,7 +124,7 @@ impl Connection {
         let is_about_streams =
             |denied: &Vec<String>| denied.iter().any(|said| said.contains(STREAM_REQUESTS));
         if denied.wait_for(is_about_streams).await.is_err() {
-            // The client ended; the request beside this says so.
+            // The client has ended, which the concurrent request reports.
             std::future::pending::<()>().await;
         }
     }
@@ -266,7 +267,7 @@ pub(super) fn options(credentials: &SinkCredentials) -> Result<ConnectOptions, I
     }
 }
 
-/// A URL without what may stand before its host.
+/// Returns a URL without any credentials, for messages.
 fn shown(url: &str) -> &str {
     url.rsplit('@').next().unwrap_or(url)
 }

@@ -3,8 +3,8 @@
 use peat_gateway_cluster::saved_text::is_invisible;
 use zeroize::Zeroizing;
 
-/// Returns the text as NATS' own tools write it, whatever became of its line breaks in variables, JSON and `$(cat …)`: the
-/// client reads it in no other form. `None` where it is no such text.
+/// Restores the layout that NATS' own tools write, the only one that the client reads: variables,
+/// JSON and `$(cat …)` damage line breaks. `None` where the JWT or the seed is missing.
 pub(super) fn tidied(text: &str) -> Option<Zeroizing<String>> {
     let text = Zeroizing::new(text.replace("\\n", "\n"));
     let (jwt, seed) = (part(&text, "NATS USER JWT")?, part(&text, "USER NKEY SEED")?);
@@ -16,7 +16,7 @@ pub(super) fn tidied(text: &str) -> Option<Zeroizing<String>> {
     )))
 }
 
-/// Returns what stands between the marks of a part.
+/// Returns the text between the BEGIN and END marks of a part.
 fn part(text: &str, name: &str) -> Option<Zeroizing<String>> {
     let (_, begun) = text.split_once(&format!("-----BEGIN {name}-----"))?;
     let (content, _) = begun.split_once("-----END ")?;

@@ -18,6 +18,8 @@ mod connection;
 mod creds_file;
 #[cfg(feature = "nats")]
 mod subject;
+#[cfg(feature = "nats")]
+mod target;
 
 #[cfg(test)]
 #[cfg(feature = "nats")]

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use peat_gateway_state::ids::{AppId, DocumentKey};
 use sha2::{Digest, Sha256};
 
-use super::client::Target;
+use super::target::Target;
 
 /// Returns the subject of a document's events. The document's key is one token.
 pub(super) fn subject(target: &Target, app: &AppId, document: &DocumentKey) -> String {
@@ -25,8 +25,8 @@ pub(super) fn stream_name(target: &Target) -> String {
     text.chars().map(clean).collect()
 }
 
-/// Returns a name that no other organisation or prefix has. The usual one is the same for `a-b` with the prefix `c` and for
-/// `a` with `b-c`; it stays the first choice, because consumers know their streams by it.
+/// Returns a name that no other organisation or prefix has. The usual name is the same for `a-b` with the prefix `c` and for
+/// `a` with `b-c`, and stays the first choice because consumers know their streams by that name.
 pub(super) fn own_stream_name(target: &Target) -> String {
     let digest = Sha256::digest(wildcard(target));
     format!("peat-gw-cdc_{}_{}", target.org, hex::encode(&digest[..8]))
@@ -47,7 +47,7 @@ pub(super) fn token(text: &str) -> String {
     token
 }
 
-/// Whether a stream's subject pattern takes all that `wanted` (itself a pattern) takes.
+/// Whether a stream's subject pattern matches every subject that the pattern `wanted` matches.
 pub(super) fn covers(pattern: &str, wanted: &str) -> bool {
     let mut wanted = wanted.split('.');
     for token in pattern.split('.') {

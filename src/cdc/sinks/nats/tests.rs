@@ -42,7 +42,7 @@ impl Server {
         format!("nats://127.0.0.1:{}", self.port)
     }
 
-    /// Ends it at once, as a crash does.
+    /// Ends the server at once, as a crash does.
     pub(crate) fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             process.kill().unwrap();
@@ -50,7 +50,7 @@ impl Server {
         }
     }
 
-    /// Starts it on the same port and data.
+    /// Starts the server again on the same port and data.
     pub(crate) async fn restart(&mut self) {
         self.kill();
         let process = Command::new("nats-server")

@@ -15,7 +15,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::PostgresSink;
 use super::tables::Statements;
-use crate::cdc::sinks::destination::{CONNECT_TIMEOUT, with_causes};
+use crate::causes::chain;
+use crate::cdc::sinks::destination::CONNECT_TIMEOUT;
 use crate::cdc::sinks::session::{Server, in_time};
 use crate::cdc::sinks::tls::Tls;
 use crate::cdc::sinks::{
@@ -24,7 +25,8 @@ use crate::cdc::sinks::{
 };
 
 const DEFAULT_PORT: u16 = 5432;
-/// Bytes of documents from which on no further one joins a statement; the rest follows in the same transaction.
+/// A statement takes no more documents once it has this many bytes. The rest follows in the same
+/// transaction.
 const CONTENT_BYTES_MAX: usize = 4 << 20;
 /// Begins a transaction. A leader that freezes must not keep the position's lock from its successor, and an acknowledged batch
 /// must be on disk even where the server's default says otherwise.
@@ -246,6 +248,6 @@ fn failure(error: Error) -> Failure {
 fn said(error: &Error) -> String {
     match error.as_db_error() {
         Some(answer) => format!("{} (SQLSTATE {})", answer.message(), answer.code().code()),
-        None => with_causes(error),
+        None => chain(error),
     }
 }

@@ -20,7 +20,7 @@ const NAME_BYTES_MAX: usize = 63;
 pub(crate) struct PostgresSink {
     /// `postgres://user@host[:port]/database`, with `?sslmode=verify-full` for TLS. A password in it moves to the credentials.
     pub(super) url: String,
-    /// The schema of the tables: small letters, digits and `_`; `peat` where nothing is said.
+    /// The schema of the tables: small letters, digits and `_`; `peat` by default.
     #[serde(default = "default_schema")]
     pub(super) schema: String,
 }

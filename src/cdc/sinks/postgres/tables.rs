@@ -55,9 +55,9 @@ pub(super) struct Statements {
     pub(super) outdated: Statement,
     /// Raises a writer's position, locks its row until the transaction ends, and returns the position.
     pub(super) position: Statement,
-    /// Adds events.
+    /// Inserts a batch into the table of events.
     pub(super) events: Statement,
-    /// Writes documents.
+    /// Writes the current content of a batch's documents.
     pub(super) contents: Statement,
     /// Notes the newest event of documents whose content was there already.
     pub(super) newest_events: Statement,

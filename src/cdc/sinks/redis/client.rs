@@ -179,7 +179,7 @@ impl Connection {
     }
 }
 
-/// Whatever a server refuses (memory, rights, a replica), it refuses for all events alike.
+/// A server's refusal (out of memory, no permission, a read-only replica) affects all events alike.
 fn failure(attempted: &str, error: &RedisError) -> Failure {
     let advice = match error.code() {
         Some("MOVED" | "ASK") => "; the server is a node of a cluster: set the sink's cluster",

@@ -25,7 +25,7 @@ pub(crate) struct RedisSink {
     /// Whether the servers are a Redis Cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) cluster: bool,
-    /// The stream keeps about this many entries (`MAXLEN ~`), read or not; all of them where nothing is said.
+    /// The stream keeps about this many entries (`MAXLEN ~`), read or not; all of them by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) maxlen: Option<u64>,
 }

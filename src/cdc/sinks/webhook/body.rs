@@ -1,4 +1,4 @@
-//! What a request carries, by format.
+//! Builds the body of a webhook request in each format.
 
 use bytes::Bytes;
 use peat_gateway_state::ids::OrgId;

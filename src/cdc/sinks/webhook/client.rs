@@ -10,16 +10,17 @@ use reqwest::{Client, Response, StatusCode, Url};
 use zeroize::Zeroizing;
 
 use super::body::Body;
-use super::{WebhookSink, address, headers, retry_after, signature};
+use super::{WebhookSink, answer_headers, headers, retry_after, signature};
+use crate::causes::chain;
 use crate::cdc::sinks::credentials::SinkCredentials;
-use crate::cdc::sinks::destination::{ANSWER_TIMEOUT, CONNECT_TIMEOUT, with_causes};
+use crate::cdc::sinks::destination::{ANSWER_TIMEOUT, CONNECT_TIMEOUT};
 use crate::cdc::sinks::tls::Tls;
 use crate::cdc::sinks::{
     Delivery, Destination, Failure, FailureClass, Invalid, Open, Opening, Receipt, Shape,
     server_url,
 };
 use crate::config::{Environment, Process};
-use crate::http_client::proxy;
+use crate::http_client::{guard, proxy};
 
 /// How long the rest of an answer is waited for: the reason of a refusal, and what is left to read before the connection
 /// serves the next event. Endpoints may keep an answer open for ever.
@@ -39,6 +40,9 @@ const LANES: usize = 256;
 /// How long a connection is kept open without a request.
 const IDLE_CONNECTION_TIME: Duration = Duration::from_secs(60);
 
+/// The variable that lets webhooks go to private addresses.
+const ALLOW_PRIVATE: &str = "PEAT_WEBHOOK_ALLOW_PRIVATE";
+
 /// An HTTP endpoint.
 struct WebhookDestination {
     client: Client,
@@ -47,7 +51,7 @@ struct WebhookDestination {
     org: OrgId,
     credentials: SinkCredentials,
     signing_keys: Vec<Zeroizing<Vec<u8>>>,
-    /// Sent with every request.
+    /// The headers that are sent with every request.
     headers: HeaderMap,
     allow_private: bool,
 }
@@ -77,9 +81,10 @@ impl WebhookDestination {
         let proxy = opening.node.webhook_proxy.as_ref();
         let proxy = proxy.map(|proxy| proxy::for_webhooks(proxy.expose(), &Process.variables()));
         let proxy = proxy.transpose().map_err(|why| Invalid::new("", why))?;
-        let resolver = address::GuardedResolver {
+        let resolver = guard::GuardedResolver {
+            setting: ALLOW_PRIVATE,
             allow_private: opening.node.webhook_allow_private,
-            // Whoever names the proxy itself as an endpoint gets no way around the check.
+            // A sink that names the proxy itself as an endpoint gets no way around the check.
             proxy: proxy
                 .as_ref()
                 .map(|(host, _)| host.clone())
@@ -106,7 +111,7 @@ impl WebhookDestination {
     async fn post(&self, events: &[Delivery]) -> Result<Receipt, Failure> {
         if !self.allow_private {
             // A literal address is never resolved, so the resolver can't refuse it.
-            address::check_host(&self.url).map_err(Failure::down)?;
+            guard::check_host(&self.url, ALLOW_PRIVATE).map_err(Failure::down)?;
         }
         let body = Body::of(&self.settings, &self.org, events);
         let timestamp = unix_seconds();
@@ -177,10 +182,12 @@ async fn answer(mut response: Response, credentials: &SinkCredentials) -> Result
     let text = credentials.hidden_in(&String::from_utf8_lossy(&body));
     let said: String = text.chars().take(EXCERPT_CHARACTERS).collect();
     let reason = format!("the endpoint answered {status}{what}: {said:?}");
-    Err(Failure { class, reason, status: Some(status.as_u16()), retry_after })
+    let headers = Some(answer_headers::kept(response.headers(), credentials));
+    Err(Failure { class, reason, status: Some(status.as_u16()), headers, retry_after })
 }
 
-/// Reads at most [`RESPONSE_BYTES_MAX`] of the body, for so long. An unfinished body changes no answer.
+/// Reads at most [`RESPONSE_BYTES_MAX`] of the body within `time`. An unfinished body doesn't
+/// change the attempt's result.
 async fn read_bounded(response: &mut Response, time: Duration) -> Vec<u8> {
     let mut body = Vec::new();
     let end = tokio::time::Instant::now() + time;
@@ -194,10 +201,10 @@ async fn read_bounded(response: &mut Response, time: Duration) -> Vec<u8> {
     body
 }
 
-/// What a request that got no response says about other events.
+/// Classifies the failure of a request that got no response.
 fn transport_failure(error: &reqwest::Error) -> Failure {
     let class = if error.is_connect() { FailureClass::Down } else { FailureClass::Transient };
-    Failure::new(class, with_causes(error))
+    Failure::new(class, chain(error))
 }
 
 fn unix_seconds() -> u64 {

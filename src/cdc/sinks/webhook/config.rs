@@ -24,13 +24,13 @@ const REQUESTS_MAX: u64 = 256;
 pub(crate) struct WebhookSink {
     /// Absolute `http` or `https` URL.
     pub(crate) url: String,
-    /// How events are written; `plain` where nothing is said.
+    /// How events are written; `plain` by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) format: Option<WebhookFormat>,
     /// Makes each body a JSON array of at most this many events: 1 to 1000. No event waits for a batch to fill.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) batch_max: Option<u64>,
-    /// Most requests under way: 1 to 256; where nothing is said 16, and 4 with batches.
+    /// Most requests under way: 1 to 256; by default 16, and 4 with batches.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) requests_max: Option<u64>,
 }

@@ -7,7 +7,7 @@ use crate::cdc::sinks::credentials::SinkCredentials;
 
 /// Most custom headers of a webhook; more are refused.
 const HEADERS_MAX: usize = 16;
-/// Headers that a webhook can't have as custom ones: the request's own, and those of its signature.
+/// Headers that a webhook can't have as custom ones: the request's own, and the signature's.
 const HEADERS_OF_THE_REQUEST: &[&str] = &[
     "connection",
     "content-encoding",

@@ -8,10 +8,10 @@
 //! ```
 //!
 //! Only a 2xx acknowledges. Redirects are never followed, since they would lead past the address
-//! check in `address`. Receivers deduplicate by `webhook-id`, and may fence by `x-peat-epoch`.
+//! check in `http_client::guard`. Receivers deduplicate by `webhook-id`, and may fence by `x-peat-epoch`.
 
 #[cfg(feature = "webhook")]
-mod address;
+mod answer_headers;
 #[cfg(feature = "webhook")]
 mod body;
 #[cfg(feature = "webhook")]

@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 use crate::cdc::sinks::Invalid;
 use crate::cdc::sinks::credentials::{SecretText, SinkCredentials};
 
-/// What a signing secret begins with.
+/// The prefix of every signing secret.
 const PREFIX: &str = "whsec_";
 /// Bytes that a signing secret may have, decoded.
 const KEY_BYTES: std::ops::RangeInclusive<usize> = 24..=64;

@@ -353,7 +353,7 @@ async fn answer_that_stays_open_counts_by_its_status() {
     let failure = destination.deliver(&[delivery()]).await.unwrap_err();
     assert_eq!(failure.class, FailureClass::Rejected);
     assert!(failure.reason.contains("no such unit"), "{failure}");
-    // Both were decided while the server kept its answers open.
+    // Both deliveries ended while the server kept its answers open.
     end.send(()).unwrap();
     server.await.unwrap();
 }
@@ -367,7 +367,7 @@ async fn webhooks_go_through_the_operators_proxy_and_no_endpoint_is_the_proxy() 
         ..NodeSettings::default()
     };
     let new = |endpoint: &str| webhook(endpoint, None, Epoch(1), &through(&url)).unwrap();
-    // Nobody resolves this name here: the proxy does.
+    // Only the proxy would resolve this name.
     new("http://hooks.example/in").deliver(&[delivery()]).await.unwrap();
     assert_eq!(proxy.requests.lock().unwrap()[0].headers["host"], "hooks.example");
     let failure = new(&format!("{url}/in")).deliver(&[delivery()]).await.unwrap_err();

@@ -8,7 +8,7 @@ use crate::service::enrollment::requests::Approval;
 fn waits(admission: Admission) -> EnrollmentRequest {
     match admission {
         Admission::Waiting(request) => *request,
-        Admission::Enrolled(_) => panic!("it is enrolled"),
+        _ => panic!("the device waits for no operator"),
     }
 }
 

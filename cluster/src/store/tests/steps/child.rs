@@ -22,14 +22,14 @@ use crate::store::tests::{
 };
 use crate::wire::stored::log_id;
 
-/// Each kind of work is done twice: only the second time it replaces what the first has made.
+/// Each kind of work is done twice, because only the second round replaces existing data.
 const TURNS: u64 = 12;
 /// The organisation, formation and epoch of the changes.
 const ORGANIZATION: u64 = 3;
 const FORMATION: u64 = 4;
 const EPOCH: u64 = 5;
 
-/// The true log: rows of every family.
+/// Returns an entry of the reference log, which writes rows of every family.
 pub(super) fn entry(index: u64) -> Entry {
     let app_id = AppId::from_trusted("fleet");
     match index {
@@ -61,6 +61,7 @@ pub(super) fn entry(index: u64) -> Entry {
                 app_id,
                 document: DocumentKey::from_trusted(format!("tracks:{}", index % 40)),
                 events: vec![SequencedEvent::Inline(event)],
+                sender: None,
             };
             let append = AppendChanges {
                 fence: Fence { term: 1, epoch: Some(Epoch(EPOCH)) },
@@ -74,7 +75,7 @@ pub(super) fn entry(index: u64) -> Entry {
     }
 }
 
-/// Says a promise. The lock is taken per line: the harness writes to the same pipe.
+/// Prints a promise. The lock is taken per line, because the harness writes to the same pipe.
 fn say(text: &str) {
     std::io::stdout().lock().write_all(format!("{text} .\n").as_bytes()).unwrap();
 }
@@ -82,14 +83,14 @@ fn say(text: &str) {
 pub(super) async fn work(data: &Path) {
     let snapshots = PathBuf::from(std::env::var(SNAPSHOTS).unwrap());
     let mut random = Random::new(std::env::var(SEED).unwrap().parse().unwrap());
-    // The harness may have begun a line; ended without a full stop, it is no promise.
+    // Ends a line that the harness may have begun. Without a full stop, that line is no promise.
     std::io::stdout().lock().write_all(b"\n").unwrap();
     let store = open(data);
     say(&format!("node {}", store.identity().node_id));
     store.adopt(CLUSTER).unwrap();
     say("adopted");
     drop(store);
-    // As a process that died while it built a snapshot leaves it.
+    // Imitates a process that died while building a snapshot.
     std::fs::write(data.join("snapshots").join("99.tmp"), b"half").unwrap();
 
     let store = open(data);
@@ -97,8 +98,8 @@ pub(super) async fn work(data: &Path) {
     let (mut log, mut machine) = (store.log(), store.machine());
     let mut reader = log.get_log_reader().await;
     let mut term = reader.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
-    // What openraft does at a start: a log that ends before the state is purged up to it, and what
-    // is not the leader's is truncated.
+    // Imitates openraft's start: a log that ends before the state is purged up to the state, and
+    // entries that the leader lacks are truncated.
     let applied = store.view().applied_index();
     if last_index(&mut log).await.is_none_or(|last| last < applied) && applied > 0 {
         log.purge(log_id(1, applied)).await.unwrap();

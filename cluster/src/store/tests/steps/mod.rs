@@ -1,8 +1,9 @@
 //! Killed right after every single storage step, and started again (see `store::steps`).
 //!
-//! A child process works on a data directory and says what it promises; it is killed at one step, and
-//! then the directory must hold every promise. The same log was applied here before, entry by entry,
-//! so the state that belongs to any applied index is known without trusting the child.
+//! A child process works on a data directory and prints its promises. The child is killed at one
+//! step, and then the directory must hold every promise. The same log was applied here before,
+//! entry by entry, so the state that belongs to any applied index is known without trusting the
+//! child.
 
 mod child;
 mod verify;
@@ -28,7 +29,7 @@ const SEED: &str = "PEAT_STORE_TEST_STEPS_SEED";
 const ROUNDS: u64 = 1;
 /// The last entry of the log: three children in a row write at most 60 each beyond the last snapshot.
 const LAST: u64 = 600;
-/// The leader's snapshots.
+/// The indexes of the leader's snapshots.
 const SNAPSHOT_AT: [u64; 4] = [100, 200, 300, 400];
 /// SIGKILL, which nothing can catch or tidy up after.
 const SIGKILL: i32 = 9;
@@ -45,7 +46,7 @@ async fn killed_after_any_storage_step_a_node_has_what_it_acknowledged() {
     let mut random = Random::new(seed);
     let truth = Truth::make().await;
 
-    // Undisturbed first: it tells how often each step is reached.
+    // A first run without a kill counts how often each step is reached.
     let directory = in_memory();
     let mut ledger = Ledger::default();
     let run = truth.run(directory.path(), random.below(u64::MAX), None, &mut ledger);
@@ -64,7 +65,8 @@ async fn killed_after_any_storage_step_a_node_has_what_it_acknowledged() {
             let mut killed =
                 truth.run(directory.path(), child_seed, Some((*step, hit)), &mut ledger);
             if killed.ended {
-                // Group commit varies: this time there were fewer.
+                // Group commit varies, so this run reached the step less often. Kill at the first
+                // hit instead.
                 let directory = directory.path();
                 std::fs::remove_dir_all(directory).unwrap();
                 ledger = Ledger::default();
@@ -73,7 +75,8 @@ async fn killed_after_any_storage_step_a_node_has_what_it_acknowledged() {
             eprintln!("{step:?} at hit {hit}: {ledger:?}");
             assert!(killed.killed, "{step:?} at {hit}: not killed there:\n{}", killed.output);
             kills += 1;
-            // Half of them die again on the way up, in front of any eyes but the next start's.
+            // Half of the runs are killed again during recovery, before the test has looked at the
+            // directory.
             if random.below(2) == 0 {
                 let step = Step::ALL[random.below(Step::ALL.len() as u64) as usize];
                 let at = Some((step, 1 + random.below(2)));
@@ -82,7 +85,7 @@ async fn killed_after_any_storage_step_a_node_has_what_it_acknowledged() {
                 kills += u64::from(again.killed);
             }
             verify::all(directory.path(), &ledger, &truth).await;
-            // What stands there is good to work with, to the end.
+            // A last child must be able to finish its work on the recovered directory.
             let last = truth.run(directory.path(), child_seed ^ 2, None, &mut ledger);
             assert!(last.ended, "after {step:?}:\n{}", last.output);
             verify::all(directory.path(), &ledger, &truth).await;
@@ -99,7 +102,7 @@ fn in_memory() -> tempfile::TempDir {
 
 /// The log as it should be, and the state after each of its entries.
 struct Truth {
-    /// By index; the first is that of no entry.
+    /// The state's hash by applied index; index 0 is the empty state.
     hashes: Vec<Hash32>,
     snapshots: tempfile::TempDir,
 }
@@ -123,7 +126,8 @@ impl Truth {
         Self { hashes, snapshots }
     }
 
-    /// Runs a child on a directory, to its end or to the hit of a step, and notes what it promised.
+    /// Runs a child on a directory, to its end or to the hit of a step, and notes the child's
+    /// promises.
     fn run(&self, data: &Path, seed: u64, at: Option<(Step, u64)>, ledger: &mut Ledger) -> Run {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command
@@ -150,7 +154,7 @@ impl Truth {
         };
         for line in BufReader::new(&output.stdout[..]).lines().map_while(Result::ok) {
             let words: Vec<&str> = line.split(' ').collect();
-            // A line without its end was never said.
+            // A line without its full stop was cut by the kill, and promises nothing.
             match &words[..] {
                 ["end", "."] => run.ended = output.status.success(),
                 ["hits", step, hits, "."] => {
@@ -171,7 +175,7 @@ fn snapshot_path(directory: &Path, index: u64) -> PathBuf {
     directory.join(index.to_string())
 }
 
-/// What became of a child.
+/// The outcome of a child process.
 struct Run {
     ended: bool,
     killed: bool,
@@ -191,13 +195,13 @@ impl Run {
 struct Ledger {
     node: Option<u64>,
     adopted: bool,
-    /// The true log is there up to this entry.
+    /// The last acknowledged entry of the reference log.
     entry: u64,
-    /// Entries of another leader that are there, until they may be truncated.
+    /// The range of another leader's entries, which must survive until their truncation begins.
     foreign: Option<(u64, u64)>,
     vote: u64,
     installed: u64,
-    /// Applied when the directory was opened last.
+    /// The applied index when the directory was last opened.
     opened_at: u64,
 }
 
@@ -226,7 +230,7 @@ impl Ledger {
     }
 }
 
-/// An entry of the true log may not be told from another by its index alone.
+/// Whether an entry belongs to the reference log. Another leader's entry may have the same index.
 fn is_true(entry: &Entry) -> bool {
     *entry == child::entry(entry.log_id.index)
 }

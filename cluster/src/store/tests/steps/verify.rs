@@ -17,7 +17,7 @@ use crate::store::tests::{CLUSTER, open, snapshot};
 /// Files and folders of a data directory.
 const NAMES: [&str; 6] = ["FORMAT", "LOCK", "db", "log", "snapshots", "synced"];
 
-/// Checks every promise of the ledger, and that the state is one that the log leads to.
+/// Checks every promise of the ledger, and that the state matches a prefix of the log.
 pub(super) async fn all(data: &Path, ledger: &Ledger, truth: &Truth) {
     let store = open(data);
     let identity = store.identity();
@@ -77,7 +77,7 @@ fn recomputed(store: &Store) -> StateHash {
     hash
 }
 
-/// One generation's column families, and nothing unfinished.
+/// Checks that only one generation's column families exist, and no unfinished files.
 fn files(data: &Path, store: &Store) {
     let columns = Db::list_cf(&database_options(), data.join("db")).unwrap();
     let generations: BTreeSet<_> = columns.iter().filter_map(|name| generation_of(name)).collect();

@@ -1,10 +1,10 @@
 //! What time brings: certificates expire, and old ones and old requests are forgotten.
 //!
-//! `apply` has no timer. A formation's rows are brought up to date by the next command that looks at its limits,
-//! by the time that the leader stamped on it. Each certificate has one row under the time at which something
-//! happens to it next.
+//! `apply` has no timer. The next command that checks a formation's limits brings the formation's
+//! rows up to the command's stamp. Each certificate has one row under the time of its next expiry
+//! or removal.
 
-use super::{Place, requests};
+use super::{Place, request_rows};
 use crate::apply::work::Work;
 use crate::ids::PublicKey;
 use crate::keys;
@@ -12,15 +12,17 @@ use crate::query;
 use crate::record::{CERTIFICATE_RETENTION_MS, Certificate, Due, EnrollmentCounters};
 use crate::space::{ReadError, Reader, Space};
 
-/// Most certificates, and most requests, that one command forgets. A command adds one at most, so a backlog
-/// shrinks. Expiry isn't bounded like this, because quotas must be exact; the quota bounds it.
+/// Most certificates, and most requests, that one command forgets. A command adds one at most, so a
+/// backlog shrinks. Expiry isn't bounded like this, because quotas must be exact; the quota itself
+/// bounds the number of expiries.
 const FORGOTTEN_PER_COMMAND_MAX: usize = 64;
 
-/// How long old certificates and requests may stay beyond their time, ms: looking for them at each command would
-/// cost more than keeping them.
+/// How long old certificates and requests may be overdue, ms. A search at each command would cost
+/// more than keeping the rows.
 const FORGET_INTERVAL_MS: u64 = 60_000;
 
-/// Does what is due in a formation. Returns its counters; who changes them writes them again.
+/// Expires and removes a formation's due certificates and requests. Returns the counters; a caller
+/// that changes the counters must write them again.
 pub(super) fn settle(
     work: &mut Work<'_>,
     place: Place<'_>,
@@ -111,14 +113,14 @@ fn forget_these(
         let Some(subject) = PublicKey::from_hex(&subject) else { continue };
         let request = query::enrollment_request(&work.rows, place.org, place.app, &subject)?;
         if let Some(request) = request {
-            requests::remove(work, place, &request, counters)?;
+            request_rows::remove(work, place, &request, counters)?;
         }
     }
     Ok(())
 }
 
-/// Up to which time all of a kind is done, given what was found. Where more may follow, another of the same
-/// time may be among it.
+/// Returns the time up to which all due rows were found. After a full page, more rows with the last
+/// row's time may remain.
 fn done_until(found: &[(u64, String)], now: u64) -> u64 {
     match found.last() {
         Some((time, _)) if found.len() == FORGOTTEN_PER_COMMAND_MAX => time.saturating_sub(1),
@@ -145,7 +147,8 @@ fn due(
     Ok(found)
 }
 
-/// When something happens to a certificate next, and what. `None` for one that is valid for ever.
+/// Returns the time and kind of a certificate's next due event; `None` for a certificate that stays
+/// valid.
 fn next(certificate: &Certificate, now: u64) -> Option<(u64, Due)> {
     let forgotten =
         |ended: u64| (ended.saturating_add(CERTIFICATE_RETENTION_MS), Due::ForgetCertificate);
@@ -157,8 +160,8 @@ fn next(certificate: &Certificate, now: u64) -> Option<(u64, Due)> {
     }
 }
 
-/// Notes when something happens to a certificate next. The node has no such note: it is new, or the note was taken
-/// back by [`unschedule`].
+/// Writes the row of a certificate's next due event. The node must have no such row: either the
+/// node is new, or [`unschedule`] was called.
 pub(super) fn schedule(work: &mut Work<'_>, place: Place<'_>, certificate: &Certificate) {
     if let Some((time, due)) = next(certificate, work.entry.now) {
         let node = certificate.node_id.as_str();

@@ -1,6 +1,7 @@
-//! Issuing a certificate: what entitles to it is used up in the same step.
+//! Issuing a certificate: the entitlement, such as a token's use, is used up in the same step.
 
-use super::{Place, check_identity, check_signed, due, open_formation, requests};
+use super::{Place, check_identity, check_signed, due, open_formation, request_rows};
+use crate::apply::access::{check_voucher, use_proof};
 use crate::apply::work::{Decided, Work, refuse, shown};
 use crate::command::{Entitlement, IssueCertificate, SignedCertificate};
 use crate::ids::{Hash32, OrgId, PublicKey, TokenId};
@@ -34,12 +35,12 @@ pub(in crate::apply) fn issue(
     if let Some(own) = own.filter(|own| own.is_valid_at(now))
         && entitlement != Entitlement::Operator
     {
-        // Its answer was lost on the way; nothing is used up again.
+        // The device asks again because an answer was lost; nothing is used up twice.
         return Ok(Outcome::Certificate(Box::new(own.clone())));
     }
     let by_operator = matches!(entitlement, Entitlement::Operator | Entitlement::Request);
     let openly = entitlement == Entitlement::Open;
-    let grounds = entitled(work, place, &formation, &signed, entitlement, &mut counters)?;
+    let grounds = entitled(work, place, &formation, &signed, own, entitlement, &mut counters)?;
     let counted = there.as_ref().is_some_and(|certificate| certificate.is_valid_at(now));
     if !counted {
         let max = organization.quotas.max_peers_per_formation;
@@ -51,7 +52,7 @@ pub(in crate::apply) fn issue(
         counters.certificates += 1;
     }
     if !by_operator {
-        // Whoever floods an open formation must not lock the operators out.
+        // A flood of an open formation must not lock the operators out.
         count_enrollment(work, &org_id, organization.quotas.max_enrollments_per_hour, openly)?;
     }
     let generation = own.map_or(0, |own| own.generation).saturating_add(1);
@@ -92,12 +93,13 @@ pub(super) fn stored(
     }
 }
 
-/// Checks what entitles to the certificate, and uses it up.
+/// Checks the entitlement to a certificate, and uses it up.
 fn entitled(
     work: &mut Work<'_>,
     place: Place<'_>,
     formation: &Formation,
     signed: &SignedCertificate,
+    earlier: Option<&Certificate>,
     entitlement: Entitlement,
     counters: &mut EnrollmentCounters,
 ) -> Decided<Grounds> {
@@ -114,13 +116,25 @@ fn entitled(
             use_token(work, place, signed, &token_id, &secret_hash)?;
             Ok(Grounds::Token(token_id))
         }
+        Entitlement::Provider { .. } if policy == EnrollmentPolicy::Strict => {
+            forbidden("a provider's proof")
+        }
+        Entitlement::Provider { voucher, proof_ends_at, rules_revision } => {
+            check_voucher(work, (place.org, place.app), &voucher, rules_revision, signed)?;
+            // A device whose mesh certificate ran out may come back with the client certificate that it enrolled with.
+            match earlier.map(|earlier| &earlier.grounds) {
+                Some(Grounds::Provider(first)) if first.proof_hash == voucher.proof_hash => {}
+                _ => use_proof(work, voucher.proof_hash, proof_ends_at)?,
+            }
+            Ok(Grounds::Provider(voucher))
+        }
         Entitlement::Operator => Ok(Grounds::Operator),
         Entitlement::Request => {
             let subject = &signed.subject;
             let request = query::enrollment_request(&work.rows, place.org, place.app, subject)?;
             match request.filter(|request| request.node_id == signed.node_id) {
                 Some(request) => {
-                    requests::remove(work, place, &request, counters)?;
+                    request_rows::remove(work, place, &request, counters)?;
                     Ok(Grounds::Request)
                 }
                 None => refuse(
@@ -137,7 +151,7 @@ fn entitled(
     }
 }
 
-/// Checks a token and counts its use. Which of the reasons it was isn't said: who guesses learns nothing.
+/// Checks a token and counts its use. All refusals read the same, so that guessing reveals nothing.
 fn use_token(
     work: &mut Work<'_>,
     place: Place<'_>,
@@ -197,7 +211,8 @@ fn certificate_of_key(
 
 /// Counts an enrolment against the organisation's quota for an hour.
 ///
-/// Anybody may ask an open formation. Whoever floods it leaves the devices that show a token half of the quota.
+/// Anybody may ask an open formation, so open enrolments leave half of the quota to devices that
+/// show a token.
 fn count_enrollment(work: &mut Work<'_>, org: &OrgId, max: u32, openly: bool) -> Decided<()> {
     let minute = work.entry.now / MINUTE_MS;
     let mut window = query::enrollment_window(&work.rows, org)?;

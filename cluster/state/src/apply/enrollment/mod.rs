@@ -1,4 +1,4 @@
-//! Certificates, tokens and requests: who may be a node of a mesh.
+//! Certificates, tokens and requests: how a device becomes a node of a mesh.
 //!
 //! ```text
 //!   token ──────┐                      ┌─► node id ─► certificate ─► expires ─► forgotten
@@ -6,19 +6,21 @@
 //!   request ────┘   with its audit     └─► counters, hour's window, token's use
 //! ```
 //!
-//! Nothing here makes or checks a signature: certificates come signed, and secrets as hashes. What is decided
-//! here is what only one place can decide: whose a node id is, how often a token was used, and the quotas.
+//! Nothing here makes or checks a signature: certificates come signed, and secrets as hashes. This
+//! module makes the decisions that need a single order: the owner of a node id, the uses of a
+//! token, and the quotas.
 
 mod due;
 mod issue;
 mod renew;
+mod request_rows;
 mod requests;
 mod revoke;
 mod tokens;
 
 pub(super) use issue::issue;
 pub(super) use renew::renew;
-pub(super) use requests::{deny, request};
+pub(super) use requests::{deny, reopen, request};
 pub(super) use revoke::revoke;
 pub(super) use tokens::{create_token, delete_token, revoke_token};
 
@@ -34,10 +36,10 @@ use crate::record::{
 };
 use crate::space::{ReadError, Space};
 
-/// How far the clock of who signs may be ahead of the cluster's, ms: 5 minutes.
+/// How far the signing node's clock may be ahead of the cluster's, ms: 5 minutes.
 const CLOCK_TOLERANCE_MS: u64 = 5 * 60 * 1000;
 
-/// The formation in which something is done: half of most keys.
+/// The formation that a command is about, which is the prefix of most keys.
 #[derive(Clone, Copy)]
 struct Place<'p> {
     org: &'p OrgId,
@@ -57,7 +59,7 @@ impl Place<'_> {
         )
     }
 
-    /// Writes a certificate, with what finds it by its key and what time will bring.
+    /// Writes a certificate, its index row by key, and the row of its next due event.
     fn write(self, work: &mut Work<'_>, certificate: &Certificate) -> Result<(), ReadError> {
         let Place { org, app } = self;
         let node = &certificate.node_id;
@@ -88,7 +90,7 @@ impl Place<'_> {
     }
 }
 
-/// The formation into which somebody wants to be enrolled.
+/// Returns the formation of an enrolment, unless the formation is missing or suspended.
 fn open_formation(work: &Work<'_>, place: Place<'_>) -> Decided<Formation> {
     let formation = work.parent_formation(place.org, place.app)?;
     if formation.status == FormationStatus::Suspended {
@@ -115,7 +117,8 @@ fn check_signed(work: &Work<'_>, signed: &SignedCertificate) -> Decided<()> {
         return invalid("has expired already");
     }
     if signed.issued_at > work.entry.now.saturating_add(CLOCK_TOLERANCE_MS) {
-        // Devices would refuse it, and it would be valid for longer than it should.
+        // Devices would refuse a certificate from the future, which would also be valid for too
+        // long.
         let ahead = signed.issued_at - work.entry.now;
         let detail = format!("the clock of who signed the certificate is {ahead} ms ahead");
         return refuse(RefusalKind::Unavailable, code::CLOCK_AHEAD, detail);
@@ -140,7 +143,8 @@ fn check_reason(reason: &str) -> Decided<()> {
 
 /// Refuses a key that was revoked or has another node id, and a node id that another key has.
 ///
-/// Returns the certificate that stands under the node id: the key's own, or a revoked one that is replaced.
+/// Returns the certificate that stands under the node id: the key's own, or a revoked certificate
+/// that will be replaced.
 fn check_identity(
     work: &Work<'_>,
     place: Place<'_>,

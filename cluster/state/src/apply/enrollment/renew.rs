@@ -37,7 +37,7 @@ pub(in crate::apply) fn renew(
         return refuse(RefusalKind::Conflict, code::CERTIFICATE_EXPIRED, detail);
     }
     if !current.is_due_at(work.entry.now) {
-        // It asked too early, or the answer to its last renewal was lost.
+        // The device asked too early, or the answer to its last renewal was lost.
         return Ok(Outcome::Certificate(Box::new(current)));
     }
     check_revision(Some(current_serial), current.serial)?;

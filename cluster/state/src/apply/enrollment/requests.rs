@@ -1,21 +1,22 @@
-//! Mesh nodes that wait for an operator, and those that were denied.
+//! Enrolment requests that wait for an operator or were denied.
 //!
-//! A key has one request, which stands as it was made until it is decided or forgotten: an operator approves what they
-//! saw, and nobody fills the audit log by changing their mind.
+//! A key has one request, which can't be changed until decided or forgotten. So an operator
+//! approves exactly the request that was shown, and a device can't fill the audit log with
+//! variations.
 
+use super::request_rows::{remove, write};
 use super::{Place, check_identity, check_node_id, check_reason, due, open_formation};
 use crate::apply::work::{Decided, Work, refuse};
-use crate::command::{DenyEnrollment, RequestEnrollment};
-use crate::keys;
+use crate::command::{DenyEnrollment, ReopenEnrollment, RequestEnrollment};
+use crate::ids::PublicKey;
 use crate::outcome::{Outcome, RefusalKind, code};
 use crate::query;
 use crate::record::{
-    DENIED_PER_FORMATION_MAX, Due, EnrollmentCounters, EnrollmentPolicy, EnrollmentRequest,
-    REQUEST_RETENTION_MS, REQUESTS_PER_FORMATION_MAX, REQUESTS_PER_SOURCE_MAX, source_network,
+    DENIED_PER_FORMATION_MAX, EnrollmentCounters, EnrollmentPolicy, EnrollmentRequest,
+    REQUEST_RETENTION_MS, REQUESTS_PER_FORMATION_MAX, REQUESTS_PER_SOURCE_MAX,
 };
-use crate::space::{ReadError, Space};
 
-/// Notes a mesh node's request. One that asks again keeps its place, and a denied one stays so.
+/// Notes a mesh node's request. A repeated request changes nothing, whether waiting or denied.
 pub(in crate::apply) fn request(
     work: &mut Work<'_>,
     source: &str,
@@ -34,11 +35,11 @@ pub(in crate::apply) fn request(
     let now = work.entry.now;
     let there = check_identity(work, place, &subject, &node_id)?;
     if let Some(own) = there.filter(|own| own.subject == subject && own.is_valid_at(now)) {
-        // It was approved since it asked.
+        // The request was approved since the device last asked.
         return Ok(Outcome::Certificate(Box::new(own)));
     }
     if let Some(before) = query::enrollment_request(&work.rows, &org_id, &app_id, &subject)? {
-        // Who was denied is so under every node id.
+        // A denied key stays denied under every node id.
         if before.denied.is_some() || before.node_id == node_id {
             return Ok(Outcome::EnrollmentRequest(Box::new(before)));
         }
@@ -64,7 +65,8 @@ pub(in crate::apply) fn request(
     Ok(Outcome::EnrollmentRequest(Box::new(request)))
 }
 
-/// Checks that one more may wait. No source takes the places of others.
+/// Checks the limits on waiting requests. The limit by source keeps one address from taking all
+/// places.
 fn check_room(
     work: &Work<'_>,
     place: Place<'_>,
@@ -94,10 +96,7 @@ pub(in crate::apply) fn deny(work: &mut Work<'_>, command: DenyEnrollment) -> De
     work.parent_formation(&org_id, &app_id)?;
     check_reason(&reason)?;
     let mut counters = due::settle(work, place)?;
-    let Some(before) = query::enrollment_request(&work.rows, &org_id, &app_id, &subject)? else {
-        let detail = format!("no request of the key {subject} is there");
-        return refuse(RefusalKind::NotFound, code::REQUEST_NOT_FOUND, detail);
-    };
+    let before = existing(work, place, &subject)?;
     remove(work, place, &before, &mut counters)?;
     if counters.denied >= DENIED_PER_FORMATION_MAX {
         due::forget_oldest_denied(work, place, &mut counters)?;
@@ -113,57 +112,29 @@ pub(in crate::apply) fn deny(work: &mut Work<'_>, command: DenyEnrollment) -> De
     Ok(Outcome::EnrollmentRequest(Box::new(denied)))
 }
 
-/// Writes a request that isn't there, with what finds it when its time is over, and counts it.
-fn write(
-    work: &mut Work<'_>,
-    place: Place<'_>,
-    request: &EnrollmentRequest,
-    counters: &mut EnrollmentCounters,
-) -> Result<(), ReadError> {
-    count(work, place, request, counters, |count| count.saturating_add(1))?;
-    work.rows.put(Space::EnrollmentDue, due_key(place, request), Vec::new())?;
-    let key = keys::subject(place.org, place.app, &request.subject);
-    work.rows.put_record(Space::EnrollmentRequest, key, request)
-}
-
-/// Removes a request with all that [`write()`] wrote.
-pub(super) fn remove(
-    work: &mut Work<'_>,
-    place: Place<'_>,
-    request: &EnrollmentRequest,
-    counters: &mut EnrollmentCounters,
-) -> Result<(), ReadError> {
-    count(work, place, request, counters, |count| count.saturating_sub(1))?;
-    work.rows.delete(Space::EnrollmentDue, due_key(place, request))?;
-    let key = keys::subject(place.org, place.app, &request.subject);
-    work.rows.delete(Space::EnrollmentRequest, key)
-}
-
-/// Changes the counts that a request is part of: those of the denied, or those that wait, all and of its source.
-fn count(
-    work: &mut Work<'_>,
-    place: Place<'_>,
-    request: &EnrollmentRequest,
-    counters: &mut EnrollmentCounters,
-    change: fn(u32) -> u32,
-) -> Result<(), ReadError> {
+/// Takes a denial back. A request that waits already stays as it is.
+pub(in crate::apply) fn reopen(work: &mut Work<'_>, command: &ReopenEnrollment) -> Decided {
+    let place = Place { org: &command.org_id, app: &command.app_id };
+    work.parent_formation(place.org, place.app)?;
+    let mut counters = due::settle(work, place)?;
+    let mut request = existing(work, place, &command.subject)?;
     if request.denied.is_some() {
-        counters.denied = change(counters.denied);
-        return Ok(());
+        check_room(work, place, &request.source, &counters)?;
+        remove(work, place, &request, &mut counters)?;
+        request.denied = None;
+        request.forgotten_at = work.entry.now.saturating_add(REQUEST_RETENTION_MS);
+        request.revision = work.entry.index;
+        write(work, place, &request, &mut counters)?;
     }
-    counters.requests = change(counters.requests);
-    let Place { org, app } = place;
-    let of_source = change(query::requests_of_source(&work.rows, org, app, &request.source)?);
-    let key = keys::enrollment_source(org, app, &source_network(&request.source));
-    match of_source {
-        0 => work.rows.delete(Space::EnrollmentSource, key),
-        _ => work.rows.put_record(Space::EnrollmentSource, key, &of_source),
-    }
+    place.write_counters(work, &counters)?;
+    Ok(Outcome::EnrollmentRequest(Box::new(request)))
 }
 
-/// Where it stands when a request is forgotten. Denied ones stand apart, so that the oldest of them is found.
-fn due_key(place: Place<'_>, request: &EnrollmentRequest) -> Vec<u8> {
-    let due = if request.denied.is_some() { Due::ForgetDenied } else { Due::ForgetRequest };
-    let about = request.subject.to_string();
-    keys::enrollment_due(place.org, place.app, due, request.forgotten_at, &about)
+fn existing(work: &Work<'_>, place: Place<'_>, subject: &PublicKey) -> Decided<EnrollmentRequest> {
+    let Some(request) = query::enrollment_request(&work.rows, place.org, place.app, subject)?
+    else {
+        let detail = format!("no request of the key {subject} is there");
+        return refuse(RefusalKind::NotFound, code::REQUEST_NOT_FOUND, detail);
+    };
+    Ok(request)
 }

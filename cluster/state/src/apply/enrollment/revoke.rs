@@ -1,4 +1,4 @@
-//! Revoking certificates and, where a mesh node is ejected, what it signed.
+//! Revokes certificates and, for an ejected mesh node, the certificates that the node signed.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +12,8 @@ use crate::query;
 use crate::record::{Certificate, EnrollmentCounters, Revocation};
 use crate::space::{ReadError, Reader, Space};
 
-/// Decides on a revocation. An ejection may follow a revocation: then it is about what the key signed, also where another
-/// key has the node id by now.
+/// Decides on a revocation. An ejection may follow a revocation: the ejection then covers the
+/// certificates that the key signed, even if another key has the node id by now.
 pub(in crate::apply) fn revoke(
     work: &mut Work<'_>,
     principal: &str,
@@ -56,7 +56,7 @@ pub(in crate::apply) fn revoke(
                 note(work, place, &other, principal, reason, Some(node_id.clone()))?;
                 others += 1;
             }
-            // One that was revoked before may have signed others all the same.
+            // A node that was revoked earlier may still have signed other certificates.
             if seen.insert(other.subject) {
                 ejected.push(other.subject);
             }
@@ -67,7 +67,7 @@ pub(in crate::apply) fn revoke(
     Ok(Outcome::Revoked { certificate: certificate.map(Box::new), others })
 }
 
-/// The key that is meant: the one that is named, else the one that has the node id.
+/// Returns the key to revoke: the named key, or else the current holder of the node id.
 fn whose(
     work: &Work<'_>,
     command: &RevokeCertificate,
@@ -80,7 +80,7 @@ fn whose(
     let newest = found(newest, || format!("certificate of '{}'", shown(node_id.as_str())))?;
     let revoked = query::revoked_key(&work.rows, org_id, app_id, node_id)?;
     match revoked.filter(|revoked| *eject && *revoked != newest.subject) {
-        // Who ejects a lost device after it was replaced would hit the replacement.
+        // Ejecting a lost device after it was replaced would hit the replacement.
         Some(revoked) => {
             let detail = format!(
                 "the node id '{node_id}' has the key {} and had the key {revoked}, which is revoked; \

@@ -1,4 +1,4 @@
-//! Enrolment tokens.
+//! Applies the commands that create, revoke and delete enrolment tokens.
 
 use super::{Place, due};
 use crate::apply::work::{Decided, Work, found, refuse, shown};

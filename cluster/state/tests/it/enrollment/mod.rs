@@ -2,6 +2,7 @@
 
 pub(crate) mod refusals;
 mod revoking;
+mod vouched;
 mod waiting;
 
 use peat_gateway_state::command::*;
@@ -80,7 +81,7 @@ fn a_key_that_asks_again_gets_the_certificate_that_it_has_and_uses_up_nothing() 
     let command = issue("acme", "alpha", again, by_token("T1"));
     assert_eq!(certificate(&cluster.done(command)), first);
     assert_eq!((uses(&cluster, "T1"), counted(&cluster)), (1, 1));
-    // An operator's word is a new certificate.
+    // An operator's request always issues a new certificate.
     let replaced = certificate(&cluster.done(enroll("n1", 1, Entitlement::Operator)));
     assert_eq!((replaced.generation, counted(&cluster)), (2, 1));
     assert!(replaced.serial > first.serial);
@@ -98,7 +99,7 @@ fn the_state_s_hash_is_right_after_a_certificate_is_replaced_by_one_that_expires
     cluster.done(timed(expires_at));
     cluster.done(timed(expires_at));
     assert_eq!(cluster.hash, cluster.rows.hash());
-    // In the very moment in which it expires.
+    // The certificate is replaced at the moment of its expiry.
     cluster.now = expires_at;
     cluster.done(timed(expires_at + HOUR_MS));
     cluster.done(revoke("acme", "alpha", "n1", false));
@@ -160,14 +161,14 @@ fn the_quota_counts_certificates_that_are_valid_now() {
     cluster.done(revoke("acme", "alpha", "n2", false));
     cluster.done(enroll("n4", 4, Entitlement::Operator));
     assert_eq!(cluster.refused(enroll("n5", 5, Entitlement::Operator)), code::QUOTA_EXCEEDED);
-    // The expired one comes back: it counts again.
+    // A node whose certificate expired counts against the quota again when it returns.
     assert_eq!(cluster.refused(enroll("n1", 1, Entitlement::Operator)), code::QUOTA_EXCEEDED);
 }
 
 #[test]
 fn no_hour_has_more_enrollments_than_the_quota_and_operators_are_not_locked_out() {
     let mut cluster = Cluster::with_acme();
-    // An open formation gets half of it.
+    // An open formation gets half of the hourly quota.
     set_quotas(&mut cluster, 1000, 6);
     cluster.done(set_policy("acme", "alpha", EnrollmentPolicy::Open));
     let mut enrolled: Vec<u64> = Vec::new();
@@ -266,7 +267,7 @@ fn a_certificate_is_renewed_once_when_two_thirds_of_its_time_are_over() {
     let in_time = renewal(&cluster);
     let second = certificate(&cluster.done(in_time.clone()));
     assert_eq!((second.generation, second.expires_at), (2, cluster.now + 300));
-    // Its answer was lost, or the holder asks in a loop.
+    // The renewal's answer was lost, or the holder asks in a loop.
     assert_eq!(certificate(&cluster.done(in_time)), second);
     assert_eq!(stored(&cluster, "n1"), Some(second));
 }

@@ -76,7 +76,7 @@ pub(crate) fn cases() -> Vec<Case> {
             operator(SignedCertificate { issued_at: u64::MAX, ..signed("n9", 9) }),
         ),
         (code::NODE_ID_TAKEN, Conflict, operator(signed("n1", 9))),
-        // An expired one keeps its node id for a while.
+        // An expired certificate keeps its node id for a while.
         (code::NODE_ID_TAKEN, Conflict, operator(signed("n3", 9))),
         (code::KEY_TAKEN, Conflict, operator(signed("n9", 1))),
         (code::KEY_REVOKED, Conflict, operator(signed("n9", 2))),
@@ -86,7 +86,7 @@ pub(crate) fn cases() -> Vec<Case> {
         (code::TOKEN_REFUSED, Conflict, by(by_token("ghost"))),
         (code::REQUEST_NOT_FOUND, NotFound, by(Entitlement::Request)),
         (code::REQUEST_NOT_FOUND, NotFound, deny("acme", "alpha", 9)),
-        // Its issuer is the authority, which is no mesh node.
+        // The certificate's issuer is the authority, which is no mesh node.
         (code::ISSUER_REFUSED, Conflict, by(Entitlement::Delegate)),
         (code::PRECONDITION_FAILED, PreconditionFailed, renew("acme", "alpha", signed("n1", 1), 1)),
         (code::NOT_FOUND, NotFound, renew("acme", "alpha", signed("n1", 9), 1)),

@@ -1,4 +1,4 @@
-//! Revoked keys, and ejected mesh nodes with what they signed.
+//! Revoked keys, and ejected mesh nodes with the certificates that they signed.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::outcome::code;
@@ -45,13 +45,13 @@ fn an_ejected_delegate_takes_along_all_that_it_and_its_delegates_signed() {
     let last = SignedCertificate { permissions: 0, ..may_enroll("n3", 3, 2) };
     cluster.done(issue("acme", "alpha", last, Entitlement::Delegate));
     cluster.done(enroll("n4", 4, Entitlement::Operator));
-    // No delegate gives more than it has.
+    // A delegate can't grant permissions that it lacks.
     let more =
         SignedCertificate { issuer: key(2), permissions: permission::ALL, ..signed("n5", 5) };
     let command = issue("acme", "alpha", more, Entitlement::Delegate);
     assert_eq!(cluster.refused(command), code::ISSUER_REFUSED);
 
-    // Revoked alone, it leaves them; ejected after that, it doesn't.
+    // Revoking the delegate leaves the certificates that it signed; a later ejection revokes them.
     cluster.done(revoke("acme", "alpha", "n1", false));
     assert_eq!(counted(&cluster), 3);
     let outcome = cluster.done(revoke("acme", "alpha", "n1", true)).outcome;
@@ -70,7 +70,7 @@ fn what_a_revoked_delegate_signed_is_ejected_after_another_key_took_its_node_id(
     cluster.done(revoke("acme", "alpha", "lead", false));
     delegated(&mut cluster, "lead", 3, 0xff);
     delegated(&mut cluster, "n4", 4, 3);
-    // By the node id alone it would be the replacement.
+    // Ejecting by node id alone would hit the replacement's key.
     assert_eq!(cluster.refused(revoke("acme", "alpha", "lead", true)), code::NODE_ID_TAKEN);
     let outcome = cluster.done(eject("acme", "alpha", "lead", 1)).outcome;
     assert_eq!(outcome, Outcome::Revoked { certificate: None, others: 1 });

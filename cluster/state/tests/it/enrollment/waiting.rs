@@ -1,4 +1,4 @@
-//! Mesh nodes that wait for an operator, and those that were denied.
+//! Enrolment requests that wait for an operator or were denied.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::PublicKey;
@@ -18,7 +18,7 @@ fn strict() -> Cluster {
     cluster
 }
 
-/// One of any number of keys.
+/// Returns a distinct key for each number.
 fn key(number: u32) -> PublicKey {
     let mut key = [0; 32];
     key[..4].copy_from_slice(&number.to_be_bytes());
@@ -93,7 +93,7 @@ fn what_a_waiting_key_asks_for_stays_as_it_was_seen() {
     };
     cluster.done(higher);
     assert_eq!(kept(&cluster), seen);
-    // Denied is the key, not the name.
+    // A denial applies to the key, whatever the node id.
     cluster.done(deny("acme", "alpha", 1));
     let told = cluster.done(request("acme", "alpha", "hq", 1)).outcome;
     let Outcome::EnrollmentRequest(told) = told else { panic!("{told:?}") };
@@ -114,7 +114,7 @@ fn no_source_takes_the_places_of_others_that_wait() {
     assert_eq!(ask(&mut cluster, "2001:db8::ffff:0:0:1", 200), refused);
     assert_eq!(ask(&mut cluster, "192.0.2.2", 200), Ok(()));
     assert_eq!(ask(&mut cluster, "2001:db8:0:1::1", 201), Ok(()));
-    // Who waits already keeps its place; a denied one frees it.
+    // A waiting device keeps its place, and a denial frees the place.
     assert_eq!(ask(&mut cluster, "192.0.2.1", 0), Ok(()));
     cluster.done(deny_key(key(0)));
     assert_eq!(ask(&mut cluster, "192.0.2.1", 202), Ok(()));
@@ -148,7 +148,7 @@ fn the_oldest_denied_request_gives_way_to_a_new_one() {
     let left = kept(&cluster);
     assert_eq!(left.len(), DENIED_PER_FORMATION_MAX as usize);
     assert!(left.iter().all(|request| request.subject != key(0)));
-    // A denied one that is denied again takes no other place.
+    // Denying a request twice doesn't count it twice.
     cluster.done(deny_key(key(1)));
     assert_eq!(kept(&cluster).len(), DENIED_PER_FORMATION_MAX as usize);
 }

@@ -6,7 +6,7 @@ use peat_gateway_state::record::*;
 use super::{Samples, sink};
 use crate::support::make::{self, app, doc, hash};
 
-/// Adds them.
+/// Adds the samples of delivery's records and commands.
 pub(super) fn add(samples: &mut Samples) {
     use HaltCause::{Behind, Failing, Gone, LettersFull, Paused};
     let halt = Halt { cause: Behind, since: 1_700_000_000_000 };
@@ -24,6 +24,21 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add("attempts", &CreateSink { attempts_max: Some(3), ..make::new_sink("acme", "S2") });
     samples
         .add("attempts", &UpdateSink { attempts_max: Some(3), ..make::sink_change("acme", "S1") });
+    let changed = LastChange { by: "ana".into(), at: 300 };
+    let link = PeerLink { since: 300, epoch: peat_gateway_state::ids::Epoch(9) };
+    let name = || Some("orders".to_owned());
+    samples.add("full", &changed);
+    samples.add("full", &link);
+    samples.add("link", &Peer { link: Some(link), ..make::peer(1, 5) });
+    samples
+        .add("changed", &Organization { changed: Some(changed.clone()), ..super::organization() });
+    samples.add("changed", &Formation { changed: Some(changed.clone()), ..super::formation() });
+    samples.add(
+        "named",
+        &Sink { changed: Some(changed), name: name(), credentials_set_at: Some(7), ..sink() },
+    );
+    samples.add("named", &CreateSink { name: name(), ..make::new_sink("acme", "S2") });
+    samples.add("named", &UpdateSink { name: name(), ..make::sink_change("acme", "S1") });
     samples.add("round", &CursorAdvance { round: Some(9), ..make::advance("acme", "S1", 3, &[]) });
     samples.add("sequence", &Document { sequence: Some(300), ..Document::default() });
     samples.add(

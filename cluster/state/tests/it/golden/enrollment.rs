@@ -1,6 +1,7 @@
 //! Samples of what enrolment stores.
 
 use peat_gateway_state::command::*;
+use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::*;
 use peat_gateway_state::{Command, Outcome};
 
@@ -28,6 +29,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
         ("CreateToken", Command::CreateToken(token)),
         ("RevokeToken", enroll::revoke_token("acme", "T1")),
         ("DeleteToken", enroll::delete_token("acme", "T1")),
+        ("ChangeRule", enroll::change_rule("R1", RuleChange::Create(enroll::rule_terms()))),
         ("RequestEnrollment", enroll::request("acme", "alpha", "n1", 1)),
         ("DenyEnrollment", enroll::deny("acme", "alpha", 1)),
     ]
@@ -148,6 +150,7 @@ pub(super) fn add(samples: &mut Samples) {
             ..EnrollmentSettings::default()
         },
     );
+    add_rules(samples);
     use AuditAction as Action;
     samples.add_variants(&[
         Action::IssueCertificate,
@@ -156,7 +159,11 @@ pub(super) fn add(samples: &mut Samples) {
         Action::EjectNode,
     ]);
     samples.add_variants(&[Action::CreateToken, Action::RevokeToken, Action::DeleteToken]);
-    samples.add_variants(&[Action::RequestEnrollment, Action::DenyEnrollment]);
+    samples.add_variants(&[
+        Action::RequestEnrollment,
+        Action::DenyEnrollment,
+        Action::ReopenEnrollment,
+    ]);
     samples.add_variants(&[
         Outcome::Certificate(Box::new(certificate())),
         Outcome::Token(Box::new(token())),
@@ -164,4 +171,32 @@ pub(super) fn add(samples: &mut Samples) {
         Outcome::Revoked { certificate: Some(Box::new(certificate())), others: 2 },
     ]);
     samples.add("Revoked-former", &Outcome::Revoked { certificate: None, others: 2 });
+}
+
+fn add_rules(samples: &mut Samples) {
+    let (terms, voucher) = (enroll::rule_terms(), enroll::voucher("proof"));
+    let stamp = Stamp { revision: 300, changed_by: "admin".into(), changed_at: 1_700_000_000_000 };
+    let id = ScopedId { org: Some(org("acme")), id: "R1".into() };
+    let rule = AdmissionRule { id, terms: terms.clone(), stamp };
+    samples.add("full", &rule);
+    samples.add("full", &terms);
+    samples.add("full", &terms.allows.expect("the sample allows"));
+    samples.add("full", &*voucher);
+    samples.add_variants(&[
+        RuleChange::Create(terms.clone()),
+        RuleChange::Replace(terms),
+        RuleChange::Delete,
+    ]);
+    samples.add_variants(&[Grounds::Provider(voucher.clone())]);
+    samples.add_variants(&[Entitlement::Provider {
+        voucher,
+        proof_ends_at: 1_800_000_000_000,
+        rules_revision: 300,
+    }]);
+    samples.add_variants(&[
+        AuditAction::CreateRule,
+        AuditAction::ReplaceRule,
+        AuditAction::DeleteRule,
+    ]);
+    samples.add_variants(&[Outcome::Rule(Box::new(rule))]);
 }

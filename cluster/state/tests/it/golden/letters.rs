@@ -1,13 +1,14 @@
 //! Samples of what is stored about dead letters.
 
 use peat_gateway_state::Outcome;
+use peat_gateway_state::command::Refused;
 use peat_gateway_state::record::AuditAction as Action;
 use peat_gateway_state::record::*;
 
 use super::{Samples, sink};
-use crate::support::make::{app, doc, hash};
+use crate::support::make::{app, doc, hash, refused};
 
-/// Adds them.
+/// Adds the samples of dead letters and their commands.
 pub(super) fn add(samples: &mut Samples) {
     let count = LetterCount { letters: 3, bytes: 70_000 };
     samples.add(
@@ -18,21 +19,26 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add("order", &Sink { order: Some(DeliveryOrder::Relaxed), ..sink() });
     samples.add_variants(&[DeliveryOrder::Strict, DeliveryOrder::Relaxed]);
     samples.add_variants(&[LetterState::Refused, LetterState::Due]);
-    samples.add(
-        "full",
-        &DeadLetter {
-            sequence: 300,
-            app_id: app("alpha"),
-            document: doc("notes:1"),
-            event_id: hash("event"),
-            state: LetterState::Refused,
-            attempts: 2,
-            answer: "400: no such unit".into(),
-            set_aside_at: 1_700_000_000_000,
-            refused_at: Some(1_700_000_000_001),
-            bytes: 512,
-        },
-    );
+    let letter = DeadLetter {
+        sequence: 300,
+        app_id: app("alpha"),
+        document: doc("notes:1"),
+        event_id: hash("event"),
+        state: LetterState::Refused,
+        attempts: 2,
+        answer: "400: no such unit".into(),
+        set_aside_at: 1_700_000_000_000,
+        refused_at: Some(1_700_000_000_001),
+        bytes: 512,
+        answer_headers: None,
+    };
+    samples.add("full", &letter);
+    let header = AnswerHeader { name: "server".into(), value: Some("nginx".into()) };
+    samples.add("full", &header);
+    let answer_headers =
+        Some(vec![header, AnswerHeader { name: "set-cookie".into(), value: None }]);
+    samples.add("headers", &DeadLetter { answer_headers: answer_headers.clone(), ..letter });
+    samples.add("headers", &Refused { answer_headers, ..refused(3, 1, "no") });
     samples.add_variants(&[Action::RedriveLetters, Action::DiscardLetters]);
     samples.add_variants(&[Outcome::Letters(300)]);
 }

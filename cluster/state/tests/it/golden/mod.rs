@@ -1,12 +1,14 @@
 //! Golden bytes: what one build wrote, every later build reads, and writes again the same.
 //!
-//! `tests/golden/<Type>.hex` has a line per sample: `v1 <label> <hex>`. A label of an enum begins
-//! with the variant's name. A type or variant in the sources without golden bytes fails the test;
-//! `UPDATE=1` writes what is missing and never changes what is there.
+//! `tests/golden/<Type>.hex` has a line per sample: `v1 <label> <hex>`. A label of an enum begins with the variant's
+//! name. A type or variant in the sources without golden bytes fails the test; `UPDATE=1` adds missing samples and
+//! never changes existing samples.
 
+mod callers;
 mod coverage;
 mod delivery;
 mod enrollment;
+mod evidence;
 mod letters;
 mod sealing;
 
@@ -30,7 +32,7 @@ use crate::support::make::{self, app, doc, hash, org, sink_id};
 #[derive(Default)]
 struct Samples(BTreeMap<String, Vec<(String, Vec<u8>, Check)>>);
 
-/// Reads bytes and writes them again.
+/// Decodes bytes and encodes the value again.
 type Check = fn(&[u8]) -> Result<Vec<u8>, String>;
 
 impl Samples {
@@ -76,6 +78,7 @@ fn organization() -> Organization {
         quotas: quotas(),
         created_at: 1,
         revision: 2,
+        changed: None,
     }
 }
 
@@ -92,6 +95,7 @@ fn formation() -> Formation {
         documents: 3,
         enrollment: None,
         mesh_slot: None,
+        changed: None,
     }
 }
 
@@ -124,6 +128,9 @@ fn sink() -> Sink {
         order: None,
         attempts_max: None,
         halt: None,
+        changed: None,
+        name: None,
+        credentials_set_at: None,
     }
 }
 
@@ -144,8 +151,10 @@ fn samples() -> Samples {
     command_parts(&mut samples, fence);
     records(&mut samples);
     enrollment::add(&mut samples);
+    callers::add(&mut samples);
     letters::add(&mut samples);
     delivery::add(&mut samples);
+    evidence::add(&mut samples);
     sealing::add(&mut samples);
     samples.add_variants(&[
         Outcome::Done,
@@ -171,7 +180,7 @@ fn samples() -> Samples {
     samples
 }
 
-/// What commands are made of; the commands themselves are variants of `Command`.
+/// Adds samples of the commands' structs; the commands themselves are variants of `Command`.
 fn command_parts(samples: &mut Samples, fence: Fence) {
     for (_, command) in commands(fence) {
         match command {
@@ -205,6 +214,7 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
                 samples.add("full", &c.report);
                 samples.add("full", &c.report.set_aside[0]);
             }
+            Command::ChangeAccess(c) => samples.add_variants(&[*c]),
             Command::SeekSink(c) => samples.add("full", &c),
             Command::ReportSink(c) => samples.add("full", &c),
             Command::DeleteSink(c) => samples.add("full", &c),
@@ -223,9 +233,11 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
             Command::RevokeCertificate(c) => samples.add("full", &c),
             Command::CreateToken(c) => samples.add("full", &c),
             Command::RevokeToken(c) => samples.add("full", &c),
+            Command::ChangeRule(c) => samples.add("full", &c),
             Command::DeleteToken(c) => samples.add("full", &c),
             Command::RequestEnrollment(c) => samples.add("full", &c),
             Command::DenyEnrollment(c) => samples.add("full", &c),
+            Command::ReopenEnrollment(c) => samples.add("full", &c),
             Command::InitializeCluster(c) => samples.add("full", &c),
             Command::ClaimEpoch(c) => samples.add("full", &c),
             Command::AppendChanges(c) if c.batches.len() > 1 => {
@@ -257,6 +269,7 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
                 samples.add("full", &c);
                 samples.add("full", &c.rows[0]);
             }
+            other => evidence::add_parts(samples, other),
         }
     }
     let member = make::member_record(9);
@@ -367,21 +380,7 @@ fn records(samples: &mut Samples) {
         index: 300,
     };
     samples.add("full", &removed);
-    let mut entry = AuditEntry {
-        number: 2,
-        time: 1_700_000_000_000,
-        index: 30,
-        actor: make::actor("admin"),
-        action: Action::CreateSink,
-        target: "sink/acme/S1".into(),
-        result: "done".into(),
-        count: 1,
-        previous: hash("previous"),
-        hash: hash(""),
-    };
-    entry.hash = peat_gateway_state::audit::entry_hash(&entry);
-    samples.add("full", &entry);
-    let head = AuditHead { number: 2, hash: entry.hash };
+    let head = AuditHead { number: 2, hash: evidence::entry(None).hash };
     samples.add("full", &head);
     samples.add("full", &OrganizationRow { organization: organization(), audit_head: Some(head) });
     samples.add("full", &make::settings());

@@ -26,7 +26,7 @@ fn rewrap() -> KeyRewrap {
     }
 }
 
-/// Adds them.
+/// Adds the samples of key reports and re-wrapping.
 pub(super) fn add(samples: &mut Samples) {
     samples.add("full", &rewrap());
     samples.add_variants(&[Outcome::Rewrap(rewrap())]);

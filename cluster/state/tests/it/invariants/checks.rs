@@ -14,10 +14,10 @@ use super::{enrolling, sealing};
 use crate::support::make::{app, org};
 use crate::support::{Cluster, Rows};
 
-/// What is remembered from entry to entry.
+/// The checks' memory of earlier entries.
 #[derive(Default)]
 pub(crate) struct Checks {
-    /// Events journalled since their formation was created; one created again may see them again.
+    /// The events journalled since each formation's creation. A recreated formation may journal them again.
     journalled: BTreeMap<(OrgId, AppId), BTreeSet<Hash32>>,
 }
 
@@ -77,7 +77,8 @@ impl Checks {
     }
 }
 
-/// The version never goes down, and what needs a newer one is refused, but for what sets it.
+/// The version never goes down. A command that needs a newer version is refused, unless the command
+/// sets the version.
 fn nothing_is_newer_than_the_cluster(
     before: &Rows,
     envelope: &Envelope,
@@ -90,7 +91,7 @@ fn nothing_is_newer_than_the_cluster(
     let (old, new) = (settings(before), settings(rows));
     assert!(new.version >= old.version, "the version went down");
     let too_new = envelope.version > old.version && !envelope.command.sets_version();
-    // A retry gets the answer to what was decided under its key, whatever that was.
+    // A retry gets the answer kept under its key, regardless of the version.
     if too_new && !repeated {
         assert!(matches!(applied.outcome, Outcome::Refused(_)), "{envelope:?}: {applied:?}");
     }
@@ -137,6 +138,7 @@ fn audit_has_its_entries(before: &Rows, envelope: &Envelope, applied: &Applied, 
     let expected = match &envelope.command {
         _ if repeated => 0,
         Command::RecordRefusals(c) if !refused => c.refusals.len(),
+        Command::RecordAccesses(_) | Command::SignAudit(_) => usize::from(!refused),
         Command::ClaimEpoch(_) | Command::RecordMembership(_) => usize::from(!refused),
         Command::ReportSink(c) => usize::from(!refused && matches!(c.news, SinkNews::Halted(_))),
         Command::RewrapSecrets(_) => usize::from(sealing::finished(before, &cluster.rows)),
@@ -194,7 +196,8 @@ fn mesh_ids_match_formations(rows: &Rows) {
     assert_eq!(stored, owners);
 }
 
-/// Every formation has a slot for itself from version 5 on, and none before; it never gets another one.
+/// Every formation has a slot for itself from version 5 on, and none before; a formation's slot
+/// never changes.
 fn slots_match_formations(before: &Rows, rows: &Rows) {
     let version =
         query::settings(rows).expect("rows in memory are read").expect("are there").version;
@@ -235,7 +238,8 @@ fn counters_equal_a_recount(rows: &Rows, id: &OrgId) {
     assert_eq!(of_org(rows, Space::Letter, id).len(), stored.len());
     if organization(rows, id).is_none() {
         for space in Space::ALL {
-            let kept = [Space::OrganizationCounters, Space::Audit, Space::AuditHead];
+            let kept =
+                [Space::OrganizationCounters, Space::Audit, Space::AuditHead, Space::AuditMark];
             if !kept.contains(space) && ![Space::MeshId, Space::MeshSlot].contains(space) {
                 assert!(of_org(rows, *space, id).is_empty(), "{space:?} of a deleted organisation");
             }
@@ -258,7 +262,7 @@ fn journal_is_gapless(before: &Rows, rows: &Rows, id: &OrgId) {
     }
 }
 
-/// Else catching up by content would leave a document out.
+/// Without a sequence of its own, a document would be left out of catching up by content.
 fn each_document_has_a_sequence_of_its_own(rows: &Rows, id: &OrgId) {
     let version =
         query::settings(rows).expect("rows in memory are read").expect("are there").version;

@@ -29,6 +29,7 @@ pub(crate) enum Action {
     DeleteToken,
     Request,
     Deny,
+    ChangeRule,
 }
 
 pub(crate) fn actions() -> impl Strategy<Value = Action> {
@@ -41,16 +42,26 @@ pub(crate) fn actions() -> impl Strategy<Value = Action> {
         2 => Just(Action::DeleteToken),
         4 => Just(Action::Request),
         3 => Just(Action::Deny),
+        2 => Just(Action::ChangeRule),
     ]
 }
 
 impl Action {
-    /// Returns the command; `number` chooses among what is left open.
+    /// Returns the command; `number` chooses its remaining parameters.
     pub(crate) fn command(self, cluster: &Cluster, org: &str, app: &str, number: u64) -> Command {
+        let waiting =
+            query::enrollment_requests(&cluster.rows, &make::org(org), &make::app(app), None, 1)
+                .expect("rows in memory are read");
+        // Denials are so rare that a separate action for reopening would hardly ever find a denied request.
+        if let Some(denied) =
+            waiting.first().filter(|first| first.denied.is_some() && number.is_multiple_of(2))
+        {
+            return enroll::reopen(org, app, denied.subject.0[0]);
+        }
         let node = NODES[(number % 3) as usize];
         let token = TOKENS[(number % 2) as usize];
         let subject = 1 + (number % KEYS) as u8;
-        // Some expire within a few steps, some after the long one.
+        // Some certificates expire within a few steps, others only after a long jump of the clock.
         let expires_at = match number % 5 {
             0 => 0,
             1 => cluster.now + 90_000,
@@ -103,10 +114,25 @@ impl Action {
             Action::RevokeToken => enroll::revoke_token(org, token),
             Action::DeleteToken => enroll::delete_token(org, token),
             Action::Request => enroll::request(org, app, node, subject),
+            Action::ChangeRule => {
+                let terms = RuleTerms {
+                    app_id: Some(make::app(app)),
+                    idp_id: None,
+                    ..enroll::rule_terms()
+                };
+                let change = match number / 4 {
+                    0 => RuleChange::Delete,
+                    1 => RuleChange::Replace(terms),
+                    _ => RuleChange::Create(terms),
+                };
+                Command::ChangeRule(ChangeRule {
+                    org_id: make::org(org),
+                    rule_id: token.into(),
+                    change,
+                    expected_revision: None,
+                })
+            }
             Action::Deny => {
-                let (org_id, app_id) = (make::org(org), make::app(app));
-                let waiting = query::enrollment_requests(&cluster.rows, &org_id, &app_id, None, 1);
-                let waiting = waiting.expect("rows in memory are read");
                 enroll::deny(org, app, waiting.first().map_or(subject, |first| first.subject.0[0]))
             }
         }
@@ -120,7 +146,7 @@ fn count(rows: &Rows, space: Space, org: &OrgId, app: &AppId) -> usize {
     rows.of(space).into_iter().filter(|(key, _)| within(key)).count()
 }
 
-/// Recounts a formation's certificates, tokens and requests, and compares them with what finds them.
+/// Recounts a formation's certificates, tokens and requests, and checks their index rows.
 pub(crate) fn rows_match_each_other(before: &Rows, rows: &Rows, org: &OrgId, app: &AppId) {
     let read = "rows in memory are read";
     let counters = query::enrollment_counters(rows, org, app).expect(read);

@@ -19,7 +19,7 @@ use self::steps::{Step, steps};
 use crate::support::{Cluster, Rows, replay};
 
 /// Rows that a refused or repeated command may change: the clock, forgotten answers, its own answer
-/// and its audit entry. A refused one also takes the parts along that were staged for it.
+/// and its audit entry. A refused command also deletes its staged parts.
 const TRACE: [Space; 5] =
     [Space::Cluster, Space::Audit, Space::AuditHead, Space::Idempotency, Space::IdempotencyExpiry];
 
@@ -98,7 +98,8 @@ proptest! {
 /// Without this the other tests could hold because nothing ever happens.
 #[test]
 fn generated_steps_get_every_kind_of_command_done() {
-    // The cluster is initialised from the beginning, and some leave only what every one may.
+    // The cluster starts initialised, and the other commands here change only rows that any command
+    // may change.
     let invisible = [
         "InitializeCluster",
         "UpdateSettings",
@@ -113,7 +114,7 @@ fn generated_steps_get_every_kind_of_command_done() {
         .filter(|name| !invisible.contains(&name.as_str()))
         .collect();
     let mut runner = TestRunner::deterministic();
-    // Most are there after a few; a denial needs a request that waits for one.
+    // Most commands succeed within a few runs, but a denial needs a waiting request.
     for _ in 0..MOST_RUNS {
         if missing.is_empty() {
             return;

@@ -27,7 +27,7 @@ pub(crate) fn actions() -> impl Strategy<Value = Action> {
 }
 
 impl Action {
-    /// Returns the command; `number` chooses among what is left open.
+    /// Returns the command; `number` chooses its remaining parameters.
     pub(crate) fn command(
         self,
         cluster: &Cluster,

@@ -16,13 +16,13 @@ pub(crate) const APPS: [&str; 2] = ["alpha", "alphb"];
 const SINKS: [&str; 2] = ["S1", "S2"];
 const DOCUMENTS: [&str; 3] = ["a", "ab", "b:1"];
 
-/// A step and what is around it.
+/// A generated command with its context.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
     org: usize,
     app: usize,
     sink: usize,
-    /// Chooses among what the action leaves open.
+    /// Chooses the action's remaining parameters.
     number: u64,
     /// Ms by which the leader's clock moves first; it may go back.
     clock: i64,
@@ -62,6 +62,8 @@ pub(crate) enum Action {
     Members,
     Enrolling(enrolling::Action),
     Sealing(sealing::Action),
+    /// One of [`crate::evidence::commands`].
+    Evidence(usize),
 }
 
 pub(crate) fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -107,6 +109,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Action::Members),
         14 => enrolling::actions().prop_map(Action::Enrolling),
         3 => sealing::actions().prop_map(Action::Sealing),
+        3 => (0..7_usize).prop_map(Action::Evidence),
     ];
     let retry = prop_oneof![2 => Just(None), 1 => (0u8..3, 0u8..2).prop_map(Some)];
     let clock = prop_oneof![8 => -2i64..50, 1 => Just(70_000i64)];
@@ -120,7 +123,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 impl Step {
-    /// The version with which a cluster begins whose first step this is.
+    /// Returns the initial version of a cluster whose run begins with this step.
     pub(crate) fn first_version(&self) -> u16 {
         if self.number.is_multiple_of(4) { FIRST_VERSION } else { VERSION }
     }
@@ -240,7 +243,7 @@ impl Step {
                 let id = make::sha256(&peat_gateway_state::codec::encode(&event(&3)));
                 let events = vec![SequencedEvent::Staged { id, parts: 1 }];
                 let document = doc(DOCUMENTS[0]);
-                let batch = DocumentBatch { app_id: app(app_id), document, events };
+                let batch = DocumentBatch { app_id: app(app_id), document, events, sender: None };
                 make::append(fence, org_id, vec![batch])
             }
             Action::Compact => Command::CompactDocument(CompactDocument {
@@ -260,7 +263,7 @@ impl Step {
                     ahead.push((above + gap % 3, above + gap % 3 + length % 3));
                     above += gap % 3 + length % 3 + 1;
                 }
-                // Backwards at times.
+                // Sometimes the cursor tries to move backwards.
                 let acknowledged = acknowledged.saturating_sub(number / 12);
                 make::commit(fence, vec![make::advance(org_id, sink, acknowledged, &ahead)])
             }
@@ -327,6 +330,9 @@ impl Step {
                 make::remember(fence, org_id, app_id, vec![peer])
             }
             Action::Enrolling(action) => action.command(cluster, org_id, app_id, number),
+            Action::Evidence(which) => {
+                crate::evidence::commands(cluster, fence, org_id)[*which].clone()
+            }
             Action::Sealing(action) => action.command(cluster, fence, (org_id, app_id), number),
             Action::Members => {
                 let change = match number % 3 {
@@ -339,7 +345,7 @@ impl Step {
         }
     }
 
-    /// Where the step's sink stands.
+    /// Returns the acknowledged sequence of the step's sink.
     fn position(&self, cluster: &Cluster) -> u64 {
         query::cursor(&cluster.rows, &org(ORGS[self.org]), &sink_id(SINKS[self.sink]))
             .expect("rows in memory are read")

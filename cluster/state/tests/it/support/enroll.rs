@@ -1,4 +1,4 @@
-//! Commands of enrolment with as little to say as possible.
+//! Short constructors for enrolment commands.
 
 use peat_gateway_state::Command;
 use peat_gateway_state::command::*;
@@ -19,7 +19,7 @@ pub(crate) fn token_id(id: &str) -> TokenId {
     TokenId::from_trusted(id)
 }
 
-/// A certificate for ever, signed by the authority, whose key is 0xff.
+/// A certificate that never expires, signed by the authority, whose key is 0xff.
 pub(crate) fn signed(node_id: &str, subject: u8) -> SignedCertificate {
     SignedCertificate {
         node_id: node(node_id),
@@ -143,5 +143,49 @@ pub(crate) fn set_policy(org_id: &str, app_id: &str, policy: EnrollmentPolicy) -
         status: None,
         static_peers: None,
         enrollment: None,
+    })
+}
+
+pub(crate) fn reopen(org_id: &str, app_id: &str, subject: u8) -> Command {
+    Command::ReopenEnrollment(ReopenEnrollment {
+        org_id: org(org_id),
+        app_id: app(app_id),
+        subject: key(subject),
+    })
+}
+
+/// Terms that give in `alpha`, for proofs of `sso`, the rights that [`signed`] has.
+pub(crate) fn rule_terms() -> RuleTerms {
+    RuleTerms {
+        label: "pilots".into(),
+        app_id: Some(app("alpha")),
+        idp_id: Some("sso".into()),
+        priority: 100,
+        condition: r#"{"claim":"groups","equals":"pilots"}"#.into(),
+        allows: Some(Allowance {
+            tier: Tier::Tactical,
+            permissions: permission::RELAY,
+            certificate_validity_ms: Some(60_000),
+        }),
+    }
+}
+
+pub(crate) fn change_rule(id: &str, change: RuleChange) -> Command {
+    Command::ChangeRule(ChangeRule {
+        org_id: org("acme"),
+        rule_id: id.into(),
+        change,
+        expected_revision: None,
+    })
+}
+
+/// Says that the rule `R1` admitted a proof of the provider `sso`.
+pub(crate) fn voucher(proof: &str) -> Box<Voucher> {
+    Box::new(Voucher {
+        idp_id: "sso".into(),
+        name: "ann@example.com".into(),
+        method: "oidc".into(),
+        proof_hash: hash(proof),
+        rule_id: "R1".into(),
     })
 }

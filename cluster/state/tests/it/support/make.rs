@@ -1,4 +1,4 @@
-//! Commands with as little to say as possible.
+//! Short constructors for commands.
 
 use peat_gateway_state::Command;
 use peat_gateway_state::command::*;
@@ -27,13 +27,18 @@ pub(crate) fn sha256(bytes: &[u8]) -> Hash32 {
     Hash32(Sha256::digest(bytes).into())
 }
 
-/// A hash that is told apart by its text.
+/// Returns the hash that stands for `text` in tests.
 pub(crate) fn hash(text: &str) -> Hash32 {
     sha256(text.as_bytes())
 }
 
 pub(crate) fn actor(principal: &str) -> Actor {
-    Actor { principal: principal.into(), source: "192.0.2.1".into(), request_id: "r1".into() }
+    Actor {
+        principal: principal.into(),
+        source: "192.0.2.1".into(),
+        request_id: "r1".into(),
+        method: None,
+    }
 }
 
 pub(crate) fn settings() -> ClusterSettings {
@@ -140,6 +145,7 @@ pub(crate) fn new_sink(org_id: &str, id: &str) -> CreateSink {
         credentials: None,
         order: None,
         attempts_max: None,
+        name: None,
     }
 }
 
@@ -158,6 +164,7 @@ pub(crate) fn sink_change(org_id: &str, id: &str) -> UpdateSink {
         credentials: None,
         order: None,
         attempts_max: None,
+        name: None,
     }
 }
 
@@ -184,7 +191,7 @@ pub(crate) fn refusals(org_ids: &[Option<&str>]) -> Command {
     Command::RecordRefusals(RecordRefusals { refusals: refusals.collect() })
 }
 
-/// A change named by text, on others named by text.
+/// Returns a change whose hash and dependencies are derived from names.
 pub(crate) fn change(name: &str, deps: &[&str]) -> NewEvent {
     NewEvent {
         change_hash: hash(name),
@@ -237,7 +244,7 @@ pub(crate) fn tombstone(payload: &str) -> NewEvent {
 
 pub(crate) fn batch(app_id: &str, document: &str, events: Vec<NewEvent>) -> DocumentBatch {
     let events = events.into_iter().map(SequencedEvent::Inline).collect();
-    DocumentBatch { app_id: app(app_id), document: doc(document), events }
+    DocumentBatch { app_id: app(app_id), document: doc(document), events, sender: None }
 }
 
 pub(crate) fn append(fence: Fence, org_id: &str, batches: Vec<DocumentBatch>) -> Command {
@@ -270,9 +277,9 @@ pub(crate) fn settle(fence: Fence, report: LetterReport) -> Command {
     Command::SettleLetters(SettleLetters { fence, org_id, sink_id, report })
 }
 
-/// An event that was refused after so many attempts; with none, it waits.
+/// An event that was refused after `attempts` tries. With 0 tries, the event only waits.
 pub(crate) fn refused(sequence: u64, attempts: u32, answer: &str) -> Refused {
-    Refused { sequence, attempts, answer: answer.into(), staged: None }
+    Refused { sequence, attempts, answer: answer.into(), staged: None, answer_headers: None }
 }
 
 pub(crate) fn redrive(choice: LetterChoice) -> Command {
@@ -295,6 +302,7 @@ pub(crate) fn peer(number: u32, last_seen: u64) -> Peer {
         last_seen,
         dialect: None,
         documents_behind: None,
+        link: None,
     }
 }
 

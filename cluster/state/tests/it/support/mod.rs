@@ -38,7 +38,8 @@ impl Rows {
         rows.map(|((_, key), value)| (key.as_slice(), value.as_slice())).collect()
     }
 
-    /// The same rows without those of some spaces; without ends of audit chains wherever they stand.
+    /// Returns a copy without some spaces. Leaving out `AuditHead` also strips the chain ends from
+    /// organisations' rows.
     pub(crate) fn without(&self, spaces: &[Space]) -> Rows {
         let mut rows = self.clone();
         rows.0.retain(|(space, _), _| !spaces.contains(space));
@@ -53,7 +54,7 @@ impl Rows {
         rows
     }
 
-    /// The state hash, computed from nothing.
+    /// Computes the state hash from all rows.
     pub(crate) fn hash(&self) -> StateHash {
         let mut hash = StateHash::default();
         for ((space, key), value) in &self.0 {
@@ -124,7 +125,7 @@ impl Cluster {
         Self::new_at(VERSION)
     }
 
-    /// The same, of a version.
+    /// Returns a cluster of the given version, initialised and with a claimed epoch.
     pub(crate) fn new_at(version: u16) -> Self {
         let mut cluster = Self::empty();
         cluster.initialize_at(version);
@@ -137,7 +138,7 @@ impl Cluster {
         Self::with_acme_at(VERSION)
     }
 
-    /// The same, of a version.
+    /// Returns a cluster of the given version with organisation `acme`, a formation and a sink.
     pub(crate) fn with_acme_at(version: u16) -> Self {
         let mut cluster = Self::new_at(version);
         cluster.done(make::create_organization("acme"));
@@ -167,7 +168,7 @@ impl Cluster {
         applied
     }
 
-    /// What leader work carries now.
+    /// Returns the fence of the current term and epoch.
     pub(crate) fn fence(&self) -> Fence {
         Fence { term: self.term, epoch: self.epoch }
     }
@@ -206,7 +207,7 @@ impl Cluster {
         self.log.len() as u64 + 1
     }
 
-    /// Applies bytes as the next entry, in a batch of its own. Unknown ones leave no trace.
+    /// Applies bytes as the next entry, in a batch of its own. An unknown envelope changes nothing.
     pub(crate) fn apply_bytes(&mut self, envelope: Vec<u8>) -> Result<Applied, ApplyError> {
         let position =
             EntryPosition { index: self.next_index(), term: self.term, time_ms: self.now };

@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, RandomState};
 pub(crate) struct Random(u64);
 
 impl Random {
-    /// A generator with a fresh seed, which is printed: the test's output shows it when it fails.
+    /// Returns a generator with a fresh seed, and prints the seed for the output of a failed test.
     #[expect(clippy::print_stdout, reason = "the seed must be in a failing test's output")]
     pub(crate) fn printed(test: &str) -> Self {
         let seed = RandomState::new().hash_one(test) | 1;
@@ -14,7 +14,7 @@ impl Random {
         Self(seed)
     }
 
-    /// A number.
+    /// Returns the next number of the xorshift sequence.
     pub(crate) fn number(&mut self) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -27,7 +27,7 @@ impl Random {
         (self.number() % end.max(1) as u64) as usize
     }
 
-    /// A byte.
+    /// Returns the low byte of the next number.
     pub(crate) fn byte(&mut self) -> u8 {
         self.number() as u8
     }

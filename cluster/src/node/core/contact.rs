@@ -1,0 +1,91 @@
+//! When this node last heard of a leader.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+/// The times of the leader's last heartbeats, by the monotonic clock.
+///
+/// Consensus processes a heartbeat only after earlier writes are on disk. Arrival and processing
+/// are therefore noted apart: a node with a slow disk is in touch with its leader, but doesn't know
+/// the leader's newest commit yet.
+pub(crate) struct LeaderContact {
+    start: Instant,
+    heard: Moment,
+    taken_in: Moment,
+    /// The highest commit index in the heartbeats that consensus has processed.
+    committed: AtomicU64,
+}
+
+/// Milliseconds from the start, plus one; 0 means never.
+#[derive(Default)]
+struct Moment(AtomicU64);
+
+impl LeaderContact {
+    pub(crate) fn new() -> Self {
+        Self {
+            start: Instant::now(),
+            heard: Moment::default(),
+            taken_in: Moment::default(),
+            committed: AtomicU64::new(0),
+        }
+    }
+
+    /// Notes a leader's sign of life that arrived at `when`.
+    pub(crate) fn heard(&self, when: Instant) {
+        let elapsed_ms = when.saturating_duration_since(self.start).as_millis() as u64;
+        self.heard.0.fetch_max(elapsed_ms + 1, Ordering::Relaxed);
+    }
+
+    /// Notes that consensus has processed a leader's message, and the commit index in that message.
+    pub(crate) fn taken_in(&self, when: Instant, committed: u64) {
+        self.heard(when);
+        // The index is stored first, so that a reader who sees the new time also sees what was
+        // committed by then.
+        self.committed.fetch_max(committed, Ordering::Release);
+        let elapsed_ms = when.saturating_duration_since(self.start).as_millis() as u64;
+        self.taken_in.0.fetch_max(elapsed_ms + 1, Ordering::Release);
+    }
+
+    /// How long ago the last sign of life arrived; `None` if there was none.
+    pub(crate) fn age(&self) -> Option<Duration> {
+        self.age_of(&self.heard)
+    }
+
+    /// Returns the age of the last processed heartbeat, and the commit index known by then.
+    pub(crate) fn known(&self) -> Option<(Duration, u64)> {
+        let age = self.age_of(&self.taken_in)?;
+        Some((age, self.committed.load(Ordering::Acquire)))
+    }
+
+    fn age_of(&self, moment: &Moment) -> Option<Duration> {
+        let last_ms = moment.0.load(Ordering::Acquire).checked_sub(1)?;
+        Some(self.start.elapsed().saturating_sub(Duration::from_millis(last_ms)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, Instant};
+
+    use super::LeaderContact;
+
+    #[test]
+    fn age_counts_from_the_newest_sign_of_life() {
+        let contact = LeaderContact::new();
+        assert_eq!(contact.age(), None);
+        let now = Instant::now();
+        contact.heard(now);
+        contact.heard(now.checked_sub(Duration::from_millis(1)).unwrap_or(now));
+        assert!(contact.age().expect("heard") < Duration::from_secs(60));
+    }
+
+    #[test]
+    fn what_a_leader_said_is_known_once_consensus_has_taken_it_in() {
+        let contact = LeaderContact::new();
+        contact.heard(Instant::now());
+        assert_eq!(contact.known(), None);
+        contact.taken_in(Instant::now(), 7);
+        contact.taken_in(Instant::now(), 5);
+        assert_eq!(contact.known().expect("taken in").1, 7);
+    }
+}

@@ -1,0 +1,52 @@
+//! Holds consensus back until the other members have confirmed this node's disk. `watching::confirmation` asks them.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+use tonic::Status;
+
+use crate::transport::admission::out_of_service;
+
+/// Whether the other nodes have confirmed this node's disk.
+#[derive(Clone)]
+pub(crate) struct ConfirmedDisk(Arc<watch::Sender<Standing>>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Standing {
+    Asking,
+    Confirmed,
+    SetBack,
+}
+
+impl Default for ConfirmedDisk {
+    fn default() -> Self {
+        Self(Arc::new(watch::Sender::new(Standing::Asking)))
+    }
+}
+
+impl ConfirmedDisk {
+    /// Whether the other members have confirmed this node's disk.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        *self.0.borrow() == Standing::Confirmed
+    }
+
+    /// Resolves when the disk is confirmed.
+    ///
+    /// # Errors
+    /// The disk was set back in time.
+    pub(crate) async fn confirmed(&self) -> Result<(), Status> {
+        if self.is_confirmed() {
+            return Ok(());
+        }
+        let mut standing = self.0.subscribe();
+        let known = standing.wait_for(|standing| *standing != Standing::Asking).await;
+        match known.map(|standing| *standing) {
+            Ok(Standing::Confirmed) => Ok(()),
+            _ => Err(out_of_service("its disk was set back in time")),
+        }
+    }
+
+    pub(crate) fn set(&self, standing: Standing) {
+        self.0.send_replace(standing);
+    }
+}

@@ -1,0 +1,172 @@
+//! What every activity of a node builds on: consensus, store, peers, identity and health. The core knows no activity.
+
+pub(super) mod clocks;
+pub(super) mod contact;
+pub(super) mod disk;
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver;
+use openraft::{Instant as _, ServerState};
+use peat_gateway_state::Actor;
+use peat_gateway_state::ids::NodeId;
+use tokio::sync::watch;
+
+use crate::config::Timing;
+use crate::health::{AlarmCode, Health};
+use crate::identity::Identity;
+use crate::raft::{Member, StoredMembership, TypeConfig};
+use crate::status::Leadership;
+use crate::store::{Machine, Store};
+use crate::transport::peers::Peers;
+use clocks::Clocks;
+use contact::LeaderContact;
+use disk::ConfirmedDisk;
+
+/// Pause between two lookups of the leader. A change of leader cuts the pause short.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(25);
+/// The reason given to waiting callers once consensus has ended on this node.
+pub(super) const ENDING: &str = "this node is ending";
+
+/// Consensus on this node.
+pub(crate) type Raft = openraft::Raft<TypeConfig, Machine>;
+
+/// The parts of a node that all activities share.
+pub(crate) struct Core {
+    pub(crate) raft: Raft,
+    pub(crate) store: Store,
+    pub(crate) identity: Arc<Identity>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) contact: Arc<LeaderContact>,
+    pub(crate) member: Member,
+    pub(crate) timing: Timing,
+    pub(crate) leadership: watch::Receiver<Leadership>,
+    /// This node's alarms.
+    pub(crate) health: Arc<Health>,
+    /// The voters' clocks, and whether this node's clock agrees.
+    pub(crate) clocks: Arc<Clocks>,
+    /// Whether the other nodes have confirmed this one's disk.
+    pub(crate) disk: ConfirmedDisk,
+    /// When this node's build began to run.
+    pub(crate) started: std::time::Instant,
+    /// Made at this start; tells two processes with one data directory apart.
+    pub(crate) boot_id: u64,
+}
+
+impl Core {
+    pub(crate) fn node_id(&self) -> NodeId {
+        NodeId(self.identity.node_id())
+    }
+
+    pub(crate) fn cluster_id(&self) -> Option<[u8; 16]> {
+        self.identity.cluster_id()
+    }
+
+    pub(crate) fn leader(&self) -> Option<NodeId> {
+        self.raft.server_metrics().borrow_watched().current_leader.map(NodeId)
+    }
+
+    /// The membership that this node uses, committed or not.
+    pub(crate) fn membership(&self) -> Arc<StoredMembership> {
+        self.raft.server_metrics().borrow_watched().membership_config.clone()
+    }
+
+    /// The members' ids, voters and learners, for the simulation.
+    #[cfg(test)]
+    pub(crate) fn member_ids(&self) -> std::collections::BTreeSet<u64> {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.membership_config.nodes().map(|(node_id, _)| *node_id).collect()
+    }
+
+    /// Returns the actor of changes that this node makes without an operator.
+    pub(crate) fn own_actor(&self) -> Actor {
+        Actor {
+            principal: format!("node:{}", self.node_id()),
+            source: String::new(),
+            request_id: String::new(),
+            method: None,
+        }
+    }
+
+    /// Why this node is out of service for good.
+    pub(crate) fn damaged(&self) -> Option<String> {
+        self.health.detail(AlarmCode::Damaged)
+    }
+
+    /// Allows campaigns exactly while this node is fit to lead. Called whenever an alarm changes
+    /// the node's fitness.
+    pub(crate) fn mind_campaigns(&self) {
+        self.raft.runtime_config().elect(self.health.may_lead() && self.disk.is_confirmed());
+    }
+
+    /// How long ago a leader was heard of; on the leader, when a quorum last answered it.
+    pub(crate) fn leader_age(&self) -> Option<Duration> {
+        // A deposed leader hears its successor before the new term is on disk, so both ages count.
+        let ages = [self.quorum_age(), self.contact.age()];
+        ages.into_iter().flatten().min()
+    }
+
+    /// Returns how long ago this node last knew every commit, and the index that must be applied to
+    /// reflect these commits.
+    pub(crate) fn known_commits(&self) -> Option<(Duration, u64)> {
+        self.quorum_age()
+            .filter(|_| self.has_applied_all())
+            .map(|age| (age, 0))
+            .or_else(|| self.contact.known())
+    }
+
+    /// Whether this node leads and has applied every acknowledged write. The claim of its epoch
+    /// follows all entries of earlier terms, and later writes are acknowledged only after the
+    /// leader has applied them.
+    fn has_applied_all(&self) -> bool {
+        let current = self.raft.server_metrics().borrow_watched().vote.leader_id.term;
+        matches!(*self.leadership.borrow(), Leadership::Leader { term, .. } if term == current)
+    }
+
+    /// Whether a leader was heard lately, so that this node can learn the outcome of its proposals.
+    pub(crate) fn is_in_touch(&self) -> bool {
+        self.leader_age().is_some_and(|age| age <= self.timing.election_timeout_max)
+    }
+
+    /// How long ago a quorum answered this leader; `None` for followers, and before the first answers.
+    fn quorum_age(&self) -> Option<Duration> {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        if metrics.state != ServerState::Leader {
+            return None;
+        }
+        if metrics.membership_config.voter_ids().count() == 1 {
+            return Some(Duration::ZERO);
+        }
+        drop(metrics);
+        let data = self.raft.data_metrics();
+        let acknowledged = data.borrow_watched().last_quorum_acked?;
+        Some(acknowledged.into_inner().elapsed())
+    }
+
+    /// Records a quorum's last answer as contact with a leader, so that this node still has a
+    /// recent contact right after losing leadership.
+    pub(crate) fn note_quorum(&self) {
+        let answered = self.quorum_age().and_then(|age| std::time::Instant::now().checked_sub(age));
+        match answered {
+            Some(answered) if self.has_applied_all() => self.contact.taken_in(answered, 0),
+            Some(answered) => self.contact.heard(answered),
+            None => {}
+        }
+    }
+}
+
+/// The core, for an activity that starts a task. A clone keeps the whole node alive and shows only the core.
+#[derive(Clone)]
+pub(crate) struct SharedCore(pub(super) Arc<dyn AsRef<Core> + Send + Sync>);
+
+impl Deref for SharedCore {
+    type Target = Core;
+
+    fn deref(&self) -> &Core {
+        (*self.0).as_ref()
+    }
+}

@@ -1,0 +1,37 @@
+//! Finds the connection to the leader.
+
+use std::sync::Arc;
+
+use openraft::async_runtime::WatchReceiver;
+
+use super::core::Raft;
+use crate::transport::peers::{Peer, Peers};
+
+/// Tells the read rounds which node to ask.
+pub(crate) trait FindLeader: Send + Sync + 'static {
+    /// Returns the connection to the leader, or `None` where this node leads.
+    ///
+    /// # Errors
+    /// No leader is known.
+    fn find(&self) -> Result<Option<Arc<Peer>>, String>;
+}
+
+/// Finds the current leader for the read rounds.
+pub(super) struct LeaderFinder {
+    pub(super) raft: Raft,
+    pub(super) peers: Arc<Peers>,
+}
+
+impl FindLeader for LeaderFinder {
+    fn find(&self) -> Result<Option<Arc<Peer>>, String> {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let leader = metrics.current_leader.ok_or_else(|| "no leader is known".to_owned())?;
+        if leader == metrics.id {
+            return Ok(None);
+        }
+        let member = metrics.membership_config.get_node(&leader);
+        let member = member.ok_or_else(|| "the leader is no member".to_owned())?;
+        Ok(Some(self.peers.peer(leader, &member.peer_address)))
+    }
+}

@@ -1,0 +1,105 @@
+//! What the leader makes of a member's announcement: the member may be removed, copied or moved.
+
+use std::collections::BTreeMap;
+use std::sync::PoisonError;
+
+use peat_gateway_state::command::MembershipChange;
+use peat_gateway_state::ids::NodeId;
+use peat_gateway_state::outcome::RefusalKind;
+
+use super::change::{Changes, Members, Plan, Standing, record_of};
+use super::order::{Announced, Answer};
+use super::refusals::{duplicate, refused};
+use crate::membership::code;
+use crate::raft::Member;
+
+impl Members<'_> {
+    /// Checks a member's announcement. Returns a plan where the member's name or addresses have
+    /// changed.
+    pub(super) async fn hear(
+        &self,
+        standing: &Standing,
+        announced: Announced,
+    ) -> Result<Option<Plan>, Answer> {
+        let node = announced.node_id;
+        let Some(known) = standing.member(node) else {
+            self.check_not_removed(node)?;
+            return Err(refused(
+                RefusalKind::Conflict,
+                code::NOT_A_MEMBER,
+                format!(
+                    "node {} is no member of this cluster; let it join: peat-gateway cluster join",
+                    NodeId(node)
+                ),
+            ));
+        };
+        self.check_not_copied(&announced, known).await?;
+        let member = Member { learner_only: known.learner_only, ..announced.member.clone() };
+        if member == *known {
+            return Ok(None);
+        }
+        if node != self.core.node_id().0 {
+            self.check_reachable(&announced).await?;
+        }
+        Ok(Some(Plan {
+            record: MembershipChange::Update(record_of(node, &member)),
+            changes: Changes::SetNodes(BTreeMap::from([(node, member)])),
+            node,
+        }))
+    }
+
+    /// Refuses the later of two processes with one id.
+    async fn check_not_copied(&self, announced: &Announced, known: &Member) -> Result<(), Answer> {
+        let node = announced.node_id;
+        if node == self.core.node_id().0 {
+            return match announced.boot_id == self.core.boot_id {
+                true => Ok(()),
+                false => Err(duplicate(node, &self.core.member.peer_address)),
+            };
+        }
+        let seen =
+            self.state.boots.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied();
+        if seen == Some(announced.boot_id) {
+            return Ok(());
+        }
+        self.check_gone(announced, known).await?;
+        let mut boots = self.state.boots.lock().unwrap_or_else(PoisonError::into_inner);
+        boots.insert(node, announced.boot_id);
+        Ok(())
+    }
+
+    /// Refuses a process that runs from a copy of the leader's data directory. Such a process takes
+    /// itself for the leader, and so never announces itself to the real leader.
+    pub(super) async fn check_is_not_leaders_copy(
+        &self,
+        announced: &Announced,
+    ) -> Result<(), Answer> {
+        let node = announced.node_id;
+        if self.core.leader() != Some(NodeId(node)) {
+            return Ok(());
+        }
+        match self.core.membership().membership().get_node(&node) {
+            Some(known) => self.check_gone(announced, known).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses a process while another one with its id runs at the address that is known.
+    async fn check_gone(&self, announced: &Announced, known: &Member) -> Result<(), Answer> {
+        let node = announced.node_id;
+        // Where nobody answers, or another node does, the earlier process is gone.
+        if let Ok(found) = self.introductions.identify(&known.peer_address).await
+            && found.node_id == node
+            && found.boot_id != announced.boot_id
+        {
+            tracing::error!(
+                node = %NodeId(node),
+                known = known.peer_address,
+                other = announced.member.peer_address,
+                "two processes run with copies of one data directory; the later one is refused"
+            );
+            return Err(duplicate(node, &known.peer_address));
+        }
+        Ok(())
+    }
+}

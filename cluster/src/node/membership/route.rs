@@ -1,0 +1,134 @@
+//! Takes an order from any node to the leader.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use peat_gateway_proto::cluster as proto;
+use peat_gateway_state::Actor;
+use peat_gateway_state::ids::NodeId;
+use tokio::time::Instant;
+
+use super::change::Members;
+use super::message::{self, answer_from_wire};
+use super::order::{Announced, Answer, Order, Request};
+use crate::membership::{MembershipChanged, MembershipError};
+use crate::node::find_leader::{FindLeader, LeaderFinder};
+
+/// Most time that another node's order may ask for; more is cut to this.
+const ORDER_TIMEOUT_MAX: Duration = Duration::from_secs(60);
+/// Pause before an order that did nothing is tried again.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// How long the leader may take to take a new node in.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Owns the state that a change of members needs.
+pub(crate) trait HasMembers: Send + Sync {
+    fn members(&self) -> Members<'_>;
+}
+
+/// Takes orders to the leader. Shares ownership of the node, because a change outlives its caller.
+pub(crate) struct Orders(pub(crate) Arc<dyn HasMembers>);
+
+impl Orders {
+    /// Carries an order out: here if this node leads, else at the leader.
+    pub(crate) async fn change_members(
+        &self,
+        request: Request,
+        timeout: Duration,
+    ) -> Result<MembershipChanged, MembershipError> {
+        let deadline = Instant::now() + timeout;
+        loop {
+            let nothing = match self.try_change(&request, deadline).await {
+                Answer::Changed(changed) => return Ok(changed),
+                Answer::Refused(refusal) => return Err(MembershipError::Refused(refusal)),
+                Answer::Unknown(reason) => return Err(MembershipError::Unknown(reason)),
+                Answer::NotLeader(_) => "the node asked leads no more".to_owned(),
+                Answer::Nothing(reason) => reason,
+            };
+            if Instant::now() + RETRY_PAUSE >= deadline {
+                return Err(MembershipError::Unavailable(nothing));
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn try_change(&self, request: &Request, deadline: Instant) -> Answer {
+        let core = self.0.members().core;
+        let finder = LeaderFinder { raft: core.raft.clone(), peers: core.peers.clone() };
+        let peer = match finder.find() {
+            Ok(None) => return self.change_here(request.clone(), deadline).await,
+            Ok(Some(peer)) => peer,
+            Err(reason) => return Answer::Nothing(reason),
+        };
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let ask = async {
+            let mut client = peer.cluster()?;
+            let call = peer.request(message::to_wire(request, timeout))?;
+            client.change_membership(call).await
+        };
+        match tokio::time::timeout_at(deadline, ask).await {
+            Ok(Ok(answer)) => answer_from_wire(answer.into_inner()),
+            // Admission refuses a call before the order is read. After any other failure the order
+            // may have been carried out.
+            Ok(Err(status)) if status.code() == tonic::Code::FailedPrecondition => {
+                Answer::Nothing(status.message().to_owned())
+            }
+            Ok(Err(status)) => Answer::Unknown(format!("the leader's answer was lost: {status}")),
+            Err(_) => Answer::Unknown("the time ran out before the leader answered".to_owned()),
+        }
+    }
+
+    /// Carries out an order that another node forwarded. The order is never forwarded again.
+    pub(crate) async fn change_members_here(
+        &self,
+        message: proto::MembershipRequest,
+        from: u64,
+    ) -> Result<proto::MembershipResponse, String> {
+        let timeout = Duration::from_millis(message.timeout_ms).min(ORDER_TIMEOUT_MAX);
+        let request = message::from_wire(message)?;
+        if let Order::Announce(announced) = &request.order {
+            if announced.node_id != from {
+                return Err("a node announces itself only".to_owned());
+            }
+            if let Err(refused) = self.0.members().check_is_not_leaders_copy(announced).await {
+                return Ok(message::answer_to_wire(refused));
+            }
+        }
+        let answer = self.change_here(request, Instant::now() + timeout).await;
+        Ok(message::answer_to_wire(answer))
+    }
+
+    /// Passes a new node's wish to join on to the leader.
+    pub(crate) async fn join_here(
+        &self,
+        joins: Announced,
+        source: String,
+    ) -> proto::MembershipResponse {
+        let actor = Actor {
+            principal: format!("node:{}", NodeId(joins.node_id)),
+            source,
+            request_id: String::new(),
+            method: None,
+        };
+        let request = Request { order: Order::Join(joins), actor, expected: None };
+        let answer = match self.change_members(request, JOIN_TIMEOUT).await {
+            Ok(changed) => Answer::Changed(changed),
+            Err(MembershipError::Refused(refusal)) => Answer::Refused(refusal),
+            Err(MembershipError::Unavailable(reason)) => Answer::Nothing(reason),
+            Err(MembershipError::Unknown(reason)) => Answer::Unknown(reason),
+        };
+        message::answer_to_wire(answer)
+    }
+
+    /// Carries an order out if this node leads. Goes on when the caller is gone.
+    pub(super) async fn change_here(&self, request: Request, deadline: Instant) -> Answer {
+        let node = self.0.clone();
+        let changing =
+            tokio::spawn(async move { node.members().change_alone(request, deadline).await });
+        match changing.await {
+            Ok(Ok(changed)) => Answer::Changed(changed),
+            Ok(Err(answer)) => answer,
+            Err(error) => Answer::Unknown(format!("the change ended early: {error}")),
+        }
+    }
+}

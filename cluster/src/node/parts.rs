@@ -1,0 +1,107 @@
+//! Owns the core and the state of each activity, and lends each activity what the activity needs.
+//!
+//! Only the handle, the peer services and the start of a node see all parts. No activity imports this module.
+
+use std::sync::Arc;
+
+use super::core::{Core, SharedCore};
+use super::departure::Exit;
+use super::founding::Founder;
+use super::founding::bootstrap::Bootstrap;
+use super::introduce::Introductions;
+use super::membership::change::{Members, MembershipState};
+use super::membership::check_counts_for_quorum;
+use super::membership::route::{HasMembers, Orders};
+use super::raise::Raiser;
+use super::read::ReadRounds;
+use super::readiness::{Readiness, ready};
+use super::renewal::Credentials;
+use super::survey::Surveys;
+use super::versions::{KnownVersion, Versions};
+use super::watching::checks::Checks;
+use super::write::streams::ProposalStreams;
+use super::write::{Proposals, WriteQueues};
+use crate::transport::promises::Promises;
+
+/// A running node's parts.
+pub(crate) struct Parts {
+    pub(crate) core: Core,
+    pub(crate) writes: WriteQueues,
+    pub(crate) reads: ReadRounds,
+    /// The counters of the disk and data checks.
+    pub(crate) checks: Checks,
+    /// The streams on which other nodes forward proposals.
+    pub(super) forwarded: ProposalStreams,
+    pub(crate) credentials: Credentials,
+    /// What this node waits for before it can be used.
+    pub(super) readiness: Readiness,
+    pub(super) known_version: KnownVersion,
+    pub(super) introductions: Introductions,
+    pub(crate) surveys: Surveys,
+    /// The other first members, for an operator who founds the cluster; `None`: there are none.
+    pub(super) other_founders: Option<Vec<String>>,
+    pub(super) membership: MembershipState,
+    /// The votes and acknowledgements that other nodes have given this node.
+    pub(super) promises: Promises,
+    pub(super) exit: Exit,
+}
+
+impl Parts {
+    pub(crate) fn versions(&self) -> Versions<'_> {
+        Versions { core: &self.core, known: &self.known_version, reads: &self.reads }
+    }
+
+    pub(crate) fn proposals(&self) -> Proposals<'_> {
+        Proposals { core: &self.core, queues: &self.writes, versions: self.versions() }
+    }
+
+    pub(crate) fn raiser(&self) -> Raiser<'_> {
+        Raiser { core: &self.core, versions: self.versions(), proposals: self.proposals() }
+    }
+
+    pub(crate) fn founder(&self) -> Founder<'_> {
+        let Self { core, readiness, introductions, exit, other_founders, .. } = self;
+        let bootstrap = Bootstrap {
+            core,
+            readiness,
+            introductions,
+            versions: self.versions(),
+            certificates: self.credentials.certificates.as_deref(),
+            config: &self.membership.config,
+        };
+        let apply_lag_max = self.writes.apply_lag_max;
+        Founder { core, readiness, introductions, exit, bootstrap, other_founders, apply_lag_max }
+    }
+
+    pub(crate) fn orders(self: &Arc<Self>) -> Orders {
+        Orders(self.clone())
+    }
+
+    pub(super) fn shared_core(self: &Arc<Self>) -> SharedCore {
+        SharedCore(self.clone())
+    }
+
+    /// Checks that this node is ready to serve. The error says what is missing.
+    pub(crate) fn ready(&self) -> Result<(), String> {
+        ready(&self.core, &self.readiness, self.writes.apply_lag_max)?;
+        check_counts_for_quorum(&self.core, &self.membership.config)
+    }
+}
+
+impl AsRef<Core> for Parts {
+    fn as_ref(&self) -> &Core {
+        &self.core
+    }
+}
+
+impl HasMembers for Parts {
+    fn members(&self) -> Members<'_> {
+        Members {
+            core: &self.core,
+            state: &self.membership,
+            introductions: &self.introductions,
+            versions: self.versions(),
+            proposals: self.proposals(),
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Waits until this node's state is as new as a read asks.
+
+use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver;
+use tokio::time::Instant;
+
+use super::ReadRounds;
+#[cfg(any(test, feature = "mutants"))]
+use crate::bugs::{Bug, planted};
+use crate::error::ReadIndexError;
+use crate::node::core::{Core, ENDING, RETRY_PAUSE};
+use crate::request::Consistency;
+use crate::store::View;
+
+pub(crate) async fn read(
+    core: &Core,
+    rounds: &ReadRounds,
+    consistency: Consistency,
+    timeout: Duration,
+) -> Result<View, ReadIndexError> {
+    check_in_service(core)?;
+    #[cfg(any(test, feature = "mutants"))]
+    let stale = consistency.stale || planted(Bug::StaleReadAsLinearizable);
+    #[cfg(any(test, feature = "mutants"))]
+    let consistency = Consistency { stale, ..consistency };
+    let deadline = Instant::now() + timeout;
+    let mut demanded = consistency.min_index;
+    if !consistency.stale {
+        demanded = demanded.max(newest_index(core, rounds, deadline).await?);
+    } else if let Some(limit) = consistency.max_staleness {
+        match core.known_commits() {
+            Some((age, committed)) if age <= limit => demanded = demanded.max(committed),
+            known => {
+                return Err(ReadIndexError::Stale {
+                    age_ms: known.map_or(u64::MAX, |(age, _)| age.as_millis() as u64),
+                    limit_ms: limit.as_millis() as u64,
+                });
+            }
+        }
+    }
+    wait_applied(core, demanded, deadline).await?;
+    // Check again, because damage may have been found during the wait.
+    check_in_service(core)?;
+    Ok(core.store.view())
+}
+
+/// Asks rounds for the newest index until one answers or the time is up.
+async fn newest_index(
+    core: &Core,
+    rounds: &ReadRounds,
+    deadline: Instant,
+) -> Result<u64, ReadIndexError> {
+    let mut changes = None;
+    loop {
+        if let Some(reason) = stuck_leader(core) {
+            return Err(ReadIndexError::Unavailable(reason));
+        }
+        let reason = match rounds.index(deadline).await {
+            Ok(index) => return Ok(index),
+            Err(reason) => reason,
+        };
+        let pause_end = Instant::now() + RETRY_PAUSE;
+        if pause_end >= deadline {
+            return Err(ReadIndexError::Unavailable(reason));
+        }
+        let changes = changes.get_or_insert_with(|| core.raft.server_metrics());
+        if let Ok(Err(_)) = tokio::time::timeout_at(pause_end, changes.changed()).await {
+            return Err(ReadIndexError::Unavailable(ENDING.to_owned()));
+        }
+    }
+}
+
+async fn wait_applied(core: &Core, demanded: u64, deadline: Instant) -> Result<(), ReadIndexError> {
+    if core.store.applied_index() >= demanded {
+        return Ok(());
+    }
+    let mut applied = core.store.applied();
+    let reached = applied.wait_for(|applied| *applied >= demanded);
+    if let Ok(Ok(_)) = tokio::time::timeout_at(deadline, reached).await {
+        return Ok(());
+    }
+    Err(ReadIndexError::Behind { applied: core.store.applied_index(), demanded })
+}
+
+fn check_in_service(core: &Core) -> Result<(), ReadIndexError> {
+    match core.damaged() {
+        Some(reason) => Err(ReadIndexError::OutOfService(reason)),
+        None => Ok(()),
+    }
+}
+
+/// Returns the reason if this node leads but is damaged or has a stalled disk.
+fn stuck_leader(core: &Core) -> Option<String> {
+    let reason = core.health.unfit()?;
+    (core.leader() == Some(core.node_id())).then_some(reason)
+}

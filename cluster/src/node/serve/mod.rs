@@ -1,0 +1,77 @@
+//! Answers other nodes: `raft_service` takes the messages of consensus, `cluster_service` all others.
+
+mod cluster_service;
+mod proposals;
+mod questions;
+mod raft_service;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use peat_gateway_proto::cluster::cluster_server::ClusterServer;
+use peat_gateway_proto::cluster::raft_server::RaftServer;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tonic::service::interceptor::InterceptedService;
+use tonic::transport::Server;
+
+use super::early_election::LostLeader;
+use super::parts::Parts;
+use crate::causes::chain;
+use crate::transport::admission::Admission;
+use crate::transport::connection::TcpListener;
+use crate::transport::{MESSAGE_BYTES_MAX, listener};
+use cluster_service::ClusterService;
+use raft_service::RaftService;
+
+/// HTTP/2 window: bytes under way that this node hasn't taken yet.
+const WINDOW_BYTES: u32 = 4 << 20;
+/// A quiet connection is asked for a sign of life this often, and closed without one.
+const KEEPALIVE: Duration = Duration::from_secs(2);
+
+pub(super) fn serve(
+    parts: &Arc<Parts>,
+    lost_leader: LostLeader,
+    listener: TcpListener,
+    shutdown: &CancellationToken,
+) -> JoinHandle<()> {
+    let admission = Admission::new(
+        parts.core.identity.clone(),
+        parts.membership.retired.clone(),
+        parts.core.health.clone(),
+    );
+    let raft = RaftServer::new(RaftService {
+        raft: parts.core.raft.clone(),
+        store: parts.core.store.clone(),
+        contact: parts.core.contact.clone(),
+        lost_leader,
+        promises: parts.promises.clone(),
+        disk: parts.core.disk.clone(),
+    });
+    let raft = raft
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let cluster = ClusterServer::new(ClusterService {
+        parts: parts.clone(),
+        admission: admission.clone(),
+        token: parts.credentials.token.clone(),
+        proposals: parts.forwarded.clone(),
+    });
+    let cluster = cluster
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let mut server = Server::builder()
+        .initial_stream_window_size(WINDOW_BYTES)
+        .initial_connection_window_size(WINDOW_BYTES)
+        .http2_keepalive_interval(Some(KEEPALIVE))
+        .http2_keepalive_timeout(Some(KEEPALIVE));
+    let router = server.add_service(InterceptedService::new(raft, admission)).add_service(cluster);
+    let connections =
+        listener::connections(listener, parts.credentials.certificates.clone(), shutdown.clone());
+    let stopped = shutdown.clone().cancelled_owned();
+    tokio::spawn(async move {
+        if let Err(error) = router.serve_with_incoming_shutdown(connections, stopped).await {
+            tracing::error!(error = %chain(&error), "the peer listener ended");
+        }
+    })
+}

@@ -1,0 +1,77 @@
+//! Questions about linearizable reads, as a node answers them.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use futures_util::Stream;
+use peat_gateway_proto::cluster as proto;
+use tokio_stream::StreamExt;
+use tonic::Status;
+
+use crate::node::parts::Parts;
+use crate::transport::admission::out_of_service;
+use crate::wire::stored::vote_to_stored;
+
+/// Answers on their way to another node, in the order of its questions.
+pub(crate) type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+
+/// Answers one question for the index, where this node leads.
+///
+/// # Errors
+/// This node is out of service.
+async fn read_index(
+    parts: &Parts,
+    asker: u64,
+    question: &proto::ReadQuestion,
+) -> Result<proto::ReadIndexResponse, Status> {
+    use proto::read_index_response::Result as Wire;
+    if let Some(reason) = parts.core.damaged() {
+        return Err(out_of_service(&reason));
+    }
+    let leader = parts.core.leader();
+    let result = if leader == Some(parts.core.node_id()) {
+        match parts.reads.index_for(asker, question).await {
+            Ok(index) => Wire::Index(index),
+            Err(reason) => Wire::Unavailable(reason),
+        }
+    } else {
+        let leader = leader.map(|leader| leader.0).unwrap_or_default();
+        Wire::NotLeader(proto::NotLeader { leader })
+    };
+    Ok(proto::ReadIndexResponse { result: Some(result) })
+}
+
+/// Answers a node's questions for the index.
+pub(crate) fn read_indexes<S>(
+    parts: Arc<Parts>,
+    from: u64,
+    questions: S,
+) -> Answers<proto::ReadAnswer>
+where
+    S: Stream<Item = Result<proto::ReadQuestion, Status>> + Send + 'static,
+{
+    Box::pin(questions.then(move |question| {
+        let parts = parts.clone();
+        async move {
+            let question = question?;
+            let answer = read_index(&parts, from, &question).await?;
+            Ok(proto::ReadAnswer { number: question.number, answer: Some(answer) })
+        }
+    }))
+}
+
+/// Answers a leader's questions for this voter's current vote.
+pub(crate) fn confirm<S>(parts: Arc<Parts>, questions: S) -> Answers<proto::ConfirmAnswer>
+where
+    S: Stream<Item = Result<proto::ConfirmQuestion, Status>> + Send + 'static,
+{
+    Box::pin(questions.map(move |question| {
+        let proto::ConfirmQuestion { number } = question?;
+        if let Some(reason) = parts.core.damaged() {
+            // A damaged node's vote must not confirm a read.
+            return Err(out_of_service(&reason));
+        }
+        let vote = parts.core.store.promised_vote();
+        Ok(proto::ConfirmAnswer { number, vote: vote.as_ref().map(vote_to_stored) })
+    }))
+}

@@ -1,0 +1,199 @@
+//! Raft's calls as a node receives them.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Instant;
+
+use futures_util::{Stream, StreamExt, TryStreamExt};
+use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use peat_gateway_proto::cluster as proto;
+use peat_gateway_proto::cluster::raft_server::Raft;
+use tonic::{Request, Response, Status, Streaming};
+
+use crate::node::core::contact::LeaderContact;
+use crate::node::core::disk::ConfirmedDisk;
+use crate::node::early_election::LostLeader;
+use crate::raft::TypeConfig;
+use crate::store::{Machine, Store};
+use crate::transport::promises::Promises;
+use crate::transport::{admission, snapshot};
+use crate::wire::rpc;
+use crate::wire::stored::InvalidMessage;
+
+/// Hands calls to openraft. Callers were admitted by the interceptor.
+pub(crate) struct RaftService {
+    pub(crate) raft: openraft::Raft<TypeConfig, Machine>,
+    pub(crate) store: Store,
+    pub(crate) contact: Arc<LeaderContact>,
+    pub(crate) lost_leader: LostLeader,
+    pub(crate) promises: Promises,
+    /// Until the other nodes have confirmed this one's disk, calls wait.
+    pub(crate) disk: ConfirmedDisk,
+}
+
+#[tonic::async_trait]
+impl Raft for RaftService {
+    async fn append(
+        &self,
+        request: Request<proto::AppendRequest>,
+    ) -> Result<Response<proto::AppendResponse>, Status> {
+        self.disk.confirmed().await?;
+        let arrived = Instant::now();
+        let append = rpc::append_from_wire(request.get_ref()).map_err(invalid)?;
+        self.promises.leads(&append.vote);
+        let (previous, last) = rpc::append_range(&append);
+        // Heartbeats come this way, so this is where a leader's sign of life is seen.
+        if self.store.promised_vote().is_none_or(|promised| append.vote >= promised) {
+            self.contact.heard(arrived);
+        }
+        // A leader may not know all of its predecessor's commits until an entry of its own term is
+        // committed.
+        let term = append.vote.leader_id.term;
+        let committed = append.leader_commit.filter(|id| id.leader_id.term == term);
+        let answer = self.raft.append_entries(append).await.map_err(ended)?;
+        let result: StreamAppendResult<TypeConfig> = answer.into_stream_result(previous, last);
+        if let Some(committed) = committed
+            && !matches!(result, Err(openraft::raft::StreamAppendError::HigherVote(_)))
+        {
+            self.contact.taken_in(arrived, committed.index);
+        }
+        Ok(Response::new(rpc::append_result_to_wire(&result)))
+    }
+
+    type StreamAppendStream =
+        Pin<Box<dyn Stream<Item = Result<proto::AppendResponse, Status>> + Send>>;
+
+    async fn stream_append(
+        &self,
+        request: Request<Streaming<proto::AppendRequest>>,
+    ) -> Result<Response<Self::StreamAppendStream>, Status> {
+        self.disk.confirmed().await?;
+        let watched =
+            admission::caller(request.metadata()).map(|node| self.lost_leader.watch(node));
+        // A message that can't be read ends the stream; the leader opens another and tries again.
+        let promises = self.promises.clone();
+        let appends = request
+            .into_inner()
+            .map(|message| message.and_then(|m| rpc::append_from_wire(&m).map_err(invalid)))
+            .inspect_ok(move |append| promises.leads(&append.vote))
+            .scan(watched, |_goes_with_the_stream, append| {
+                let append = append
+                    .inspect_err(|status| tracing::debug!(%status, "an append stream ended"))
+                    .ok();
+                std::future::ready(append)
+            });
+        let answers = in_order(&self.raft, appends);
+        Ok(Response::new(answers))
+    }
+
+    async fn vote(
+        &self,
+        request: Request<proto::VoteRequest>,
+    ) -> Result<Response<proto::VoteResponse>, Status> {
+        self.disk.confirmed().await?;
+        let vote = rpc::vote_request_from_wire(request.get_ref()).map_err(invalid)?;
+        let answer = self.raft.vote(vote).await.map_err(ended)?;
+        Ok(Response::new(rpc::vote_response_to_wire(&answer)))
+    }
+
+    async fn pre_vote(
+        &self,
+        request: Request<proto::VoteRequest>,
+    ) -> Result<Response<proto::VoteResponse>, Status> {
+        self.disk.confirmed().await?;
+        let vote = rpc::vote_request_from_wire(request.get_ref()).map_err(invalid)?;
+        let answer = self.raft.pre_vote(vote).await.map_err(ended)?;
+        Ok(Response::new(rpc::vote_response_to_wire(&answer)))
+    }
+
+    async fn install_snapshot(
+        &self,
+        request: Request<Streaming<proto::SnapshotChunk>>,
+    ) -> Result<Response<proto::SnapshotResponse>, Status> {
+        self.disk.confirmed().await?;
+        snapshot::receive(&self.raft, &self.store, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn transfer_leader(
+        &self,
+        request: Request<proto::TransferLeaderRequest>,
+    ) -> Result<Response<proto::TransferLeaderResponse>, Status> {
+        self.disk.confirmed().await?;
+        let transfer = rpc::transfer_from_wire(request.get_ref()).map_err(invalid)?;
+        let answer = self.raft.handle_transfer_leader(transfer).await.map_err(ended)?;
+        let reason = answer.err().map(|error| error.to_string());
+        Ok(Response::new(proto::TransferLeaderResponse {
+            accepted: reason.is_none(),
+            reason: reason.unwrap_or_default(),
+        }))
+    }
+}
+
+/// Hands appends to consensus and answers them, both in their order.
+///
+/// Futures of our own would spare a task, but not keep the order: futures that tokio's budget stops
+/// are woken in reverse order. A follower that gets appends out of order denies entries which it
+/// has already acknowledged, and the leader has to take that for a loss of data.
+fn in_order(
+    raft: &openraft::Raft<TypeConfig, Machine>,
+    appends: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static,
+) -> Pin<Box<dyn Stream<Item = Result<proto::AppendResponse, Status>> + Send>> {
+    Box::pin(raft.stream_append(appends).map(|answer| match answer {
+        Ok(result) => Ok(rpc::append_result_to_wire(&result)),
+        Err(fatal) => Err(ended(fatal)),
+    }))
+}
+
+fn invalid(error: InvalidMessage) -> Status {
+    Status::invalid_argument(error.to_string())
+}
+
+/// Returns the status for a call that fails because consensus has ended on this node.
+fn ended(error: impl std::fmt::Display) -> Status {
+    Status::unavailable(format!("consensus ended on this node: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::impls::leader_id_std::LeaderId;
+    use openraft::{Config, EntryPayload, Raft};
+    use tokio::sync::mpsc;
+    use tokio_stream::wrappers::ReceiverStream;
+
+    use super::*;
+    use crate::identity::Identity;
+    use crate::raft::{Entry, Vote};
+    use crate::transport::network::Network;
+    use crate::transport::peers::Peers;
+    use crate::wire::stored::log_id;
+
+    /// More than tokio lets a task do in one go.
+    const BURST: u64 = 1_000;
+
+    #[tokio::test]
+    async fn a_burst_of_appends_reaches_consensus_in_its_order() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Store::open(directory.path()).unwrap().store;
+        let peers = Peers::new(Arc::new(Identity::new(1, Some([7; 16]))), None);
+        let network = Network::new(Arc::new(peers));
+        let config = Arc::new(Config::default().validate().unwrap());
+        let raft = Raft::new(1, config, network, store.log(), store.machine()).await.unwrap();
+        let appends = (0..BURST).map(|index| AppendEntriesRequest {
+            vote: Vote { leader_id: LeaderId { term: 1, voted_for: 2 }, committed: true },
+            prev_log_id: index.checked_sub(1).map(|before| log_id(1, before)),
+            entries: vec![Entry { log_id: log_id(1, index), payload: EntryPayload::Blank }],
+            leader_commit: None,
+        });
+        // Through a channel, as from a connection: taking them out costs of the budget too.
+        let (sender, waiting) = mpsc::channel(BURST as usize);
+        appends.for_each(|append| sender.try_send(append).unwrap());
+        drop(sender);
+        let answers: Vec<_> = in_order(&raft, ReceiverStream::new(waiting)).collect().await;
+        for (index, answer) in answers.iter().enumerate() {
+            let result = rpc::append_result_from_wire(answer.as_ref().unwrap()).unwrap();
+            assert_eq!(result.unwrap(), Some(log_id(1, index as u64)));
+        }
+        assert_eq!(answers.len() as u64, BURST);
+        raft.shutdown().await.unwrap();
+    }
+}

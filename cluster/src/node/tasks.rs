@@ -1,0 +1,154 @@
+//! The background tasks of a node, each with the parts that the task may use.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::core::disk::Standing;
+use super::early_election::{self, LostLeaders};
+use super::founding::{self, Founding};
+use super::membership::announce::{self, Announcer};
+use super::membership::route::HasMembers;
+use super::membership::{self, reconcile};
+use super::parts::Parts;
+use super::readiness::watch_recovery;
+use super::watching::confirmation::{self, Confirmation};
+use super::watching::scrub::{self, ScrubTrigger};
+use super::watching::{clock, consistency, damage, log_bound, space, watchdog};
+use super::{leadership, majority, raise, versions};
+use crate::blocking::blocking;
+use crate::config::StorageLimits;
+use crate::error::StartError;
+use crate::status::Leadership;
+
+/// Starts tasks that keep the node's parts alive and end with `shutdown`.
+pub(super) struct Tasks<'a> {
+    pub(super) parts: &'a Arc<Parts>,
+    pub(super) shutdown: &'a CancellationToken,
+}
+
+impl Tasks<'_> {
+    /// Begins to found or join a cluster.
+    pub(super) fn found(&self, founding: Founding, failure: watch::Sender<Option<String>>) {
+        self.spawn(|parts, shutdown| async move {
+            founding::run(founding, parts.founder(), failure, shutdown).await;
+        });
+    }
+
+    /// Starts the tasks that have this node's disk confirmed and that record the other nodes'
+    /// promises. A node outside any cluster has promised nothing.
+    ///
+    /// # Errors
+    /// The file of promises can't be opened.
+    pub(super) async fn confirm_disk(&self, initialized: bool) -> Result<(), StartError> {
+        let parts = self.parts;
+        let store = parts.core.store.clone();
+        let (file, found) = blocking(move || store.promises())
+            .await
+            .map_err(|error| StartError::Consensus(error.to_string()))??;
+        parts.promises.load(found.promises);
+        self.spawn(|parts, shutdown| async move {
+            confirmation::write(&parts.core.disk, &parts.promises, file, shutdown).await;
+        });
+        if initialized {
+            let is_copy = found.is_copy;
+            self.spawn(|parts, shutdown| async move {
+                let core = &parts.shared_core();
+                let confirmation =
+                    Confirmation { core, readiness: &parts.readiness, exit: &parts.exit };
+                shutdown.run_until_cancelled(confirmation.ask(is_copy)).await;
+            });
+        } else {
+            parts.core.disk.set(Standing::Confirmed);
+            parts.core.mind_campaigns();
+        }
+        Ok(())
+    }
+
+    /// Begins to look for the members that a restarted node waits for.
+    pub(super) fn look_for_majority(&self) {
+        self.spawn(|parts, shutdown| async move {
+            majority::look(&parts.core, &parts.readiness, shutdown).await;
+        });
+    }
+
+    /// Starts early elections, and the claim of an epoch after each election won.
+    pub(super) fn follow_leadership(&self, lost: LostLeaders, sender: watch::Sender<Leadership>) {
+        self.spawn(|parts, shutdown| async move {
+            early_election::run(&parts.core, lost, shutdown).await;
+        });
+        self.spawn(|parts, shutdown| async move {
+            leadership::run(&parts.core, parts.proposals(), sender, shutdown).await;
+        });
+    }
+
+    /// Begins to note the cluster's version on disk, and to finish upgrades.
+    pub(super) fn follow_versions(&self) {
+        self.spawn(|parts, shutdown| async move {
+            versions::keep_marked(parts.versions(), shutdown).await;
+        });
+        self.spawn(|parts, shutdown| async move {
+            raise::raise_when_all_agree(parts.raiser(), shutdown).await;
+        });
+    }
+
+    /// Begins to follow the membership, to finish changes of members, and to announce this node.
+    pub(super) fn follow_members(&self) {
+        self.spawn(|parts, shutdown| async move {
+            membership::watch::run(&parts.core, &parts.membership.retired, shutdown).await;
+        });
+        self.spawn(|parts, shutdown| async move {
+            reconcile::run(parts.members(), shutdown).await;
+        });
+        self.spawn(|parts, shutdown| async move {
+            let announcer =
+                Announcer { core: &parts.core, orders: parts.orders(), exit: &parts.exit };
+            announce::run(announcer, shutdown).await;
+        });
+    }
+
+    /// Starts everything that watches disk, data and clock.
+    pub(super) fn watch_health(&self) {
+        let limits = self.parts.core.timing.storage.clone();
+        let StorageLimits { stall, log_bytes_max, comparison_interval: interval, .. } = limits;
+        let trigger = ScrubTrigger::default();
+        self.spawn(|parts, shutdown| async move {
+            watchdog::run(&parts.shared_core(), stall, shutdown).await;
+        });
+        let space_limits = limits.clone();
+        self.spawn(|parts, shutdown| async move {
+            space::run(&parts.core, &parts.checks, space_limits, shutdown).await;
+        });
+        self.spawn(|parts, shutdown| async move {
+            log_bound::run(&parts.core, &parts.checks, log_bytes_max, shutdown).await;
+        });
+        let scrub = trigger.clone();
+        self.spawn(|parts, shutdown| async move {
+            consistency::run(&parts.shared_core(), &parts.checks, interval, scrub, shutdown).await;
+        });
+        self.spawn(|parts, shutdown| async move {
+            scrub::run(&parts.shared_core(), &parts.checks, limits, trigger, shutdown).await;
+        });
+        self.spawn(|parts, shutdown| async move {
+            damage::run(&parts.shared_core(), shutdown).await;
+        });
+        self.spawn(|parts, shutdown| async move {
+            clock::run(&parts.shared_core(), shutdown).await;
+        });
+    }
+
+    /// Begins to wait until the log of the start, which ended at index `had`, is applied.
+    pub(super) fn watch_recovery(&self, had: u64) {
+        self.spawn(|parts, shutdown| async move {
+            watch_recovery(&parts.core, &parts.readiness, had, shutdown).await;
+        });
+    }
+
+    fn spawn<F>(&self, task: impl FnOnce(Arc<Parts>, CancellationToken) -> F)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        tokio::spawn(task(self.parts.clone(), self.shutdown.clone()));
+    }
+}

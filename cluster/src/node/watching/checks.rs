@@ -1,0 +1,105 @@
+//! The counters of the watchers, and the report for metrics and probes.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use crate::health::Alarm;
+use crate::node::core::Core;
+use crate::store::space::Space;
+use crate::store::stall::SyncTimes;
+
+/// The counters and gauges that the disk and data checks update.
+#[derive(Debug, Default)]
+pub(crate) struct Checks {
+    pub(super) comparisons: AtomicU64,
+    pub(super) compared_index: AtomicU64,
+    pub(super) scrubs: AtomicU64,
+    pub(super) scrub_failures: AtomicU64,
+    pub(super) scrubbed_rows: AtomicU64,
+    pub(super) scrubbed_bytes: AtomicU64,
+    pub(super) scrub_duration_ms: AtomicU64,
+    pub(super) log_bytes: AtomicU64,
+    free_bytes: AtomicU64,
+    total_bytes: AtomicU64,
+    /// A test's replacement for the measured space.
+    #[cfg(test)]
+    planted_space: std::sync::Mutex<Option<Space>>,
+}
+
+/// A node's alarms and the results of its disk, data and clock checks, for metrics and probes.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct NodeHealth {
+    /// The alarms that are raised on this node.
+    pub alarms: Vec<Alarm>,
+    /// How long syncs of the write-ahead log took.
+    pub syncs: SyncTimes,
+    /// How long the current sync has taken so far; `None` while no sync runs.
+    pub sync_under_way: Option<Duration>,
+    /// Size and free space of the data directory's file system; zeros until first measured.
+    pub space: Space,
+    /// Bytes of log entries.
+    pub log_bytes: u64,
+    /// Comparisons of state hashes that confirmed this node's state at an index that another node
+    /// knew too.
+    pub comparisons: u64,
+    /// The newest index at which states were compared and found equal.
+    pub compared_index: u64,
+    /// Scrub passes that read all stored data and found no damage.
+    pub scrubs: u64,
+    /// Scrub passes that found damage or could not read.
+    pub scrub_failures: u64,
+    /// Rows read by successful scrub passes.
+    pub scrubbed_rows: u64,
+    /// Bytes read by successful scrub passes.
+    pub scrubbed_bytes: u64,
+    /// How long the last successful scrub pass took.
+    pub scrub_duration: Duration,
+    /// How much this node's clock is ahead of the median of the voters' clocks, ms; `None` before a quorum told
+    /// its time.
+    pub clock_offset_ms: Option<i64>,
+}
+
+impl Checks {
+    /// From now on the file system has this much space, as far as this node knows.
+    #[cfg(test)]
+    pub(crate) fn plant_space(&self, space: Space) {
+        *self.planted_space.lock().unwrap() = Some(space);
+    }
+
+    #[cfg(test)]
+    pub(super) fn planted_space(&self) -> Option<Space> {
+        *self.planted_space.lock().unwrap()
+    }
+
+    #[cfg(not(test))]
+    pub(super) fn planted_space(&self) -> Option<Space> {
+        None
+    }
+
+    pub(super) fn set_space(&self, space: Space) {
+        self.free_bytes.store(space.free_bytes, Ordering::Relaxed);
+        self.total_bytes.store(space.total_bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn health(&self, core: &Core) -> NodeHealth {
+        let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        NodeHealth {
+            alarms: core.health.alarms(),
+            syncs: core.store.syncs().times(),
+            sync_under_way: core.store.syncs().under_way(),
+            space: Space {
+                free_bytes: count(&self.free_bytes),
+                total_bytes: count(&self.total_bytes),
+            },
+            log_bytes: count(&self.log_bytes),
+            comparisons: count(&self.comparisons),
+            compared_index: count(&self.compared_index),
+            scrubs: count(&self.scrubs),
+            scrub_failures: count(&self.scrub_failures),
+            scrubbed_rows: count(&self.scrubbed_rows),
+            scrubbed_bytes: count(&self.scrubbed_bytes),
+            scrub_duration: Duration::from_millis(count(&self.scrub_duration_ms)),
+            clock_offset_ms: core.clocks.offset_ms(),
+        }
+    }
+}

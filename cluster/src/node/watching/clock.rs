@@ -1,0 +1,99 @@
+//! Compares the voters' wall clocks. Consensus itself never reads the wall clock.
+//!
+//! ```text
+//!  every node ──"what time is it?"──► the voters, every 2 s, and at once where its own clock seems to jump
+//!       └─► the lower median of what they say, carried on by the monotonic clock
+//!  own clock further from that than 5 s ─► alarm `clock_wrong`: stamps nothing, doesn't campaign,
+//!                                          hands leadership on
+//! ```
+//!
+//! Stamps never decrease, so one wrong clock would otherwise expire everything at once, and then
+//! nothing for a long time. See ADR 0022.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::health::AlarmCode;
+use crate::node::core::clocks::{OFFSET_MS_MAX, Reading, describe};
+use crate::node::core::{Core, SharedCore};
+use crate::node::status;
+use crate::node::transfer::stop_leading;
+
+/// The offset at which the alarm clears. The gap to the limit keeps the alarm from flapping.
+const OFFSET_MS_CLEAR: u64 = 4_000;
+/// The pause between two rounds of asking.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// The pause between rounds while no quorum has answered, or where a clock was set during a round.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// How long a voter may take to answer. A reading is off by at most half this time.
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+/// The wall clock counts as set when its progress differs this much from the monotonic clock's.
+const STEP_MS: u64 = 1_000;
+
+/// Compares clocks until `shutdown`.
+pub(crate) async fn run(core: &SharedCore, shutdown: CancellationToken) {
+    loop {
+        let pause = if compare_clocks(core).await {
+            judge_clock(core);
+            INTERVAL
+        } else {
+            RETRY_PAUSE
+        };
+        tokio::select! {
+            () = shutdown.cancelled() => return,
+            () = core.clocks.needed.notified() => {}
+            () = tokio::time::sleep(pause) => {}
+        }
+    }
+}
+
+/// Asks all voters for their time. Returns whether a quorum answered.
+async fn compare_clocks(core: &Core) -> bool {
+    let membership = core.membership();
+    let voters: BTreeSet<u64> = membership.voter_ids().collect();
+    let own = core.node_id().0;
+    let begin = Reading { wall_ms: core.clocks.now_ms(), at: Instant::now() };
+    let others = membership.nodes().filter(|(node, _)| **node != own && voters.contains(node));
+    let asked = others.map(|(node, member)| async move {
+        let peer = core.peers.peer(*node, &member.peer_address);
+        let sent = Instant::now();
+        let answer = tokio::time::timeout(ANSWER_TIMEOUT, status::ask(&peer)).await.ok()?.ok()?;
+        // The voter read its clock during the call, so the call's middle is off by half a round
+        // trip at most.
+        let at = sent + sent.elapsed() / 2;
+        Some((*node, Reading { wall_ms: answer.clock_ms, at }))
+    });
+    let mut readings: BTreeMap<u64, Reading> =
+        join_all(asked).await.into_iter().flatten().collect();
+    let now = Reading { wall_ms: core.clocks.now_ms(), at: Instant::now() };
+    if now.wall_ms.abs_diff(begin.now_ms()) > STEP_MS {
+        // Other nodes' clocks may have been set at the same moment, for example by a common host.
+        tracing::info!("this node's clock was set while clocks were compared; comparing again");
+        return false;
+    }
+    if voters.contains(&own) {
+        readings.insert(own, now);
+    }
+    core.clocks.take(voters.len(), &readings)
+}
+
+/// Raises or clears the alarm; a leader whose clock is wrong hands leadership on.
+fn judge_clock(core: &SharedCore) {
+    let offset_ms = core.clocks.offset_ms();
+    let distance_ms = offset_ms.map_or(0, i64::unsigned_abs);
+    if let Some(offset_ms) = offset_ms.filter(|_| distance_ms > OFFSET_MS_MAX) {
+        core.health.raise(AlarmCode::ClockWrong, describe(offset_ms));
+        core.mind_campaigns();
+        if core.leader() == Some(core.node_id()) {
+            // Not waited for: the next round may show that the clock is right again.
+            tokio::spawn(stop_leading(core.clone()));
+        }
+    } else if core.health.has(AlarmCode::ClockWrong) && distance_ms <= OFFSET_MS_CLEAR {
+        core.health.clear(AlarmCode::ClockWrong);
+        core.mind_campaigns();
+    }
+}

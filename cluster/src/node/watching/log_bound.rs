@@ -1,0 +1,152 @@
+//! Keeps the log below a number of bytes, whatever the number of entries.
+//!
+//! openraft bounds the log by a number of entries, so large entries could fill a disk. When the log
+//! exceeds its bound in bytes, a snapshot is made and the log is purged down to half of the bound.
+//! A follower that still needs purged entries gets the snapshot. While a snapshot is being sent,
+//! the bound grows by the snapshot's size.
+//!
+//! When appends pause, this task also writes the committed position to the log.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver;
+use tokio_util::sync::CancellationToken;
+
+use super::checks::Checks;
+use crate::health::AlarmCode;
+use crate::node::core::Core;
+
+/// The pause between two checks of the log's size.
+const LOOK_PAUSE: Duration = Duration::from_secs(1);
+/// Remembered sizes; when there are more, every other one is forgotten.
+const MARKS_MAX: usize = 4_096;
+
+/// Cumulative sizes of the log in bytes, sampled at some indexes.
+#[derive(Debug, Default)]
+struct Sizes {
+    /// The last index that the sum contains, and the sum.
+    marks: VecDeque<(u64, u64)>,
+}
+
+impl Sizes {
+    fn note(&mut self, last: u64, sum: u64) {
+        // After a truncation, marks at or above `last` describe entries that are gone.
+        while self.marks.back().is_some_and(|(index, _)| *index >= last) {
+            self.marks.pop_back();
+        }
+        self.marks.push_back((last, sum));
+        if self.marks.len() > MARKS_MAX {
+            let mut keep = false;
+            self.marks.retain(|_| {
+                keep = !keep;
+                keep
+            });
+        }
+    }
+
+    /// Drops the marks below the log's first entry, and returns the log's size in bytes.
+    fn bytes(&mut self, first: u64) -> u64 {
+        while self.marks.get(1).is_some_and(|(index, _)| *index < first) {
+            self.marks.pop_front();
+        }
+        let below =
+            self.marks.front().filter(|(index, _)| *index < first).map_or(0, |(_, sum)| *sum);
+        self.marks.back().map_or(0, |(_, sum)| sum.saturating_sub(below))
+    }
+
+    /// The last index to purge so that at most `bytes_max` are left.
+    fn purge_to(&self, bytes_max: u64) -> Option<u64> {
+        let last_sum = self.marks.back()?.1;
+        let enough = |sum: u64| last_sum.saturating_sub(sum) <= bytes_max;
+        self.marks.iter().find(|(_, sum)| enough(*sum)).map(|(index, _)| *index)
+    }
+}
+
+/// Watches until `shutdown`; a `bytes_max` of 0 is no bound.
+pub(crate) async fn run(core: &Core, checks: &Checks, bytes_max: u64, shutdown: CancellationToken) {
+    let mut sizes = Sizes::default();
+    let mut begin_sum = 0;
+    for (index, sum) in core.store.measure_log() {
+        sizes.note(index, sum);
+        begin_sum = sum;
+    }
+    // Entries appended before the measurement ended may be counted twice, which only makes a purge
+    // come a little early.
+    loop {
+        tokio::select! {
+            () = shutdown.cancelled() => return,
+            () = tokio::time::sleep(LOOK_PAUSE) => {}
+        }
+        let (first, last) = core.store.log_bounds();
+        sizes.note(last, begin_sum + core.store.counts().append_bytes);
+        let bytes = sizes.bytes(first);
+        checks.log_bytes.store(bytes, std::sync::atomic::Ordering::Relaxed);
+        let short = core.health.has(AlarmCode::NoSpace);
+        let allowance = if short { 0 } else { core.store.log_allowance() };
+        let is_full = bytes_max > 0 && bytes > bytes_max + allowance;
+        core.store.note_log_is_full(is_full || short);
+        // The error can be ignored here: the task that watches the storage ends the process.
+        core.store.note_committed().await.ok();
+        if is_full
+            && let Some(target) = sizes.purge_to(bytes_max / 2)
+            && let Err(error) = shrink(core, first, target).await
+        {
+            tracing::debug!(%error, "could not shrink the log");
+        }
+    }
+}
+
+/// Purges up to `target` as far as the snapshot reaches, and asks for a newer snapshot for the
+/// rest.
+async fn shrink(
+    core: &Core,
+    first: u64,
+    target: u64,
+) -> Result<(), openraft::errors::Fatal<crate::raft::TypeConfig>> {
+    let snapshot = {
+        let metrics = core.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.snapshot.map_or(0, |id| id.index)
+    };
+    if snapshot < target {
+        core.raft.trigger().snapshot().await?;
+    }
+    let purged_to = target.min(snapshot);
+    if purged_to >= first {
+        core.raft.trigger().purge_log(purged_to).await?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Sizes;
+
+    #[test]
+    fn sizes_count_what_is_between_the_first_and_the_last_entry() {
+        let mut sizes = Sizes::default();
+        for (last, sum) in [(10, 100), (20, 300), (30, 600)] {
+            sizes.note(last, sum);
+        }
+        assert_eq!(sizes.bytes(1), 600);
+        assert_eq!(sizes.bytes(11), 500);
+        assert_eq!(sizes.bytes(25), 300);
+        assert_eq!(sizes.purge_to(300), Some(20));
+        assert_eq!(sizes.purge_to(50), Some(30));
+        sizes.note(15, 700);
+        assert_eq!(sizes.purge_to(400), Some(15));
+    }
+
+    #[test]
+    fn forgotten_marks_leave_the_sums_true() {
+        let mut sizes = Sizes::default();
+        for index in 1..=10_000 {
+            sizes.note(index, index * 10);
+        }
+        assert!(sizes.marks.len() <= super::MARKS_MAX + 1);
+        assert_eq!(sizes.marks.back(), Some(&(10_000, 100_000)));
+        let purged = sizes.purge_to(1_000).unwrap();
+        assert!(purged >= 9_900, "{purged}");
+    }
+}

@@ -1,0 +1,11 @@
+//! The checks that decide whether this node may serve.
+
+pub(crate) mod checks;
+pub(super) mod clock;
+pub(super) mod confirmation;
+pub(super) mod consistency;
+pub(super) mod damage;
+pub(super) mod log_bound;
+pub(super) mod scrub;
+pub(super) mod space;
+pub(crate) mod watchdog;

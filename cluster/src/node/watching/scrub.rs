@@ -1,0 +1,96 @@
+//! Reading all of this node's data in the background (INV-10).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+use super::checks::Checks;
+use super::damage::take_out_of_service;
+use crate::blocking::blocking;
+use crate::config::StorageLimits;
+use crate::node::core::SharedCore;
+use crate::store::scrub::{Pace, ScrubFailure};
+
+/// The first pass comes this long after the start, or after one interval if that is shorter: what went bad
+/// while the node was down is found soon, and the start isn't slowed.
+const FIRST_PASS: Duration = Duration::from_secs(300);
+
+/// Starts a scrub pass ahead of the schedule.
+#[derive(Clone, Default)]
+pub(crate) struct ScrubTrigger(Arc<Notify>);
+
+impl ScrubTrigger {
+    /// Requests a pass. Several requests before the pass begins count as one.
+    pub(super) fn now(&self) {
+        self.0.notify_one();
+    }
+}
+
+/// Runs one scrub pass after another until `shutdown`.
+pub(crate) async fn run(
+    core: &SharedCore,
+    checks: &Checks,
+    limits: StorageLimits,
+    trigger: ScrubTrigger,
+    shutdown: CancellationToken,
+) {
+    let mut pause = match limits.scrub_interval.is_zero() {
+        // Without an interval, only the trigger starts a pass.
+        true => Duration::MAX,
+        false => limits.scrub_interval.min(FIRST_PASS),
+    };
+    loop {
+        tokio::select! {
+            () = shutdown.cancelled() => return,
+            () = sleep(pause) => {}
+            () = trigger.0.notified() => {}
+        }
+        pass(core, checks, limits.scrub_bytes_per_second, &shutdown).await;
+        if !limits.scrub_interval.is_zero() {
+            pause = limits.scrub_interval;
+        }
+    }
+}
+
+async fn sleep(pause: Duration) {
+    match tokio::time::Instant::now().checked_add(pause) {
+        Some(end) => tokio::time::sleep_until(end).await,
+        None => std::future::pending().await,
+    }
+}
+
+async fn pass(
+    core: &SharedCore,
+    checks: &Checks,
+    bytes_per_second: u64,
+    shutdown: &CancellationToken,
+) {
+    let (store, stopped) = (core.store.clone(), shutdown.clone());
+    let begin = Instant::now();
+    let passed = blocking(move || {
+        let stop = || stopped.is_cancelled();
+        store.scrub(&mut Pace::new(bytes_per_second, &stop))
+    });
+    match passed.await {
+        Ok(Ok(done)) => {
+            checks.scrubs.fetch_add(1, Ordering::Relaxed);
+            checks.scrubbed_rows.fetch_add(done.rows, Ordering::Relaxed);
+            checks.scrubbed_bytes.fetch_add(done.bytes, Ordering::Relaxed);
+            checks.scrub_duration_ms.store(begin.elapsed().as_millis() as u64, Ordering::Relaxed);
+            tracing::debug!(?done, "everything that is stored was read and is well");
+        }
+        Ok(Err(ScrubFailure::Stopped)) => {}
+        Ok(Err(ScrubFailure::Damaged(what))) => {
+            checks.scrub_failures.fetch_add(1, Ordering::Relaxed);
+            take_out_of_service(core, what).await;
+        }
+        Ok(Err(ScrubFailure::Failed(error))) => {
+            checks.scrub_failures.fetch_add(1, Ordering::Relaxed);
+            tracing::warn!(%error, "could not read all that is stored");
+        }
+        Err(error) => tracing::error!(%error, "the pass over all that is stored panicked"),
+    }
+}

@@ -1,0 +1,228 @@
+//! A disk that fills up: writes are refused before it is full, reads go on, and the alarm clears by
+//! itself.
+//!
+//! ```text
+//!  every node:  free < low ─► alarm `no_space`        free < critical ─► the ballast is given up
+//!  the leader:  short itself, another voter isn't ─► hands leadership on
+//!               so many voters short that the rest is no quorum ─► alarm `quorum_no_space`
+//!  either alarm on the leader ─► clients' writes and observed changes are refused, nothing happened
+//! ```
+//!
+//! Writes go on while only one follower is short of space. That follower shows an alarm in `cluster
+//! status`, and ends when its disk is really full.
+
+use std::path::Path;
+use std::time::Duration;
+
+use peat_gateway_state::ids::NodeId;
+use tokio_util::sync::CancellationToken;
+
+use super::checks::Checks;
+use crate::blocking::blocking;
+use crate::config::StorageLimits;
+use crate::health::AlarmCode;
+use crate::node::core::Core;
+use crate::node::status;
+use crate::node::transfer::transfer_leadership;
+use crate::status::{NodeStatus, Role};
+use crate::store::space::{SpaceLimits, measure};
+
+/// The pause between two looks at the free space.
+const LOOK_PAUSE: Duration = Duration::from_millis(500);
+/// The leader asks for the other nodes' free space once in this many local checks.
+const LOOKS_PER_QUESTION: u32 = 4;
+/// How long the other nodes may take to answer. A silent node isn't counted as short of space.
+const QUESTION_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long another voter may take to take over.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Checks the free space of this node, and on the leader of all voters, until `shutdown`.
+pub(crate) async fn run(
+    core: &Core,
+    checks: &Checks,
+    limits: StorageLimits,
+    shutdown: CancellationToken,
+) {
+    if limits.free_bytes_min == 0 || limits.free_percent_min == 0 {
+        return;
+    }
+    let root = core.store.directory().root().to_owned();
+    let mut looks: u32 = 0;
+    loop {
+        look(core, checks, &root, &limits).await;
+        if looks.is_multiple_of(LOOKS_PER_QUESTION) || core.health.has(AlarmCode::NoSpace) {
+            ask_others(core).await;
+        }
+        looks = looks.wrapping_add(1);
+        tokio::select! {
+            () = shutdown.cancelled() => return,
+            () = tokio::time::sleep(LOOK_PAUSE) => {}
+        }
+    }
+}
+
+/// Measures the free space, raises or clears the alarm, and creates or deletes the ballast.
+async fn look(core: &Core, checks: &Checks, root: &Path, limits: &StorageLimits) {
+    // `statvfs` can hang on a stuck file system, so the call runs on a blocking thread.
+    let (path, directory) = (root.to_owned(), core.store.directory().clone());
+    let (bytes_min, percent, ballast) =
+        (limits.free_bytes_min, limits.free_percent_min, limits.ballast_bytes_max);
+    let planted = checks.planted_space();
+    let looked = blocking(move || {
+        let space = planted.map_or_else(|| measure(&path), Ok)?;
+        let limits = SpaceLimits::of(space.total_bytes, bytes_min, percent, ballast);
+        let ballast = if space.free_bytes < limits.critical_bytes {
+            directory.drop_ballast().map(|dropped| {
+                if dropped {
+                    tracing::warn!(free_bytes = space.free_bytes, "the ballast is given up");
+                }
+            })
+        } else if space.free_bytes >= limits.clear_bytes + limits.ballast_bytes {
+            directory.take_ballast(limits.ballast_bytes)
+        } else {
+            Ok(())
+        };
+        if let Err(error) = ballast {
+            tracing::debug!(%error, "the ballast can't be minded");
+        }
+        std::io::Result::Ok((space, limits))
+    });
+    let (space, limits) = match looked.await {
+        Ok(Ok(looked)) => looked,
+        Ok(Err(error)) => {
+            tracing::warn!(%error, "could not ask for the free space of the data directory");
+            return;
+        }
+        Err(_) => return,
+    };
+    checks.set_space(space);
+    let short = core.health.has(AlarmCode::NoSpace);
+    if space.free_bytes < limits.low_bytes {
+        core.health.raise(
+            AlarmCode::NoSpace,
+            // Whole MiB keep the alarm's text from changing with every write.
+            format!(
+                "the data directory has {} MiB free, below {} MiB; free some space or enlarge the disk",
+                space.free_bytes >> 20,
+                limits.low_bytes >> 20
+            ),
+        );
+    } else if short && space.free_bytes >= limits.clear_bytes {
+        core.health.clear(AlarmCode::NoSpace);
+    }
+}
+
+/// Judges, on the leader, the free space of all nodes' disks.
+async fn ask_others(core: &Core) {
+    if core.leader() != Some(core.node_id()) {
+        core.health.clear(AlarmCode::QuorumNoSpace);
+        return;
+    }
+    let voters: Vec<u64> = {
+        let metrics = core.raft.server_metrics();
+        let metrics = openraft::async_runtime::WatchReceiver::borrow_watched(&metrics);
+        metrics.membership_config.voter_ids().collect()
+    };
+    let mut members = status::members(core, QUESTION_TIMEOUT).await;
+    members.retain(|member| voters.contains(&member.node_id.0));
+    match decide(core.node_id(), &members, voters.len()) {
+        Decision::Nothing => core.health.clear(AlarmCode::QuorumNoSpace),
+        Decision::Refuse(short) => core.health.raise(
+            AlarmCode::QuorumNoSpace,
+            format!(
+                "the disks of {short} of {} voters are nearly full; free some space on them",
+                voters.len()
+            ),
+        ),
+        Decision::HandOn(to) => {
+            core.health.clear(AlarmCode::QuorumNoSpace);
+            match transfer_leadership(core, Some(to), TRANSFER_TIMEOUT).await {
+                Ok(node) => {
+                    tracing::warn!(%node, "this disk is nearly full: leadership is handed on")
+                }
+                Err(error) => tracing::warn!(%error, "could not hand on leadership"),
+            }
+        }
+    }
+}
+
+/// What a leader should do.
+#[derive(Debug, PartialEq, Eq)]
+enum Decision {
+    Nothing,
+    /// This many voters are short of space, and the rest are no quorum.
+    Refuse(usize),
+    /// The leader is short of space, and hands leadership to this voter, which has room.
+    HandOn(NodeId),
+}
+
+fn decide(own: NodeId, voters: &[NodeStatus], voters_count: usize) -> Decision {
+    let short = |voter: &NodeStatus| {
+        voter.alarms.iter().any(|alarm| alarm.code == AlarmCode::NoSpace.name())
+    };
+    let short_count = voters.iter().filter(|voter| short(voter)).count();
+    let quorum = voters_count / 2 + 1;
+    if short_count > 0 && voters_count - short_count < quorum {
+        return Decision::Refuse(short_count);
+    }
+    let is_short = voters.iter().any(|voter| voter.node_id == own && short(voter));
+    let roomy = voters.iter().filter(|voter| {
+        let well = voter.alarms.is_empty() && matches!(voter.role, Role::Follower);
+        voter.node_id != own && well
+    });
+    match roomy.max_by_key(|voter| voter.last_log_index) {
+        Some(voter) if is_short => Decision::HandOn(voter.node_id),
+        _ => Decision::Nothing,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::Alarm;
+
+    fn voter(id: u64, last_log_index: u64, short: bool) -> NodeStatus {
+        let alarm = Alarm { code: "no_space".to_owned(), detail: String::new() };
+        NodeStatus {
+            node_id: NodeId(id),
+            name: String::new(),
+            http_address: String::new(),
+            peer_address: String::new(),
+            role: if id == 1 { Role::Leader } else { Role::Follower },
+            term: 1,
+            applied_index: 0,
+            last_log_index,
+            voter: true,
+            reachable: true,
+            matched_index: None,
+            lag: None,
+            last_contact_ms: None,
+            versions: None,
+            problem: None,
+            state_hash: None,
+            build_version: String::new(),
+            alarms: if short { vec![alarm] } else { Vec::new() },
+        }
+    }
+
+    #[test]
+    fn leader_that_is_short_alone_hands_on_to_the_voter_closest_to_its_log() {
+        let voters = [voter(1, 90, true), voter(2, 80, false), voter(3, 85, false)];
+        assert_eq!(decide(NodeId(1), &voters, 3), Decision::HandOn(NodeId(3)));
+    }
+
+    #[test]
+    fn follower_that_is_short_alone_changes_nothing() {
+        let voters = [voter(1, 90, false), voter(2, 80, true), voter(3, 85, false)];
+        assert_eq!(decide(NodeId(1), &voters, 3), Decision::Nothing);
+    }
+
+    #[test]
+    fn leader_refuses_where_those_with_room_are_no_quorum() {
+        let voters = [voter(1, 90, false), voter(2, 80, true), voter(3, 85, true)];
+        assert_eq!(decide(NodeId(1), &voters, 3), Decision::Refuse(2));
+        assert_eq!(decide(NodeId(1), &[voter(1, 90, true)], 1), Decision::Refuse(1));
+        // A silent node isn't counted as short of space.
+        assert_eq!(decide(NodeId(1), &voters[..2], 3), Decision::Nothing);
+    }
+}

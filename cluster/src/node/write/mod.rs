@@ -1,0 +1,254 @@
+//! Proposes writes. An admitted write gets a place from `fairness`, and then goes to the local
+//! `lane` or through `forward` to the leader.
+
+pub(crate) mod fairness;
+pub(super) mod forward;
+mod lane;
+pub(super) mod streams;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use openraft::async_runtime::WatchReceiver;
+use peat_gateway_state::command::ENVELOPE_BYTES_MAX;
+use peat_gateway_state::{Command, Envelope, codec};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::core::clocks::Clocks;
+use super::core::{Core, ENDING, RETRY_PAUSE, Raft};
+use super::find_leader::{FindLeader, LeaderFinder};
+use super::versions::Versions;
+#[cfg(any(test, feature = "mutants"))]
+use crate::bugs::{Bug, planted};
+use crate::config::WriteLimits;
+use crate::error::ProposeError;
+use crate::health::AlarmCode;
+use crate::request::Committed;
+use fairness::{FairPlaces, WriteCounts, organization};
+use forward::Forwarder;
+use lane::{Attempt, ProposalLane};
+
+/// Most proposals of leader work under way. The places are separate, so that clients can't starve
+/// the leader's work.
+const LEADER_PROPOSALS_MAX: usize = 1_024;
+/// The longest wait for a leader to accept a proposal, even where the proposal's timeout is longer.
+const LEADER_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// The queues that proposals wait in, and their bounds.
+pub(crate) struct WriteQueues {
+    lane: ProposalLane,
+    forwarder: Forwarder,
+    places: FairPlaces,
+    pub(crate) apply_lag_max: u64,
+    leader_proposals: Semaphore,
+}
+
+impl WriteQueues {
+    pub(super) fn open(
+        raft: &Raft,
+        clocks: &Arc<Clocks>,
+        limits: WriteLimits,
+        shutdown: &CancellationToken,
+    ) -> Self {
+        Self {
+            lane: ProposalLane::open(raft.clone(), clocks.clone()),
+            forwarder: Forwarder::new(raft.clone(), shutdown.clone()),
+            places: FairPlaces::new(limits),
+            apply_lag_max: limits.apply_lag_max,
+            leader_proposals: Semaphore::new(LEADER_PROPOSALS_MAX),
+        }
+    }
+
+    pub(crate) fn counts(&self) -> WriteCounts {
+        self.places.counts()
+    }
+}
+
+/// Proposes the commands of clients, of other nodes and of leader work.
+pub(crate) struct Proposals<'a> {
+    pub(crate) core: &'a Core,
+    pub(crate) queues: &'a WriteQueues,
+    pub(crate) versions: Versions<'a>,
+}
+
+impl Proposals<'_> {
+    pub(crate) async fn propose(
+        &self,
+        envelope: &Envelope,
+        timeout: Duration,
+    ) -> Result<Committed, ProposeError> {
+        if envelope.command.is_leader_work() {
+            return self.propose_leader_work(envelope, timeout).await;
+        }
+        if let Some(reason) = self.core.damaged() {
+            return Err(ProposeError::Unavailable(reason));
+        }
+        self.versions.admit(&envelope.command).await?;
+        let bytes = encode(envelope)?;
+        if let Err(behind) = self.check_apply_lag() {
+            self.queues.places.count_refused_lag();
+            return Err(behind);
+        }
+        let deadline = Instant::now() + timeout;
+        let mut give_up_at = Instant::now() + timeout.min(LEADER_WAIT_MAX);
+        let _place = self.queues.places.enter(organization(&envelope.command), give_up_at).await?;
+        let mut changes = self.core.raft.server_metrics();
+        // Why an earlier attempt may have been applied. A command with an idempotency key can be
+        // tried again, because a repetition gets the stored answer.
+        let mut unknown = None;
+        let is_once = envelope.idempotency.is_some();
+        #[cfg(any(test, feature = "mutants"))]
+        let is_once = is_once || planted(Bug::UnknownTriedAgain);
+        loop {
+            changes.borrow_and_update();
+            let failed = match self.attempt(bytes.clone(), deadline).await {
+                Attempt::Decided(committed) => return Ok(committed),
+                Attempt::NoSpace(reason) => ProposeError::NoSpace(reason),
+                Attempt::Unknown(reason) => {
+                    unknown = Some(reason.clone());
+                    // Only a retry can reveal the outcome, so retries may use the whole timeout.
+                    give_up_at = deadline;
+                    ProposeError::Unknown(reason)
+                }
+                Attempt::NotLeader(_) => {
+                    ProposeError::Unavailable("the node asked leads no more".to_owned())
+                }
+                Attempt::Nothing(reason) => ProposeError::Unavailable(reason),
+            };
+            let is_safe = match &failed {
+                ProposeError::Unavailable(_) => true,
+                ProposeError::Unknown(_) => is_once,
+                _ => false,
+            };
+            // The next attempt goes to the node that leads by then.
+            let pause_end = Instant::now() + RETRY_PAUSE;
+            if !is_safe || pause_end >= give_up_at {
+                return Err(unknown.map_or(failed, ProposeError::Unknown));
+            }
+            if let Ok(Err(_)) = tokio::time::timeout_at(pause_end, changes.changed()).await {
+                let ending = ProposeError::Unavailable(ENDING.to_owned());
+                return Err(unknown.map_or(ending, ProposeError::Unknown));
+            }
+        }
+    }
+
+    /// Refuses writes while this node has too many unapplied entries, behind which a new write
+    /// would wait.
+    fn check_apply_lag(&self) -> Result<(), ProposeError> {
+        let limit = self.queues.apply_lag_max;
+        let lag = self.core.store.last_log_index().saturating_sub(self.core.store.applied_index());
+        if lag <= limit { Ok(()) } else { Err(ProposeError::Behind { lag, limit }) }
+    }
+
+    /// Tries once at the currently known leader.
+    async fn attempt(&self, envelope: Bytes, deadline: Instant) -> Attempt {
+        let finder = LeaderFinder { raft: self.core.raft.clone(), peers: self.core.peers.clone() };
+        match finder.find() {
+            Ok(None) => match self.refused_here(&envelope) {
+                Some(refused) => refused,
+                None => self.queues.lane.propose(envelope, None, deadline).await,
+            },
+            Ok(Some(leader)) => self.queues.forwarder.propose(&leader, envelope, deadline).await,
+            Err(reason) => Attempt::Nothing(reason),
+        }
+    }
+
+    /// Proposes a command that another node forwarded. The command is never forwarded again.
+    pub(crate) async fn propose_here(&self, envelope: Bytes, timeout: Duration) -> Attempt {
+        if envelope.len() > ENVELOPE_BYTES_MAX {
+            return Attempt::Nothing("the command is too large".to_owned());
+        }
+        if let Err(reason) = self.versions.admit_envelope(&envelope) {
+            return Attempt::Nothing(reason);
+        }
+        if let Err(behind) = self.check_apply_lag() {
+            return Attempt::Nothing(behind.to_string());
+        }
+        match self.core.leader() {
+            Some(leader) if leader == self.core.node_id() => {
+                if let Some(refused) = self.refused_here(&envelope) {
+                    return refused;
+                }
+                self.queues.lane.propose(envelope, None, Instant::now() + timeout).await
+            }
+            leader => Attempt::NotLeader(leader.map(|leader| leader.0)),
+        }
+    }
+
+    pub(crate) async fn propose_leader_work(
+        &self,
+        envelope: &Envelope,
+        timeout: Duration,
+    ) -> Result<Committed, ProposeError> {
+        let fence = envelope.command.fence().ok_or(ProposeError::NotLeader)?;
+        self.versions.admit(&envelope.command).await?;
+        let bytes = encode(envelope)?;
+        #[cfg(any(test, feature = "mutants"))]
+        if planted(Bug::OldEpochAccepted) {
+            return match self.attempt(bytes, Instant::now() + timeout).await {
+                Attempt::Decided(committed) => Ok(committed),
+                _ => Err(ProposeError::Unavailable("nobody leads".to_owned())),
+            };
+        }
+        let leader = self.core.raft.as_leader().map_err(|_| ProposeError::NotLeader)?;
+        if leader.term() != fence.term {
+            return Err(ProposeError::NotLeader);
+        }
+        if grows(&envelope.command)
+            && let Some(reason) = self.core.health.no_space()
+        {
+            return Err(ProposeError::NoSpace(reason));
+        }
+        let _place =
+            self.queues.leader_proposals.try_acquire().map_err(|_| ProposeError::Overloaded)?;
+        let leadership = Some(leader.to_committed_leader_id());
+        match self.queues.lane.propose(bytes, leadership, Instant::now() + timeout).await {
+            Attempt::Decided(committed) => Ok(committed),
+            Attempt::NotLeader(_) => Err(ProposeError::NotLeader),
+            Attempt::NoSpace(reason) => Err(ProposeError::NoSpace(reason)),
+            Attempt::Nothing(reason) => Err(ProposeError::Unavailable(reason)),
+            Attempt::Unknown(reason) => Err(ProposeError::Unknown(reason)),
+        }
+    }
+
+    /// Returns this leader's refusal of a client's command, if any.
+    fn refused_here(&self, envelope: &Bytes) -> Option<Attempt> {
+        let clock_wrong = || self.core.health.detail(AlarmCode::ClockWrong);
+        if let Some(reason) = self.core.health.unfit().or_else(clock_wrong) {
+            return Some(Attempt::Nothing(reason));
+        }
+        let reason = self.core.health.no_space()?;
+        let is_allowed =
+            codec::decode::<Envelope>(envelope).is_ok_and(|envelope| makes_room(&envelope.command));
+        (!is_allowed).then_some(Attempt::NoSpace(reason))
+    }
+}
+
+fn encode(envelope: &Envelope) -> Result<Bytes, ProposeError> {
+    let bytes = codec::encode(envelope);
+    if bytes.len() > ENVELOPE_BYTES_MAX {
+        let (bytes, limit) = (bytes.len(), ENVELOPE_BYTES_MAX);
+        return Err(ProposeError::TooLarge { bytes, limit });
+    }
+    Ok(bytes.into())
+}
+
+/// Whether a command frees space, at once or soon, and is therefore accepted while disks are nearly
+/// full.
+fn makes_room(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::DeleteOrganization(_)
+            | Command::DeleteFormation(_)
+            | Command::DeleteSink(_)
+            | Command::UpdateSettings(_)
+    )
+}
+
+/// Whether leader work makes the state grow with what clients or meshes send.
+fn grows(command: &Command) -> bool {
+    matches!(command, Command::AppendChanges(_) | Command::StagePart(_))
+}

@@ -1,0 +1,21 @@
+//! Tracks the streams that `serve::proposals` serves, so that a stopping node can end them.
+
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// All streams of forwarded proposals that this node serves.
+#[derive(Clone, Default)]
+pub(crate) struct ProposalStreams {
+    pub(crate) leaving: CancellationToken,
+    pub(crate) open: TaskTracker,
+}
+
+impl ProposalStreams {
+    /// Stops reading proposals, answers all that were read, and waits for the streams to end. The
+    /// streams also end if the future is dropped.
+    pub(crate) async fn leave(&self) {
+        self.leaving.cancel();
+        self.open.close();
+        self.open.wait().await;
+    }
+}

@@ -1,0 +1,167 @@
+//! Turns one batch of committed entries into rows, a new view and answers.
+
+use std::sync::{Mutex, PoisonError};
+
+use openraft::EntryPayload;
+#[cfg(not(any(test, feature = "mutants")))]
+use peat_gateway_state::apply;
+use peat_gateway_state::apply::{Effects, Overlay};
+use peat_gateway_state::{Applied, EntryPosition, Family, codec};
+use prost::Message;
+use rocksdb::WriteBatch;
+
+use super::core::Core;
+use super::error::StoreError;
+use super::flusher::Counters;
+use super::layout::{META, key, state_column};
+use super::rows::{CachedView, RowCache};
+use super::steps::step;
+use super::tap_notes::Notes;
+use super::turns::Turns;
+use super::view::into_full_key;
+#[cfg(any(test, feature = "mutants"))]
+use crate::bugs::apply;
+use crate::raft::{Entry, LogId, StoredMembership};
+use crate::wire::stored::{log_id_to_stored, stored_membership_to_stored};
+
+/// A row's overhead in a write batch: two lengths, the column family and the space's byte.
+const BATCH_BYTES_PER_ROW: usize = 16;
+/// Room in a batch for the applied id and the state's hash.
+const BATCH_BYTES_OF_META: usize = 4 << 10;
+
+/// The row cache and the tap's notes, which last from one batch to the next.
+#[derive(Default)]
+pub(super) struct Applier {
+    pub rows: Mutex<RowCache>,
+    pub tap: Mutex<Option<Notes>>,
+}
+
+impl Applier {
+    /// Applies entries, and returns their answers once they are visible to new views.
+    pub(super) fn apply_entries(
+        &self,
+        core: &Core,
+        turns: &Turns,
+        entries: &[Entry],
+    ) -> Result<Vec<Option<Applied>>, StoreError> {
+        let view = core.view();
+        let mut position = view.position().clone();
+        let mut kept = self.rows.lock().unwrap_or_else(PoisonError::into_inner);
+        let reader = CachedView::new(&view, &mut kept);
+        let mut overlay = Overlay::new(&reader);
+        let mut answers = Vec::with_capacity(entries.len());
+        let mut changed_membership = None;
+        for entry in entries {
+            let id = entry.log_id;
+            check_order(position.applied, id)?;
+            answers.push(match &entry.payload {
+                EntryPayload::Blank => None,
+                EntryPayload::Normal(command) => {
+                    let at = EntryPosition {
+                        index: id.index,
+                        term: id.leader_id.term,
+                        time_ms: command.time_ms,
+                    };
+                    let applied = apply(&mut overlay, &at, &command.envelope)
+                        .map_err(|source| StoreError::Apply { index: id.index, source })?;
+                    Some(applied)
+                }
+                EntryPayload::Membership(membership) => {
+                    changed_membership = Some(StoredMembership::new(Some(id), membership.clone()));
+                    None
+                }
+            });
+            position.applied = Some(id);
+        }
+        let rows = overlay.finish(&mut position.hash);
+        let rows_changed = !rows.is_empty();
+        // Locked until the batch is published, so that a tap's notes always match its view.
+        let mut tap = self.tap.lock().unwrap_or_else(PoisonError::into_inner);
+        let reached = position.applied.map_or(0, |id| id.index);
+        *tap = tap.take().and_then(|notes| notes.with(&rows, view.applied_index(), reached));
+
+        let database = &core.database;
+        let meta = database.column(META)?;
+        let bytes = rows.iter().map(|(_, key, value)| {
+            BATCH_BYTES_PER_ROW + key.len() + value.as_ref().map_or(0, Vec::len)
+        });
+        // A batch that grew as it is filled would be copied again and again.
+        let mut batch = WriteBatch::with_capacity_bytes(BATCH_BYTES_OF_META + bytes.sum::<usize>());
+        let [records, journal, documents] =
+            Family::ALL.map(|family| database.column(&state_column(family, position.generation)));
+        let (records, journal, documents) = (records?, journal?, documents?);
+        for (space, key, value) in rows {
+            #[cfg(any(test, feature = "mutants"))]
+            if crate::bugs::leaves_out(space, &value) {
+                crate::bugs::unhash(&mut position.hash, &view, (space, &key), &value);
+                continue;
+            }
+            let column = match space.family() {
+                Family::Records => &records,
+                Family::Journal => &journal,
+                Family::Documents => &documents,
+            };
+            let key = into_full_key(space, key);
+            match &value {
+                Some(value) => batch.put_cf(column, &key, value),
+                None => batch.delete_cf(column, &key),
+            }
+            kept.keep(key, value);
+        }
+        if let Some(id) = &position.applied {
+            batch.put_cf(&meta, key::APPLIED, log_id_to_stored(id).encode_to_vec());
+        }
+        if rows_changed {
+            batch.put_cf(&meta, key::STATE_HASH, codec::encode(&position.hash));
+        }
+        if let Some(membership) = changed_membership {
+            let stored = stored_membership_to_stored(&membership).encode_to_vec();
+            batch.put_cf(&meta, key::MEMBERSHIP, stored);
+            position.membership = membership;
+        }
+        let written = batch.size_in_bytes();
+        database.write_applied(batch)?;
+        step!(ApplyWritten);
+        Counters::add(&core.counters.apply_batches, 1);
+        Counters::add(&core.counters.applied_entries, entries.len() as u64);
+        drop(kept);
+        turns.take_turn(core, written, &position)?;
+        core.publish(position)?;
+        drop(tap);
+        step!(ApplyPublished);
+        announce(core, entries, &answers);
+        step!(ApplyAnnounced);
+        Ok(answers)
+    }
+
+    /// Empties the row cache, after a snapshot has replaced the state.
+    pub(super) fn forget_rows(&self) {
+        self.rows.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    }
+}
+
+fn announce(core: &Core, entries: &[Entry], answers: &[Option<Applied>]) {
+    core.changes.send_if_modified(|changes| {
+        let before = changes.awaited();
+        for (entry, answer) in entries.iter().zip(answers) {
+            let effects = answer.as_ref().map_or_else(Effects::default, |a| a.effects);
+            changes.note(entry.log_id.index, effects);
+        }
+        changes.awaited() != before
+    });
+    if let Some(last) = entries.last() {
+        core.applied.send_replace(last.log_id.index);
+    }
+}
+
+/// Refuses an entry at or below the applied index, which would make the nodes' states differ.
+fn check_order(applied: Option<LogId>, next: LogId) -> Result<(), StoreError> {
+    match applied {
+        Some(applied) if next.index <= applied.index => Err(StoreError::NotConsecutive {
+            doing: "apply",
+            found: next.index,
+            expected: applied.index + 1,
+        }),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,71 @@
+//! Tells watchers which kinds of records have changed.
+
+use peat_gateway_state::apply::Effects;
+
+/// The log index of the newest change of each kind, for watchers to compare.
+///
+/// A watcher is woken by `formations`, `sinks`, `settings`, `journal` and `letters`. The other
+/// fields are current when read, but move with every write, and would wake every watcher each time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Changes {
+    /// The newest applied index.
+    pub applied: u64,
+    /// Index of the newest change of organisations, formations, sinks or settings.
+    pub configuration: u64,
+    /// Index of the newest change of formations, apart from the documents that they gain.
+    pub formations: u64,
+    /// Index of the newest change of sinks.
+    pub sinks: u64,
+    /// Index of the newest change of the cluster's settings.
+    pub settings: u64,
+    /// Index of the newest journal row, or of the newest deletion of an organisation.
+    pub journal: u64,
+    /// Index of the newest cursor change.
+    pub cursors: u64,
+    /// Index of the newest revocation of a mesh node's key.
+    pub revocations: u64,
+    /// Index of the newest request that redrove or discarded dead letters.
+    pub letters: u64,
+}
+
+impl Changes {
+    /// Moves the counter of each kind of record that the entry at `index` changed.
+    pub(super) fn note(&mut self, index: u64, effects: Effects) {
+        self.applied = index;
+        let counters = [
+            (effects.configuration, &mut self.configuration),
+            (effects.formations, &mut self.formations),
+            (effects.sinks, &mut self.sinks),
+            (effects.settings, &mut self.settings),
+            (effects.journal, &mut self.journal),
+            (effects.cursors, &mut self.cursors),
+            (effects.revocations, &mut self.revocations),
+            (effects.letters, &mut self.letters),
+        ];
+        for (changed, counter) in counters {
+            if changed {
+                *counter = index;
+            }
+        }
+    }
+
+    /// Returns the counters whose change wakes watchers.
+    pub(crate) fn awaited(&self) -> [u64; 5] {
+        [self.formations, self.sinks, self.settings, self.journal, self.letters]
+    }
+
+    /// Marks every kind of record as changed at `index`, after a start or an installed snapshot.
+    pub(crate) fn all_at(index: u64) -> Self {
+        Self {
+            applied: index,
+            configuration: index,
+            formations: index,
+            sinks: index,
+            settings: index,
+            journal: index,
+            cursors: index,
+            revocations: index,
+            letters: index,
+        }
+    }
+}

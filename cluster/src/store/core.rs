@@ -1,0 +1,97 @@
+//! What every activity of the store builds on: the disk, the log, the newest view, and the report of a failure.
+
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
+
+use tokio::sync::watch;
+
+use super::changes::Changes;
+use super::checkpoints::Checkpoints;
+use super::directory::Directory;
+use super::error::StoreError;
+use super::flusher::{Counters, Failure, Flusher};
+use super::identity::NodeIdentity;
+use super::layout::{ColumnOptions, Database};
+use super::log_state::Log;
+use super::quarantine::{REPLACE, RESTORE};
+use super::view::{Position, View};
+use crate::causes::chain;
+use crate::raft::LogId;
+
+/// The state that all handles share. Fields drop in order: the flusher's last sync needs the database.
+pub(super) struct Core {
+    pub flusher: Flusher,
+    pub log: Mutex<Log>,
+    pub newest: RwLock<View>,
+    pub identity: Mutex<NodeIdentity>,
+    pub changes: watch::Sender<Changes>,
+    pub applied: watch::Sender<u64>,
+    pub checkpoints: Checkpoints,
+    pub failure: Failure,
+    pub counters: Arc<Counters>,
+    pub columns: ColumnOptions,
+    pub directory: Directory,
+    pub database: Arc<Database>,
+}
+
+impl Core {
+    pub(super) fn identity(&self) -> NodeIdentity {
+        *self.identity.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn view(&self) -> View {
+        self.newest.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Passes a result on. An error is also published as the store's failure, which ends the
+    /// process.
+    pub(super) fn check<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
+        if let Err(error) = &result {
+            self.consider_damage(error);
+            self.failure.set(&chain(error));
+        }
+        result
+    }
+
+    pub(super) fn log(&self) -> std::sync::MutexGuard<'_, Log> {
+        // A panic between two assignments of positions would be a bug; the values stay usable.
+        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Reads the id of an entry that must be in the log.
+    pub(super) fn read_id(&self, index: u64) -> Result<LogId, StoreError> {
+        let entry = self.database.log_rows(index, index + 1)?.next()?;
+        let missing = StoreError::MissingEntry { start: index, end: index + 1, missing: index };
+        Ok(entry.ok_or(missing)?.0.log_id)
+    }
+
+    /// Publishes the database's current content as the newest view.
+    pub(super) fn publish(&self, position: Position) -> Result<(), StoreError> {
+        self.checkpoints.note(&position);
+        let view = View::take(&self.database, position)?;
+        // The old view is dropped after the lock: releasing a snapshot takes RocksDB's mutex.
+        let old = std::mem::replace(
+            &mut *self.newest.write().unwrap_or_else(PoisonError::into_inner),
+            view,
+        );
+        drop(old);
+        Ok(())
+    }
+
+    pub(super) fn with_repair(&self, what: &str) -> String {
+        let voters = self.view().position().membership.voter_ids().count();
+        format!("{what}; {}", if voters > 1 { REPLACE } else { RESTORE })
+    }
+
+    /// Takes the data directory out of service if the error shows damage, so that the next start is
+    /// refused.
+    fn consider_damage(&self, error: &StoreError) {
+        if !error.is_damage() {
+            return;
+        }
+        let what = self.with_repair(&chain(error));
+        if let Err(error) = self.directory.take_out_of_service(&what) {
+            tracing::error!(%error, "could not write OUT-OF-SERVICE");
+        }
+        self.database.damage.note(chain(error));
+    }
+}

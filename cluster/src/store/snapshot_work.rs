@@ -1,0 +1,58 @@
+//! Tracks the snapshots that are being built, sent or loaded, and their temporary files.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::{fs, io};
+
+use tokio_util::task::TaskTracker;
+
+use super::directory::Directory;
+use super::error::StoreError;
+use super::log_size::KeptLog;
+use super::steps::step;
+
+/// What the snapshots of one store share.
+#[derive(Default)]
+pub(super) struct SnapshotWork {
+    /// Held by the one snapshot whose rows are loaded beside the state.
+    pub loading: Arc<tokio::sync::Mutex<()>>,
+    /// Snapshots that are being built.
+    pub builders: TaskTracker,
+    pub kept_log: KeptLog,
+    temporary_files: AtomicU64,
+}
+
+impl SnapshotWork {
+    /// Returns a fresh path for a temporary file or folder.
+    pub(super) fn temporary_path(&self, directory: &Directory) -> PathBuf {
+        let number = self.temporary_files.fetch_add(1, Ordering::Relaxed);
+        directory.snapshots().join(format!("{number}.tmp"))
+    }
+}
+
+/// Removes a file when dropped. If that fails, the next start removes the file.
+pub(super) struct Temporary(pub PathBuf);
+
+impl Drop for Temporary {
+    fn drop(&mut self) {
+        if let Err(error) = fs::remove_file(&self.0)
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            tracing::warn!(%error, path = %self.0.display(), "could not remove a file");
+        }
+    }
+}
+
+/// Removes what unfinished transfers left in the directory.
+pub(super) fn remove_unfinished(directory: &Path) -> Result<(), StoreError> {
+    let listed = fs::read_dir(directory).map_err(StoreError::file("list", directory))?;
+    for entry in listed {
+        let path = entry.map_err(StoreError::file("list", directory))?.path();
+        let removed =
+            if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
+        removed.map_err(StoreError::file("remove", &path))?;
+        step!(StrayFileRemoved);
+    }
+    Ok(())
+}

@@ -1,0 +1,61 @@
+//! Making, rotating and deleting API tokens.
+
+use super::{rows, sessions};
+use crate::apply::work::{Decided, Work, check_revision, refuse};
+use crate::command::{Actor, CreateApiToken, RotateApiToken};
+use crate::ids::ScopedId;
+use crate::outcome::{Outcome, RefusalKind, code};
+use crate::query;
+use crate::record::{API_TOKENS_MAX, ApiToken, TimedHash};
+
+pub(super) fn create(work: &mut Work<'_>, actor: &Actor, command: CreateApiToken) -> Decided {
+    let CreateApiToken { id, name, grant, networks, secret_hash, valid_for_ms } = command;
+    let id = ScopedId { org: grant.org_id.clone(), id };
+    rows::check_grant(work, &grant, None, &name)?;
+    rows::check_new::<ApiToken>(work, &id, API_TOKENS_MAX)?;
+    if query::owned_by::<ApiToken>(&work.rows, id.org.as_ref())?
+        .iter()
+        .any(|other| other.name == name)
+    {
+        let detail = format!(
+            "there is an API token '{name}' already; rotate that token, or choose another name"
+        );
+        return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
+    }
+    let secret =
+        TimedHash { hash: secret_hash, until: work.entry.now.saturating_add(valid_for_ms) };
+    let stamp = rows::stamp(work, actor);
+    store(
+        work,
+        ApiToken { id, name, grant, networks, secret, previous: None, last_used_at: None, stamp },
+    )
+}
+
+pub(super) fn rotate(work: &mut Work<'_>, actor: &Actor, command: &RotateApiToken) -> Decided {
+    let token: ApiToken = rows::existing(work, &command.id)?;
+    check_revision(command.expected_revision, token.stamp.revision)?;
+    let now = work.entry.now;
+    let until = token.secret.until.min(now.saturating_add(command.overlap_ms));
+    // Without an overlap the old secret is dropped, because a node with a slow clock would still take it.
+    let previous = (until > now).then_some(TimedHash { hash: token.secret.hash, until });
+    let secret =
+        TimedHash { hash: command.secret_hash, until: now.saturating_add(command.valid_for_ms) };
+    let stamp = rows::stamp(work, actor);
+    store(work, ApiToken { secret, previous, stamp, ..token })
+}
+
+pub(super) fn note_use(work: &mut Work<'_>, id: &ScopedId) -> Decided {
+    let token = ApiToken { last_used_at: Some(work.entry.now), ..rows::existing(work, id)? };
+    store(work, token)
+}
+
+pub(super) fn delete(work: &mut Work<'_>, id: &ScopedId) -> Decided {
+    let token: ApiToken = rows::existing(work, id)?;
+    sessions::end_all_of(work, id.org.as_ref(), &token.principal())?;
+    rows::delete::<ApiToken>(work, id)
+}
+
+fn store(work: &mut Work<'_>, token: ApiToken) -> Decided {
+    rows::put(work, &token.id, &token)?;
+    Ok(Outcome::ApiToken(Box::new(token)))
+}

@@ -1,0 +1,107 @@
+//! The two-person rule. An approval is used up by the entry that does the act, so no race can use one twice.
+
+use super::rows;
+use crate::apply::work::{Decided, Work, found, refuse};
+use crate::command::{Actor, Command};
+use crate::ids::{OrgId, ScopedId};
+use crate::outcome::{Outcome, RefusalKind, code};
+use crate::record::{APPROVALS_MAX, Approval, GuardedAct, REASON_BYTES_MAX};
+use crate::space::Space;
+use crate::{keys, query};
+
+/// Refuses a command that takes two people unless the actor has an approval for it, and uses the approval up.
+pub(in crate::apply) fn spend_approval(
+    work: &mut Work<'_>,
+    actor: &Actor,
+    command: &Command,
+) -> Decided<()> {
+    let (org, act) = match command {
+        Command::DeleteOrganization(c) => (&c.org_id, GuardedAct::DeleteOrganization),
+        Command::ExportCredentials(c) => {
+            (&c.org_id, GuardedAct::ExportCredentials(c.app_id.clone()))
+        }
+        Command::RevokeCertificate(c) if c.eject => (
+            &c.org_id,
+            GuardedAct::EjectNode { app_id: c.app_id.clone(), node_id: c.node_id.clone() },
+        ),
+        _ => return Ok(()),
+    };
+    spend(work, actor, org, &act)
+}
+
+fn spend(work: &mut Work<'_>, actor: &Actor, org: &OrgId, act: &GuardedAct) -> Decided<()> {
+    if !query::has_two_person_rule(&work.rows, org)? {
+        return Ok(());
+    }
+    let fitting =
+        query::owned_by::<Approval>(&work.rows, Some(org))?.into_iter().find(|approval| {
+            approval.act == *act
+                && approval.requested_by == actor.principal
+                && approval.approved_by.is_some()
+                && work.entry.now < approval.expires_at()
+        });
+    let Some(approval) = fitting else {
+        let detail = format!(
+            "{act} takes two people in '{org}': ask for approval (peat-gateway approval request), have another \
+             person approve, then do this again"
+        );
+        return refuse(RefusalKind::Conflict, code::APPROVAL_REQUIRED, detail);
+    };
+    rows::delete::<Approval>(work, &approval.id).map(drop)
+}
+
+pub(super) fn set_rule(work: &mut Work<'_>, actor: &Actor, org: &OrgId, enabled: bool) -> Decided {
+    if enabled {
+        work.rows.put(Space::TwoPersonRule, keys::organization(org), Vec::new())?;
+    } else {
+        spend(work, actor, org, &GuardedAct::LiftRule)?;
+        work.rows.delete(Space::TwoPersonRule, keys::organization(org))?;
+    }
+    Ok(Outcome::Done)
+}
+
+pub(super) fn request(
+    work: &mut Work<'_>,
+    actor: &Actor,
+    id: ScopedId,
+    act: GuardedAct,
+    reason: String,
+) -> Decided {
+    if reason.trim().is_empty() || reason.len() > REASON_BYTES_MAX {
+        let detail = format!("give the second person a reason of 1 to {REASON_BYTES_MAX} bytes");
+        return refuse(RefusalKind::Invalid, code::INVALID_REASON, detail);
+    }
+    if let (Some(org), Some(app)) = (&id.org, act.formation()) {
+        work.parent_formation(org, app)?;
+    }
+    for other in query::owned_by::<Approval>(&work.rows, id.org.as_ref())? {
+        if other.expires_at() <= work.entry.now {
+            rows::delete::<Approval>(work, &other.id)?;
+        }
+    }
+    rows::check_new::<Approval>(work, &id, APPROVALS_MAX)?;
+    let (requested_by, requested_at) = (actor.principal.clone(), work.entry.now);
+    store(work, Approval { id, act, reason, requested_by, requested_at, approved_by: None })
+}
+
+pub(super) fn approve(work: &mut Work<'_>, actor: &Actor, id: &ScopedId) -> Decided {
+    let open = query::scoped::<Approval>(&work.rows, id)?
+        .filter(|approval| work.entry.now < approval.expires_at());
+    let mut approval = found(open, || format!("open approval '{}'", id.id))?;
+    if without_provider(&approval.requested_by) == without_provider(&actor.principal) {
+        let detail = "you asked for this approval, so another person must give it";
+        return refuse(RefusalKind::Conflict, code::OWN_REQUEST, detail);
+    }
+    approval.approved_by.get_or_insert_with(|| actor.principal.clone());
+    store(work, approval)
+}
+
+/// Returns the name in a principal: one person with a password and a smart card is still one person.
+fn without_provider(principal: &str) -> &str {
+    principal.rsplit_once(" (").map_or(principal, |(name, _)| name)
+}
+
+fn store(work: &mut Work<'_>, approval: Approval) -> Decided {
+    rows::put(work, &approval.id, &approval)?;
+    Ok(Outcome::Approval(Box::new(approval)))
+}

@@ -1,0 +1,50 @@
+//! Access to the API: providers, roles, API tokens, sessions, and the two-person rule.
+
+mod api_tokens;
+mod approvals;
+mod expiry;
+mod providers;
+mod roles;
+mod rows;
+mod rules;
+mod sessions;
+mod subject;
+
+pub(super) use approvals::spend_approval;
+pub(super) use expiry::use_proof;
+pub(super) use roles::end_grants;
+pub(super) use rules::{change_rule, check_voucher, end_rules};
+pub(super) use subject::subject;
+
+use super::work::{Decided, Work};
+use crate::command::{Actor, ChangeAccess};
+use crate::record::{Approval, Session};
+
+pub(super) fn decide(work: &mut Work<'_>, actor: &Actor, change: ChangeAccess) -> Decided {
+    use ChangeAccess::*;
+    if let Some(org) = change.owner() {
+        work.parent_organization(org)?;
+    }
+    work.effects.configuration = !matches!(change, NoteTokenUse(_) | NoteSessionUse(_));
+    match change {
+        PutProvider(command) => providers::put(work, actor, command),
+        DeleteProvider { name, expected_revision } => {
+            providers::delete(work, &name, expected_revision)
+        }
+        GrantRole { grantee, grant } => roles::grant(work, actor, grantee, grant),
+        WithdrawRole(id) => roles::withdraw(work, &id),
+        CreateApiToken(command) => api_tokens::create(work, actor, command),
+        RotateApiToken(command) => api_tokens::rotate(work, actor, &command),
+        DeleteApiToken(id) => api_tokens::delete(work, &id),
+        NoteTokenUse(id) => api_tokens::note_use(work, &id),
+        OpenSession(command) => sessions::open(work, actor, command),
+        NoteSessionUse(id) => sessions::note_use(work, &id),
+        EndSession(id) => rows::delete::<Session>(work, &id),
+        EndOwnSessions(owner) => sessions::end_all_of(work, owner.as_ref(), &actor.principal),
+        EndProviderSessions(command) => sessions::end_at_provider(work, &command),
+        SetTwoPersonRule { org_id, enabled } => approvals::set_rule(work, actor, &org_id, enabled),
+        RequestApproval { id, act, reason } => approvals::request(work, actor, id, act, reason),
+        Approve(id) => approvals::approve(work, actor, &id),
+        DeleteApproval(id) => rows::delete::<Approval>(work, &id),
+    }
+}

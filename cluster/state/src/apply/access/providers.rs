@@ -1,0 +1,69 @@
+//! Adding, changing and deleting identity providers.
+
+use super::{roles, rows, sessions};
+use crate::apply::work::{Decided, Work, check_revision, refuse};
+use crate::command::{Actor, EndProviderSessions, PutProvider};
+use crate::ids::ScopedId;
+use crate::outcome::{Outcome, RefusalKind, code};
+use crate::record::{PROVIDER_SETTINGS_BYTES_MAX, PROVIDERS_MAX, Provider};
+use crate::space::Space;
+use crate::{keys, query};
+
+pub(super) fn put(work: &mut Work<'_>, actor: &Actor, command: PutProvider) -> Decided {
+    let PutProvider { name, replaces_revision, enabled, settings, secret, ends_sessions } = command;
+    if settings.len() > PROVIDER_SETTINGS_BYTES_MAX {
+        let detail = format!(
+            "a provider's settings may have {PROVIDER_SETTINGS_BYTES_MAX} bytes, not {}",
+            settings.len()
+        );
+        return refuse(RefusalKind::Invalid, code::INVALID_SETTINGS, detail);
+    }
+    let (created_at, mut secret_version) = if replaces_revision.is_some() {
+        let before: Provider = rows::existing(work, &name)?;
+        check_revision(replaces_revision, before.stamp.revision)?;
+        (before.created_at, before.secret_version)
+    } else {
+        rows::check_new::<Provider>(work, &name, PROVIDERS_MAX)?;
+        (work.entry.now, 0)
+    };
+    if let Some(secret) = secret {
+        secret_version += 1;
+        if secret.record_version != secret_version {
+            let detail = "the provider's secret was changed meanwhile; try again";
+            return refuse(RefusalKind::Conflict, code::RECORD_VERSION_CONFLICT, detail);
+        }
+        work.rows.put_record(Space::ProviderSecret, keys::scoped(&name), &secret)?;
+    }
+    if !enabled || ends_sessions {
+        end_sessions(work, &name)?;
+    }
+    let stamp = rows::stamp(work, actor);
+    let provider = Provider { name, enabled, settings, secret_version, created_at, stamp };
+    rows::put(work, &provider.name, &provider)?;
+    Ok(Outcome::Provider(Box::new(provider)))
+}
+
+pub(super) fn delete(
+    work: &mut Work<'_>,
+    name: &ScopedId,
+    expected_revision: Option<u64>,
+) -> Decided {
+    check_revision(expected_revision, rows::existing::<Provider>(work, name)?.stamp.revision)?;
+    // A later provider of the same name must not inherit the roles.
+    for binding in query::bindings_at(&work.rows, name)? {
+        roles::withdraw(work, &binding.id())?;
+    }
+    end_sessions(work, name)?;
+    work.rows.delete(Space::ProviderSecret, keys::scoped(name))?;
+    rows::delete::<Provider>(work, name)
+}
+
+fn end_sessions(work: &mut Work<'_>, name: &ScopedId) -> Decided {
+    let all = EndProviderSessions {
+        provider: name.clone(),
+        subject: None,
+        provider_session: None,
+        proof: None,
+    };
+    sessions::end_at_provider(work, &all)
+}

@@ -1,0 +1,52 @@
+//! Giving and withdrawing roles.
+
+use super::{api_tokens, rows};
+use crate::apply::work::{Decided, Work};
+use crate::command::Actor;
+use crate::ids::{AppId, OrgId, ScopedId};
+use crate::outcome::Outcome;
+use crate::record::{ApiToken, Approval, BINDINGS_MAX, Grant, Grantee, Provider, RoleBinding};
+use crate::space::Space;
+use crate::{keys, query};
+
+pub(super) fn grant(work: &mut Work<'_>, actor: &Actor, grantee: Grantee, grant: Grant) -> Decided {
+    rows::check_grant(work, &grant, Some(&grantee.provider), &grantee.name)?;
+    rows::existing::<Provider>(work, &grantee.provider)?;
+    let binding = RoleBinding { grantee, grant, stamp: rows::stamp(work, actor) };
+    rows::check_new::<RoleBinding>(work, &binding.id(), BINDINGS_MAX)?;
+    rows::put(work, &binding.id(), &binding)?;
+    work.rows.put_record(Space::GranteeRole, keys::grantee_role(&binding), &binding)?;
+    Ok(Outcome::RoleBinding(Box::new(binding)))
+}
+
+pub(super) fn withdraw(work: &mut Work<'_>, id: &ScopedId) -> Decided {
+    let binding = rows::existing(work, id)?;
+    work.rows.delete(Space::GranteeRole, keys::grantee_role(&binding))?;
+    rows::delete::<RoleBinding>(work, id)
+}
+
+/// Ends the roles, API tokens and approvals of an organisation or of one formation, so that a later one with the same id
+/// inherits none.
+pub(in crate::apply) fn end_grants(
+    work: &mut Work<'_>,
+    org: &OrgId,
+    app: Option<&AppId>,
+) -> Decided<()> {
+    let ends = |limited_to: Option<&AppId>| app.is_none() || limited_to == app;
+    for binding in query::owned_by::<RoleBinding>(&work.rows, Some(org))? {
+        if ends(binding.grant.app_id.as_ref()) {
+            withdraw(work, &binding.id())?;
+        }
+    }
+    for token in query::owned_by::<ApiToken>(&work.rows, Some(org))? {
+        if ends(token.grant.app_id.as_ref()) {
+            api_tokens::delete(work, &token.id)?;
+        }
+    }
+    for approval in query::owned_by::<Approval>(&work.rows, Some(org))? {
+        if ends(approval.act.formation()) {
+            rows::delete::<Approval>(work, &approval.id)?;
+        }
+    }
+    Ok(())
+}

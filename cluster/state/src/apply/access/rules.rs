@@ -1,0 +1,109 @@
+//! Admission rules. Conditions are evaluated before a certificate is proposed; `apply` checks that the verdict still stands.
+
+use super::rows;
+use crate::apply::work::{Decided, Work, check_revision, refuse};
+use crate::command::{Actor, ChangeRule, RuleChange, SignedCertificate};
+use crate::ids::{AppId, OrgId, ScopedId};
+use crate::outcome::{Outcome, RefusalKind, code};
+use crate::record::{
+    AdmissionRule, Provider, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RULES_MAX, RuleTerms,
+    Voucher, permission,
+};
+use crate::space::Space;
+use crate::{keys, query};
+
+/// Creates, replaces or deletes a rule.
+pub(in crate::apply) fn change_rule(
+    work: &mut Work<'_>,
+    actor: &Actor,
+    command: ChangeRule,
+) -> Decided {
+    let ChangeRule { org_id, rule_id, change, expected_revision } = command;
+    work.parent_organization(&org_id)?;
+    let id = within(&org_id, &rule_id);
+    if let RuleChange::Create(_) = change {
+        rows::check_new::<AdmissionRule>(work, &id, RULES_MAX)?;
+    } else {
+        check_revision(
+            expected_revision,
+            rows::existing::<AdmissionRule>(work, &id)?.stamp.revision,
+        )?;
+    }
+    note_change(work, &org_id)?;
+    let (RuleChange::Create(terms) | RuleChange::Replace(terms)) = change else {
+        return rows::delete::<AdmissionRule>(work, &id);
+    };
+    check_terms(work, &org_id, &terms)?;
+    let rule = AdmissionRule { id, terms, stamp: rows::stamp(work, actor) };
+    rows::put(work, &rule.id, &rule)?;
+    Ok(Outcome::Rule(Box::new(rule)))
+}
+
+/// Deletes the rules of a deleted formation, which must not admit devices to a later formation of
+/// the same id.
+pub(in crate::apply) fn end_rules(work: &mut Work<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
+    for rule in query::rules(&work.rows, org)? {
+        if rule.terms.app_id.as_ref() == Some(app) {
+            rows::delete::<AdmissionRule>(work, &rule.id)?;
+            note_change(work, org)?;
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a certificate unless its provider is enabled, no rule changed since `rules_revision`, and its rule gives these rights.
+pub(in crate::apply) fn check_voucher(
+    work: &Work<'_>,
+    (org, app): (&OrgId, &AppId),
+    voucher: &Voucher,
+    rules_revision: u64,
+    signed: &SignedCertificate,
+) -> Decided<()> {
+    let provider = query::scoped::<Provider>(&work.rows, &within(org, &voucher.idp_id))?;
+    let rule = query::scoped::<AdmissionRule>(&work.rows, &within(org, &voucher.rule_id))?;
+    let allowance = rule
+        .filter(|rule| {
+            rule.terms.covers_formation(app) && rule.terms.covers_provider(&voucher.idp_id)
+        })
+        .and_then(|rule| rule.terms.allows);
+    if provider.is_some_and(|provider| provider.enabled)
+        && query::rules_revision(&work.rows, org)? == rules_revision
+        && allowance.is_some_and(|given| {
+            (given.tier, given.permissions) == (signed.tier, signed.permissions)
+        })
+    {
+        return Ok(());
+    }
+    let detail =
+        "the provider or the admission rules changed while the proof was checked; ask again";
+    refuse(RefusalKind::Unavailable, code::RULES_CHANGED, detail)
+}
+
+fn within(org: &OrgId, id: &str) -> ScopedId {
+    ScopedId { org: Some(org.clone()), id: id.to_owned() }
+}
+
+fn note_change(work: &mut Work<'_>, org: &OrgId) -> Decided<()> {
+    Ok(work.rows.put_record(Space::RulesRevision, keys::organization(org), &work.entry.index)?)
+}
+
+fn check_terms(work: &Work<'_>, org: &OrgId, terms: &RuleTerms) -> Decided<()> {
+    if let Some(app) = &terms.app_id {
+        work.parent_formation(org, app)?;
+    }
+    if let Some(idp_id) = &terms.idp_id {
+        rows::existing::<Provider>(work, &within(org, idp_id))?;
+    }
+    let why = if terms.label.len() > RULE_LABEL_BYTES_MAX {
+        format!("label may have {RULE_LABEL_BYTES_MAX} bytes")
+    } else if terms.condition.len() > RULE_CONDITION_BYTES_MAX {
+        format!("a condition may have {RULE_CONDITION_BYTES_MAX} bytes; split the rule")
+    } else if terms.allows.is_some_and(|given| given.permissions & !permission::ALL != 0) {
+        "permissions has bits that mean nothing".to_owned()
+    } else if terms.allows.is_some_and(|given| given.certificate_validity_ms == Some(0)) {
+        "certificate_validity_ms can't be 0; leave it out to take the formation's".to_owned()
+    } else {
+        return Ok(());
+    };
+    refuse(RefusalKind::Invalid, code::INVALID_RULE, why)
+}

@@ -1,0 +1,74 @@
+//! Beginning, prolonging and ending sessions.
+
+use super::{expiry, rows, use_proof};
+use crate::apply::work::{Decided, Work, found};
+use crate::command::{Actor, EndProviderSessions, OpenSession};
+use crate::ids::{OrgId, ScopedId};
+use crate::outcome::Outcome;
+use crate::record::{Holder, Provider, SESSIONS_PER_PRINCIPAL_MAX, Session};
+use crate::space::Space;
+use crate::{keys, query};
+
+pub(super) fn open(work: &mut Work<'_>, actor: &Actor, command: OpenSession) -> Decided {
+    let OpenSession { id, secret_hash, holder, proof } = command;
+    if let Holder::Person { person, .. } = &holder {
+        let provider = query::scoped::<Provider>(&work.rows, &person.provider)?;
+        found(provider.filter(|provider| provider.enabled), || {
+            format!("enabled identity provider '{}'", person.provider)
+        })?;
+    }
+    if let Some(proof) = proof {
+        use_proof(work, proof.hash, proof.until)?;
+    }
+    let others = query::sessions_of(&work.rows, id.org.as_ref(), &actor.principal)?;
+    if others.len() >= SESSIONS_PER_PRINCIPAL_MAX
+        && let Some(oldest) = others.iter().min_by_key(|session| session.last_used_at)
+    {
+        rows::delete::<Session>(work, &oldest.id)?;
+    }
+    let session = Session {
+        id,
+        secret_hash,
+        principal: actor.principal.clone(),
+        holder,
+        source: actor.source.clone(),
+        created_at: work.entry.now,
+        last_used_at: work.entry.now,
+    };
+    expiry::forget_at(work, Space::Session, &keys::scoped(&session.id), session.expires_at())?;
+    rows::put(work, &session.id, &session)?;
+    Ok(Outcome::Done)
+}
+
+pub(super) fn note_use(work: &mut Work<'_>, id: &ScopedId) -> Decided {
+    let session: Session = rows::existing(work, id)?;
+    let now = work.entry.now;
+    if session.idle_until() <= now {
+        return rows::delete::<Session>(work, id);
+    }
+    rows::put(work, id, &Session { last_used_at: now, ..session })?;
+    Ok(Outcome::Done)
+}
+
+pub(super) fn end_all_of(work: &mut Work<'_>, owner: Option<&OrgId>, principal: &str) -> Decided {
+    for session in query::sessions_of(&work.rows, owner, principal)? {
+        rows::delete::<Session>(work, &session.id)?;
+    }
+    Ok(Outcome::Done)
+}
+
+pub(super) fn end_at_provider(work: &mut Work<'_>, command: &EndProviderSessions) -> Decided {
+    if let Some(proof) = &command.proof {
+        use_proof(work, proof.hash, proof.until)?;
+    }
+    for session in query::owned_by::<Session>(&work.rows, command.provider.org.as_ref())? {
+        if let Holder::Person { person, provider_session } = &session.holder
+            && person.provider == command.provider
+            && command.subject.as_ref().is_none_or(|subject| *subject == person.subject)
+            && (command.provider_session.is_none() || command.provider_session == *provider_session)
+        {
+            rows::delete::<Session>(work, &session.id)?;
+        }
+    }
+    Ok(Outcome::Done)
+}

@@ -1,0 +1,86 @@
+//! How changes of access read in the audit log.
+
+use crate::command::ChangeAccess;
+use crate::ids::ScopedId;
+use crate::query::{self, Scoped};
+use crate::record::{ApiToken, Approval, AuditAction as Action, RoleBinding, Session};
+use crate::space::{ReadError, Reader};
+
+/// Returns the action and the target of a change's audit entry; `None` for a mere note of use.
+///
+/// A target ends with a summary of the record, because the record may be gone when the log is read.
+pub(in crate::apply) fn subject(
+    rows: &dyn Reader,
+    change: &ChangeAccess,
+) -> Result<Option<(Action, String)>, ReadError> {
+    use ChangeAccess::*;
+    let token = |id| described(rows, "api-token", id, |token: ApiToken| token.name);
+    let approval = |id| {
+        described(rows, "approval", id, |open: Approval| {
+            format!("{} by {}", open.act, open.requested_by)
+        })
+    };
+    Ok(Some(match change {
+        PutProvider(c) if c.replaces_revision.is_none() => {
+            (Action::CreateProvider, path("idp", &c.name))
+        }
+        PutProvider(c) => (Action::UpdateProvider, path("idp", &c.name)),
+        DeleteProvider { name, .. } => (Action::DeleteProvider, path("idp", name)),
+        GrantRole { grantee, grant } => (
+            Action::GrantRole,
+            format!("{}: {grant} to {grantee}", path("binding", &grantee.binding_id(grant))),
+        ),
+        WithdrawRole(id) => {
+            let says = |binding: RoleBinding| format!("{} from {}", binding.grant, binding.grantee);
+            (Action::WithdrawRole, described(rows, "binding", id, says)?)
+        }
+        CreateApiToken(c) => {
+            let id = ScopedId { org: c.grant.org_id.clone(), id: c.id.clone() };
+            (
+                Action::CreateApiToken,
+                format!("{}: {} as {}", path("api-token", &id), c.name, c.grant),
+            )
+        }
+        RotateApiToken(c) => (Action::RotateApiToken, token(&c.id)?),
+        DeleteApiToken(id) => (Action::DeleteApiToken, token(id)?),
+        OpenSession(c) => (Action::SignIn, path("session", &c.id)),
+        EndSession(id) => {
+            (Action::SignOut, described(rows, "session", id, |session: Session| session.principal)?)
+        }
+        EndOwnSessions(_) => (Action::SignOut, "session: everywhere".to_owned()),
+        EndProviderSessions(c) => {
+            let whose =
+                c.subject.as_deref().or(c.provider_session.as_deref()).unwrap_or("everybody");
+            (Action::SignOut, format!("{}: {whose}", path("idp", &c.provider)))
+        }
+        SetTwoPersonRule { org_id, enabled } => {
+            let to = if *enabled { "on" } else { "off" };
+            (Action::SetTwoPersonRule, format!("organization/{org_id}: {to}"))
+        }
+        RequestApproval { id, act, reason } => {
+            (Action::RequestApproval, format!("{}: {act}: {reason}", path("approval", id)))
+        }
+        Approve(id) => (Action::Approve, approval(id)?),
+        DeleteApproval(id) => (Action::DeleteApproval, approval(id)?),
+        NoteTokenUse(_) | NoteSessionUse(_) => return Ok(None),
+    }))
+}
+
+fn path(kind: &str, id: &ScopedId) -> String {
+    match &id.org {
+        Some(org) => format!("{kind}/{org}/{}", id.id),
+        None => format!("{kind}/{}", id.id),
+    }
+}
+
+fn described<T: Scoped>(
+    rows: &dyn Reader,
+    kind: &str,
+    id: &ScopedId,
+    says: fn(T) -> String,
+) -> Result<String, ReadError> {
+    Ok(match query::scoped(rows, id)? {
+        Some(record) => format!("{}: {}", path(kind, id), says(record)),
+        None => path(kind, id),
+    })
+}

@@ -1,0 +1,35 @@
+//! The details of a certificate's entry, among them the person who answers for the admission.
+
+use super::fields::{permissions, tier};
+use crate::query;
+use crate::record::{AuditDetail, Certificate, Grounds};
+use crate::space::{ReadError, Reader};
+
+/// Returns what a certificate grants.
+pub(super) fn terms(certificate: &Certificate) -> [AuditDetail; 3] {
+    [
+        AuditDetail::new("tier", tier(certificate.tier)),
+        AuditDetail::new("permissions", permissions(certificate.permissions)),
+        AuditDetail::new("expires_at", certificate.expires_at),
+    ]
+}
+
+/// Returns why a device was admitted, and by whom. The entry keeps the answer after the token or the delegate is gone.
+pub(super) fn grounds(
+    reader: &dyn Reader,
+    certificate: &Certificate,
+) -> Result<Vec<AuditDetail>, ReadError> {
+    let mut details = vec![AuditDetail::new("grounds", certificate.grounds.word())];
+    match &certificate.grounds {
+        Grounds::Token(token) => details.push(AuditDetail::new("token_id", token)),
+        Grounds::Delegate(key) => details.push(AuditDetail::new("delegate", key)),
+        Grounds::Provider(voucher) => details.extend([
+            AuditDetail::new("proof_hash", voucher.proof_hash),
+            AuditDetail::new("rule_id", &voucher.rule_id),
+        ]),
+        _ => {}
+    }
+    let person = query::admitted_by(reader, certificate, &certificate.issued_by)?;
+    details.extend(person.map(|person| AuditDetail::new("admitted_by", person)));
+    Ok(details)
+}

@@ -1,0 +1,135 @@
+//! The details of a request's audit entry: what changed, why, and which key was certified.
+//!
+//! Details are hashed on every node. Their names and words are therefore a stored format: a change needs a cluster version.
+
+mod admission;
+mod fields;
+
+use self::fields::{Fields, Watched};
+use super::chain::set_mark;
+use super::overlay::Overlay;
+use super::version;
+use super::work::shown;
+use crate::command::{Command, IDENTITY_FROM, StartJob};
+use crate::outcome::Outcome;
+use crate::record::{AuditDetail, AuditMark};
+use crate::space::ReadError;
+
+/// The name of the detail that holds a formation's policy.
+const POLICY: &str = "enrollment_policy";
+/// Bytes that are kept before the first difference of two long texts.
+const CONTEXT_BYTES: usize = 64;
+
+/// What is noted of a request before the request is decided.
+pub(super) struct Draft {
+    /// What the request itself says. A refused request keeps these details.
+    given: Vec<AuditDetail>,
+    /// The record that the request is about, with its fields before the decision.
+    watched: Option<(Watched, Fields)>,
+    issues_certificate: bool,
+}
+
+impl Draft {
+    /// Notes a request; `None` before the cluster version in which entries have details.
+    pub(super) fn of(
+        overlay: &Overlay<'_>,
+        command: &Command,
+        reason: Option<String>,
+    ) -> Result<Option<Self>, ReadError> {
+        if version::current(overlay)? < IDENTITY_FROM {
+            return Ok(None);
+        }
+        let mut given = given(command);
+        given.extend(reason.map(|reason| AuditDetail::new("reason", reason)));
+        given.retain(|detail| !detail.value.is_empty());
+        given.dedup();
+        let watched = Watched::by(command)
+            .map(|watched| watched.fields(overlay).map(|before| (watched, before)));
+        let issues_certificate = matches!(command, Command::IssueCertificate(_));
+        Ok(Some(Self { given, watched: watched.transpose()?, issues_certificate }))
+    }
+
+    /// Completes the details after the decision at log index `index`, has `append` write the entry, and marks the entry
+    /// where later reads must find it.
+    pub(super) fn write(
+        self,
+        overlay: &mut Overlay<'_>,
+        index: u64,
+        outcome: &Outcome,
+        append: impl FnOnce(&mut Overlay<'_>, Vec<AuditDetail>) -> Result<u64, ReadError>,
+    ) -> Result<(), ReadError> {
+        let mut details = self.given;
+        if let Some((watched, before)) = self.watched {
+            details.extend(differences(before, watched.fields(overlay)?));
+        }
+        let mut mark = None;
+        match outcome {
+            // A device that asks again gets its earlier certificate, which is no new admission.
+            Outcome::Certificate(certificate) if certificate.serial == index => {
+                details.extend(admission::terms(certificate));
+                if self.issues_certificate {
+                    details.extend(admission::grounds(overlay, certificate)?);
+                    let admission = AuditMark::Admission(&certificate.app_id, &certificate.node_id);
+                    mark = Some((&certificate.org_id, admission));
+                }
+            }
+            Outcome::Revoked { certificate, others } => {
+                if let Some(revoked) = certificate {
+                    details.retain(|detail| detail.name != "public_key");
+                    details.push(AuditDetail::new("public_key", revoked.subject));
+                }
+                details.extend((*others > 0).then(|| AuditDetail::new("others_revoked", others)));
+            }
+            Outcome::Formation(formation) if details.iter().any(|detail| detail.name == POLICY) => {
+                mark = Some((&formation.org_id, AuditMark::Policy(&formation.app_id)));
+            }
+            Outcome::Letters(count) => details.push(AuditDetail::new("letters", count)),
+            _ => {}
+        }
+        let number = append(overlay, details)?;
+        mark.map_or(Ok(()), |(org, mark)| set_mark(overlay, Some(org), mark, number))
+    }
+}
+
+fn given(command: &Command) -> Vec<AuditDetail> {
+    let key = |key| AuditDetail::new("public_key", key);
+    let reason = |reason: &str| AuditDetail::new("reason", reason.trim());
+    match command {
+        Command::IssueCertificate(c) => vec![key(c.certificate.subject)],
+        Command::RenewCertificate(c) => vec![key(c.certificate.subject)],
+        Command::RequestEnrollment(c) => vec![key(c.subject)],
+        Command::RevokeCertificate(c) => {
+            c.subject.map(key).into_iter().chain([reason(&c.reason)]).collect()
+        }
+        Command::DenyEnrollment(c) => vec![key(c.subject), reason(&c.reason)],
+        Command::DiscardLetters(c) => vec![reason(&c.reason)],
+        Command::StartJob(StartJob::Verify(_)) => vec![AuditDetail::new("started", "verify")],
+        Command::StartJob(StartJob::Backup) => vec![AuditDetail::new("started", "backup")],
+        Command::CancelJob(c) => vec![AuditDetail::new("cancelled", c.index)],
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the set fields of a created record, the former fields of a deleted record, and else the fields that changed.
+fn differences(before: Fields, mut after: Fields) -> Vec<AuditDetail> {
+    if before.is_empty() {
+        after.retain(|(_, value)| !value.is_empty());
+        return after.into_iter().map(|(name, value)| AuditDetail::new(name, value)).collect();
+    }
+    after.resize(before.len(), Default::default());
+    let changed = before.into_iter().zip(after).filter(|(before, after)| before.1 != after.1);
+    changed.map(|((name, before), (_, value))| change(name, before, value)).collect()
+}
+
+/// Texts that are too long for an entry begin shortly before their first difference.
+fn change(name: &str, mut before: String, mut value: String) -> AuditDetail {
+    if shown(&before) != before || shown(&value) != value {
+        let equal = before.bytes().zip(value.bytes()).take_while(|(old, new)| old == new).count();
+        let start = value.floor_char_boundary(equal.saturating_sub(CONTEXT_BYTES));
+        if start > 0 {
+            before.replace_range(..start, "…");
+            value.replace_range(..start, "…");
+        }
+    }
+    AuditDetail { name: name.to_owned(), value, before: Some(before) }
+}

@@ -1,0 +1,65 @@
+//! Keeps an enrolment request's row, its expiry row and the counters in step.
+
+use super::Place;
+use crate::apply::work::Work;
+use crate::keys;
+use crate::query;
+use crate::record::{Due, EnrollmentCounters, EnrollmentRequest, source_network};
+use crate::space::{ReadError, Space};
+
+/// Writes and counts a new request, with the row that schedules its removal.
+pub(super) fn write(
+    work: &mut Work<'_>,
+    place: Place<'_>,
+    request: &EnrollmentRequest,
+    counters: &mut EnrollmentCounters,
+) -> Result<(), ReadError> {
+    count(work, place, request, counters, |count| count.saturating_add(1))?;
+    work.rows.put(Space::EnrollmentDue, due_key(place, request), Vec::new())?;
+    let key = keys::subject(place.org, place.app, &request.subject);
+    work.rows.put_record(Space::EnrollmentRequest, key, request)
+}
+
+/// Removes a request with all that [`write()`] wrote.
+pub(super) fn remove(
+    work: &mut Work<'_>,
+    place: Place<'_>,
+    request: &EnrollmentRequest,
+    counters: &mut EnrollmentCounters,
+) -> Result<(), ReadError> {
+    count(work, place, request, counters, |count| count.saturating_sub(1))?;
+    work.rows.delete(Space::EnrollmentDue, due_key(place, request))?;
+    let key = keys::subject(place.org, place.app, &request.subject);
+    work.rows.delete(Space::EnrollmentRequest, key)
+}
+
+/// Changes the counters that include a request: of denied requests, or of waiting requests in all
+/// and by source.
+fn count(
+    work: &mut Work<'_>,
+    place: Place<'_>,
+    request: &EnrollmentRequest,
+    counters: &mut EnrollmentCounters,
+    change: fn(u32) -> u32,
+) -> Result<(), ReadError> {
+    if request.denied.is_some() {
+        counters.denied = change(counters.denied);
+        return Ok(());
+    }
+    counters.requests = change(counters.requests);
+    let Place { org, app } = place;
+    let of_source = change(query::requests_of_source(&work.rows, org, app, &request.source)?);
+    let key = keys::enrollment_source(org, app, &source_network(&request.source));
+    match of_source {
+        0 => work.rows.delete(Space::EnrollmentSource, key),
+        _ => work.rows.put_record(Space::EnrollmentSource, key, &of_source),
+    }
+}
+
+/// Returns the key of the row that says when a request is forgotten. Denied requests have a range
+/// of their own, so that the oldest can be found.
+fn due_key(place: Place<'_>, request: &EnrollmentRequest) -> Vec<u8> {
+    let due = if request.denied.is_some() { Due::ForgetDenied } else { Due::ForgetRequest };
+    let about = request.subject.to_string();
+    keys::enrollment_due(place.org, place.app, due, request.forgotten_at, &about)
+}

@@ -1,0 +1,118 @@
+//! Jobs: begun, advanced, cancelled and forgotten.
+
+use std::mem::discriminant;
+
+use super::work::{Decided, Work, found, refuse, shown};
+use crate::command::{Actor, CancelJob, ReportJob, StartJob};
+use crate::ids::OrgId;
+use crate::keys;
+use crate::outcome::{Outcome, RefusalKind, code};
+use crate::query;
+use crate::record::{DeadLetter, JOBS_KEPT, Job, JobProgress, JobState, JobTask, LetterState};
+use crate::space::Space;
+
+/// Begins a verification or a backup.
+pub(super) fn start(work: &mut Work<'_>, actor: &Actor, command: &StartJob) -> Decided {
+    let owner = command.owner();
+    if let Some(org) = owner {
+        work.parent_organization(org)?;
+    }
+    let task = match command {
+        StartJob::Verify(_) => JobTask::Verify(query::audit_head(&work.rows, owner)?),
+        StartJob::Backup => JobTask::Backup,
+    };
+    let is_alike =
+        |job: &Job| job.finished_at.is_none() && discriminant(&job.task) == discriminant(&task);
+    if query::jobs(&work.rows, owner)?.iter().any(is_alike) {
+        let detail = "such a job is running already; wait for its end";
+        return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
+    }
+    add(work, actor, owner, task)?;
+    Ok(Outcome::Done)
+}
+
+/// Stores a new job under the log index of the current command.
+pub(super) fn add(
+    work: &mut Work<'_>,
+    actor: &Actor,
+    owner: Option<&OrgId>,
+    task: JobTask,
+) -> Decided<()> {
+    let kept = query::jobs(&work.rows, owner)?;
+    if kept.len() >= JOBS_KEPT
+        && let Some(oldest) = kept.iter().min_by_key(|job| (job.finished_at.is_none(), job.index))
+    {
+        work.rows.delete(Space::Job, keys::job(owner, oldest.index))?;
+    }
+    let job = Job {
+        org_id: owner.cloned(),
+        index: work.entry.index,
+        total: match &task {
+            JobTask::Redrive { sequences, .. } => sequences.len() as u64,
+            JobTask::Verify(head) => head.number,
+            JobTask::Backup => 1,
+        },
+        task,
+        progress: JobProgress::default(),
+        began_at: work.entry.now,
+        began_by: shown(&actor.principal).to_owned(),
+        finished_at: None,
+    };
+    write(work, job, JobProgress::default())
+}
+
+/// Stores the results of an organisation's redrives that have ended. Called before an operator's command changes letters,
+/// from which those results are derived.
+pub(super) fn finish_redrives(work: &mut Work<'_>, org: &OrgId) -> Decided<()> {
+    for job in query::jobs(&work.rows, Some(org))? {
+        let progress = query::job_progress(&work.rows, &job)?;
+        if progress.state != job.progress.state {
+            write(work, job, progress)?;
+        }
+    }
+    Ok(())
+}
+
+/// Ends a job. The letters that a redrive has not delivered count as refused again.
+pub(super) fn cancel(work: &mut Work<'_>, command: &CancelJob) -> Decided {
+    let job = query::job(&work.rows, command.org_id.as_ref(), command.index)?;
+    let job = found(job, || format!("job that began at log index {}", command.index))?;
+    let progress = query::job_progress(&work.rows, &job)?;
+    if progress.state != JobState::Running {
+        return Ok(Outcome::Done);
+    }
+    if let (Some(org), JobTask::Redrive { sink_id, .. }) = (&job.org_id, &job.task) {
+        for letter in query::letters_of_job(&work.rows, &job)? {
+            let key = keys::letter(org, sink_id, letter.sequence);
+            work.rows.put_record(
+                Space::Letter,
+                key,
+                &DeadLetter { state: LetterState::Refused, ..letter },
+            )?;
+        }
+        work.effects.letters = true;
+    }
+    write(work, job, JobProgress { state: JobState::Cancelled, ..progress })?;
+    Ok(Outcome::Done)
+}
+
+/// Notes the leader's progress, unless the job was cancelled or forgotten meanwhile.
+pub(super) fn report(work: &mut Work<'_>, command: ReportJob) -> Decided {
+    let job = query::job(&work.rows, command.org_id.as_ref(), command.index)?;
+    if let Some(job) = job.filter(|job| job.finished_at.is_none()) {
+        write(work, job, command.progress)?;
+    }
+    Ok(Outcome::Done)
+}
+
+fn write(work: &mut Work<'_>, mut job: Job, progress: JobProgress) -> Decided<()> {
+    if progress.state != JobState::Running {
+        job.finished_at = Some(work.entry.now);
+        if let JobTask::Redrive { sequences, .. } = &mut job.task {
+            sequences.clear();
+        }
+    }
+    let message = progress.message.as_deref().map(|text| shown(text).to_owned());
+    job.progress = JobProgress { message, ..progress };
+    Ok(work.rows.put_record(Space::Job, keys::job(job.org_id.as_ref(), job.index), &job)?)
+}

@@ -1,0 +1,34 @@
+//! Raises the cluster's version, and converts the rows that the new version stores differently.
+
+use super::work::{Decided, Work};
+use super::{audit, documents, formation, settings, slots};
+use crate::command::{ACCESS_FROM, Actor, DELIVERY_FROM, RaiseVersion};
+use crate::outcome::Outcome;
+use crate::query;
+use crate::record::{AuditAction, ClusterSettings};
+
+/// Raises the version; never lowers it.
+pub(super) fn raise(work: &mut Work<'_>, actor: &Actor, command: &RaiseVersion) -> Decided {
+    let Some(settings) = query::settings(&work.rows)? else {
+        return Ok(settings::not_initialized().into());
+    };
+    if command.version <= settings.version {
+        return Ok(Outcome::Done);
+    }
+    let passed = settings.version + 1..=command.version;
+    if passed.contains(&ACCESS_FROM) {
+        formation::keep_access_by_secret(&mut work.rows)?;
+        work.effects.formations = true;
+    }
+    if passed.contains(&DELIVERY_FROM) {
+        documents::number_all(work)?;
+    }
+    if passed.contains(&slots::SLOTS_FROM) {
+        slots::give_all(&mut work.rows)?;
+        work.effects.formations = true;
+    }
+    settings::write(work, &ClusterSettings { version: command.version, ..settings })?;
+    let target = format!("version/{}", command.version);
+    audit::record_done(&mut work.rows, &work.entry, actor, AuditAction::RaiseVersion, &target)?;
+    Ok(Outcome::Done)
+}

@@ -1,0 +1,40 @@
+//! Keeps a sink's latest delivery attempts and its current failure.
+
+use super::work::{Decided, Work};
+use super::{cursors, version};
+use crate::command::DELIVERY_FROM;
+use crate::keys;
+use crate::query;
+use crate::record::{ATTEMPTS_KEPT, Attempt, Sink, Trouble};
+use crate::space::Space;
+
+/// Forgets that a sink's destination failed: an operator has done something about the failure.
+pub(super) fn begin_anew(work: &mut Work<'_>, sink: &Sink) -> Decided<()> {
+    if version::current(&work.rows)? < DELIVERY_FROM {
+        return Ok(());
+    }
+    note(work, sink, Vec::new(), None)
+}
+
+/// Adds attempts to the history. Without `trouble`, a failing or halted sink counts as recovered.
+pub(super) fn note(
+    work: &mut Work<'_>,
+    sink: &Sink,
+    attempts: Vec<Attempt>,
+    trouble: Option<Trouble>,
+) -> Decided<()> {
+    let Sink { org_id, sink_id, .. } = sink;
+    let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();
+    let mut history = query::sink_history(&work.rows, org_id, sink_id)?;
+    if trouble.is_none() && (cursor.trouble.is_some() || !sink.enabled) {
+        history.recovered_at = Some(work.entry.now);
+    }
+    history.attempts.extend(attempts);
+    history.attempts.drain(..history.attempts.len().saturating_sub(ATTEMPTS_KEPT));
+    work.rows.put_record(Space::SinkHistory, keys::sink(org_id, sink_id), &history)?;
+    if cursor.trouble != trouble {
+        cursor.trouble = trouble;
+        cursors::write(work, (org_id, sink_id), cursor)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,91 @@
+//! Reads of providers, role bindings, API tokens, sessions and approvals.
+
+use minicbor::Decode;
+
+use super::{record, records};
+use crate::ids::{OrgId, ScopedId};
+use crate::keys;
+use crate::record::{ApiToken, Approval, Grantee, Provider, RoleBinding, SealedSecret, Session};
+use crate::space::{ReadError, Reader, Space};
+
+/// A record that is stored under a [`ScopedId`].
+pub trait Scoped: for<'b> Decode<'b, ()> {
+    /// The space that holds such records.
+    const SPACE: Space;
+    /// What messages call such a record.
+    const NOUN: &'static str;
+}
+
+impl Scoped for Provider {
+    const SPACE: Space = Space::Provider;
+    const NOUN: &'static str = "identity provider";
+}
+
+impl Scoped for RoleBinding {
+    const SPACE: Space = Space::RoleBinding;
+    const NOUN: &'static str = "role binding";
+}
+
+impl Scoped for ApiToken {
+    const SPACE: Space = Space::ApiToken;
+    const NOUN: &'static str = "API token";
+}
+
+impl Scoped for Session {
+    const SPACE: Space = Space::Session;
+    const NOUN: &'static str = "session";
+}
+
+impl Scoped for Approval {
+    const SPACE: Space = Space::Approval;
+    const NOUN: &'static str = "approval";
+}
+
+/// Returns the record with this id. A session or approval may have ended and not be forgotten yet.
+pub fn scoped<T: Scoped>(reader: &dyn Reader, id: &ScopedId) -> Result<Option<T>, ReadError> {
+    record(reader, T::SPACE, &keys::scoped(id))
+}
+
+/// Returns an organisation's records by id, or with `None` the platform's records.
+pub fn owned_by<T: Scoped>(
+    reader: &dyn Reader,
+    owner: Option<&OrgId>,
+) -> Result<Vec<T>, ReadError> {
+    records(reader, T::SPACE, &keys::scoped_range(owner, ""), usize::MAX)
+}
+
+/// Returns a provider's sealed secret.
+pub fn provider_secret(
+    reader: &dyn Reader,
+    name: &ScopedId,
+) -> Result<Option<SealedSecret>, ReadError> {
+    record(reader, Space::ProviderSecret, &keys::scoped(name))
+}
+
+/// Returns the roles of a person or a group, in all organisations.
+pub fn bindings_of(reader: &dyn Reader, grantee: &Grantee) -> Result<Vec<RoleBinding>, ReadError> {
+    records(reader, Space::GranteeRole, &keys::grantee_range(grantee), usize::MAX)
+}
+
+/// Returns the roles of all people and groups of a provider.
+pub fn bindings_at(
+    reader: &dyn Reader,
+    provider: &ScopedId,
+) -> Result<Vec<RoleBinding>, ReadError> {
+    records(reader, Space::GranteeRole, &keys::grantees_range(provider), usize::MAX)
+}
+
+/// Returns a principal's sessions, possibly including ended sessions.
+pub fn sessions_of(
+    reader: &dyn Reader,
+    owner: Option<&OrgId>,
+    principal: &str,
+) -> Result<Vec<Session>, ReadError> {
+    let range = keys::scoped_range(owner, &Session::id_prefix(principal));
+    records(reader, Space::Session, &range, usize::MAX)
+}
+
+/// Whether dangerous acts take two people in this organisation.
+pub fn has_two_person_rule(reader: &dyn Reader, org: &OrgId) -> Result<bool, ReadError> {
+    reader.has(Space::TwoPersonRule, &keys::organization(org))
+}

@@ -1,0 +1,72 @@
+//! Reads of what stands beside the audit chains: marks, the key for checkpoints, and forwardings.
+
+use super::{audit_entry, node_of_key, record, records, token};
+use crate::ids::OrgId;
+use crate::keys;
+use crate::record::{AuditEntry, AuditMark, Certificate, Forwarding, Grounds, SealedSecret};
+use crate::space::{ReadError, Reader, Space};
+
+/// Returns the number of the entry that a mark names.
+pub fn audit_mark(
+    reader: &dyn Reader,
+    owner: Option<&OrgId>,
+    mark: AuditMark<'_>,
+) -> Result<Option<u64>, ReadError> {
+    record(reader, Space::AuditMark, &keys::audit_mark(owner, mark))
+}
+
+/// Returns the entry of a chain that one of the chain's marks names.
+pub fn marked_entry(
+    reader: &dyn Reader,
+    chain: Option<&OrgId>,
+    mark: AuditMark<'_>,
+) -> Result<Option<AuditEntry>, ReadError> {
+    audit_mark(reader, chain, mark)?.map_or(Ok(None), |number| audit_entry(reader, chain, number))
+}
+
+/// Returns the principal that answers for a device's admission: the maker of its token, the opener of its formation, the
+/// admitter of its delegate, or else `asked_by`, who asked for the first certificate. `None` where that was not recorded.
+pub fn admitted_by(
+    reader: &dyn Reader,
+    certificate: &Certificate,
+    asked_by: &str,
+) -> Result<Option<String>, ReadError> {
+    let Certificate { org_id: org, app_id: app, .. } = certificate;
+    Ok(match &certificate.grounds {
+        Grounds::Request | Grounds::Operator | Grounds::Provider(_) => Some(asked_by.to_owned()),
+        Grounds::Token(id) => token(reader, org, id)?.map(|token| token.created_by),
+        Grounds::Open => marked_entry(reader, Some(org), AuditMark::Policy(app))?
+            .map(|entry| entry.actor.principal),
+        Grounds::Delegate(key) => {
+            let Some(delegate) = node_of_key(reader, org, app, key)? else { return Ok(None) };
+            let entry = marked_entry(reader, Some(org), AuditMark::Admission(app, &delegate))?;
+            entry.and_then(|entry| entry.detail("admitted_by").map(str::to_owned))
+        }
+    })
+}
+
+/// Returns the sealed key that signs checkpoints; `None` before the first checkpoint.
+pub fn audit_key(reader: &dyn Reader) -> Result<Option<SealedSecret>, ReadError> {
+    record(reader, Space::AuditKey, &keys::audit_secret(None))
+}
+
+/// Returns the forwarding of an organisation or of the cluster.
+pub fn forwarding(
+    reader: &dyn Reader,
+    owner: Option<&OrgId>,
+) -> Result<Option<Forwarding>, ReadError> {
+    record(reader, Space::Forwarding, &keys::audit_head(owner))
+}
+
+/// Returns the forwardings of all owners.
+pub fn forwardings(reader: &dyn Reader) -> Result<Vec<Forwarding>, ReadError> {
+    records(reader, Space::Forwarding, &keys::whole_space(), usize::MAX)
+}
+
+/// Returns the sealed credentials of a forwarding.
+pub fn forwarding_credentials(
+    reader: &dyn Reader,
+    owner: Option<&OrgId>,
+) -> Result<Option<SealedSecret>, ReadError> {
+    record(reader, Space::ForwardingCredentials, &keys::audit_secret(owner))
+}

@@ -1,0 +1,67 @@
+//! Reads of jobs.
+
+use super::{letters, record, records, scan_records, sink};
+use crate::ids::OrgId;
+use crate::keys;
+use crate::record::{DeadLetter, Job, JobProgress, JobState, JobTask, LetterState};
+use crate::space::{ReadError, Reader, Space};
+
+/// Returns a job as it is stored.
+pub fn job(
+    reader: &dyn Reader,
+    owner: Option<&OrgId>,
+    index: u64,
+) -> Result<Option<Job>, ReadError> {
+    record(reader, Space::Job, &keys::job(owner, index))
+}
+
+/// Returns the jobs of an organisation or of the cluster, the oldest first.
+pub fn jobs(reader: &dyn Reader, owner: Option<&OrgId>) -> Result<Vec<Job>, ReadError> {
+    records(reader, Space::Job, &keys::audit_range(owner), usize::MAX)
+}
+
+/// Returns the running jobs of all owners. Reads every job, so it is for background work only.
+pub fn running_jobs(reader: &dyn Reader) -> Result<Vec<Job>, ReadError> {
+    let mut running = Vec::new();
+    scan_records(reader, Space::Job, &keys::whole_space(), false, &mut |_, job: Job| {
+        running.extend(job.finished_at.is_none().then_some(job));
+        true
+    })?;
+    Ok(running)
+}
+
+/// Returns the letters of a running redrive that are neither delivered nor discarded.
+pub fn letters_of_job(reader: &dyn Reader, job: &Job) -> Result<Vec<DeadLetter>, ReadError> {
+    let (Some(org), JobTask::Redrive { sink_id, sequences }) = (&job.org_id, &job.task) else {
+        return Ok(Vec::new());
+    };
+    let mut left = letters(reader, org, sink_id, None, usize::MAX)?;
+    left.retain(|letter| sequences.binary_search(&letter.sequence).is_ok());
+    Ok(left)
+}
+
+/// Returns how far a job is. The progress of a running redrive is derived from its letters, so delivery reports nothing.
+pub fn job_progress(reader: &dyn Reader, job: &Job) -> Result<JobProgress, ReadError> {
+    let (Some(org), JobTask::Redrive { sink_id, .. }, None) =
+        (&job.org_id, &job.task, job.finished_at)
+    else {
+        return Ok(job.progress.clone());
+    };
+    if sink(reader, org, sink_id)?.is_none() {
+        return Ok(JobProgress { state: JobState::Cancelled, ..JobProgress::default() });
+    }
+    let left = letters_of_job(reader, job)?;
+    let refused: Vec<_> =
+        left.iter().filter(|letter| letter.state == LetterState::Refused).collect();
+    let state = match left.len() {
+        0 => JobState::Done,
+        left if left == refused.len() => JobState::Failed,
+        _ => JobState::Running,
+    };
+    Ok(JobProgress {
+        state,
+        done: job.total.saturating_sub(left.len() as u64),
+        failed: refused.len() as u64,
+        message: refused.first().map(|letter| letter.answer.clone()),
+    })
+}

@@ -1,0 +1,201 @@
+//! Grants of roles to people and groups. The permissions of each role are a table in the gateway,
+//! and aren't stored.
+
+use minicbor::{Decode, Encode};
+
+use crate::codec;
+use crate::hash::sha256;
+use crate::ids::{AppId, OrgId, ScopedId};
+
+/// Most bytes of the name of a person, a group or an API token.
+pub const PERSON_NAME_BYTES_MAX: usize = 512;
+/// Most role bindings of one organisation, or of the platform; a further one is refused.
+pub const BINDINGS_MAX: usize = 2000;
+
+macro_rules! roles {
+    ($($name:ident = $number:literal, $text:literal, $description:literal;)*) => {
+        /// A named set of permissions. Stored by number; numbers are never reused.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+        #[cbor(index_only)]
+        pub enum Role { $(#[doc = $description] #[n($number)] $name,)* }
+
+        impl Role {
+            /// All roles, the platform's first.
+            pub const ALL: &'static [Role] = &[$(Role::$name,)*];
+
+            /// Returns the name in the API and the audit log.
+            pub const fn name(self) -> &'static str {
+                match self { $(Role::$name => $text,)* }
+            }
+
+            /// Returns what the role is for, in a sentence.
+            pub const fn description(self) -> &'static str {
+                match self { $(Role::$name => $description,)* }
+            }
+        }
+    };
+}
+
+roles! {
+    PlatformAdmin = 0, "platform-admin", "Does everything, in all organisations.";
+    PlatformAuditor = 1, "platform-auditor", "Reads all settings and audit logs, but no documents.";
+    Monitor = 2, "monitor", "Reads metrics and the state of the nodes.";
+    BackupOperator = 3, "backup-operator", "Saves snapshots.";
+    KeyOfficer = 4, "key-officer", "Rotates the keys that seal secrets.";
+    NodeOperator = 5, "node-operator", "Adds and removes nodes, and finishes upgrades.";
+    OrgAdmin = 6, "org-admin", "Runs an organisation, and decides who has access.";
+    OrgOperator = 7, "org-operator", "Runs formations, devices and sinks.";
+    Integrator = 8, "integrator", "Sets up sinks, also to servers in the gateway's own network.";
+    EnrollmentOfficer = 9, "enrollment-officer", "Lets devices in and revokes their certificates.";
+    OrgAuditor = 10, "org-auditor", "Reads an organisation's settings and audit log, but no documents.";
+    DocumentReader = 11, "document-reader", "Reads documents and their changes.";
+    OrgViewer = 12, "org-viewer", "Sees formations, devices and sinks, but no documents.";
+}
+
+impl Role {
+    /// Whether the role is given for the whole platform; the other roles are given within one organisation.
+    pub const fn is_of_platform(self) -> bool {
+        use Role::*;
+        matches!(
+            self,
+            PlatformAdmin | PlatformAuditor | Monitor | BackupOperator | KeyOfficer | NodeOperator
+        )
+    }
+}
+
+/// A role, and where the role counts.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Grant {
+    /// The role that is given.
+    #[n(0)]
+    pub role: Role,
+    /// The organisation in which the role counts; `None` for a role of the platform.
+    #[n(1)]
+    pub org_id: Option<OrgId>,
+    /// The one formation in which the role counts; `None` for the whole organisation.
+    #[n(2)]
+    pub app_id: Option<AppId>,
+}
+
+impl Grant {
+    /// Checks that the role can be given in this place, to a person or group of `provider` or else to an API token.
+    ///
+    /// # Errors
+    /// Says what stands in the way.
+    pub fn check(&self, provider: Option<&ScopedId>, name: &str) -> Result<(), String> {
+        let role = self.role.name();
+        if self.role.is_of_platform() && (self.org_id.is_some() || self.app_id.is_some()) {
+            return Err(format!(
+                "{role} is a role of the whole platform: name no organization and no formation"
+            ));
+        }
+        if !self.role.is_of_platform() && self.org_id.is_none() {
+            return Err(format!("{role} is a role within an organization: name the organization"));
+        }
+        if provider.is_some_and(|provider| provider.org.is_some() && provider.org != self.org_id) {
+            return Err(
+                "people of an organization's provider can have roles in that organization only"
+                    .to_owned(),
+            );
+        }
+        if !is_plain_name(name) {
+            return Err(format!(
+                "the name must have 1 to {PERSON_NAME_BYTES_MAX} bytes and no control characters"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Whether a text can be the name of a person, a group or an API token.
+pub fn is_plain_name(name: &str) -> bool {
+    (1..=PERSON_NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control)
+}
+
+impl std::fmt::Display for Grant {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.role.name())?;
+        match (&self.org_id, &self.app_id) {
+            (Some(org), Some(app)) => write!(f, " in {org}/{app}"),
+            (Some(org), None) => write!(f, " in {org}"),
+            (None, _) => Ok(()),
+        }
+    }
+}
+
+/// A person or a group, as one identity provider names them.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Grantee {
+    /// The provider that vouches for the name. The same name at another provider is another
+    /// grantee.
+    #[n(0)]
+    pub provider: ScopedId,
+    /// Whether the name is a group's.
+    #[n(1)]
+    pub is_group: bool,
+    /// The name; a person's e-mail address is in small letters.
+    #[n(2)]
+    pub name: String,
+}
+
+impl Grantee {
+    /// Names a person. E-mail addresses are compared without regard to case, other names exactly.
+    pub fn person(provider: ScopedId, name: &str) -> Self {
+        let name = if name.contains('@') { name.to_ascii_lowercase() } else { name.to_owned() };
+        Self { provider, is_group: false, name }
+    }
+
+    /// Names a group of a provider.
+    pub fn group(provider: ScopedId, name: &str) -> Self {
+        Self { provider, is_group: true, name: name.to_owned() }
+    }
+
+    /// Returns the id of the binding of a grant to this grantee. The id follows from both, so no binding exists twice.
+    pub fn binding_id(&self, grant: &Grant) -> ScopedId {
+        let mut id = sha256([&codec::encode(self)[..], &codec::encode(grant)]).to_string();
+        id.truncate(24);
+        ScopedId { org: grant.org_id.clone(), id }
+    }
+}
+
+impl std::fmt::Display for Grantee {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let kind = if self.is_group { "group " } else { "" };
+        write!(f, "{kind}{} ({})", self.name, self.provider)
+    }
+}
+
+/// A role that a person or a group has.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RoleBinding {
+    /// The person or group that has the role.
+    #[n(0)]
+    pub grantee: Grantee,
+    /// The role, and where the role counts.
+    #[n(1)]
+    pub grant: Grant,
+    /// The principal that gave the role, and when.
+    #[n(2)]
+    pub stamp: Stamp,
+}
+
+impl RoleBinding {
+    /// Returns the id by which the binding is deleted.
+    pub fn id(&self) -> ScopedId {
+        self.grantee.binding_id(&self.grant)
+    }
+}
+
+/// The last change of a record.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Stamp {
+    /// The log index of the change.
+    #[n(0)]
+    pub revision: u64,
+    /// The principal that asked for the change.
+    #[n(1)]
+    pub changed_by: String,
+    /// Unix time of the change, in ms.
+    #[n(2)]
+    pub changed_at: u64,
+}

@@ -1,0 +1,268 @@
+//! Providers, roles, API tokens, sessions and the two-person rule.
+
+use peat_gateway_state::command::*;
+use peat_gateway_state::ids::{MeshNodeId, ScopedId};
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::record::*;
+use peat_gateway_state::{Outcome, Space, query};
+use proptest::test_runner::TestRunner;
+
+use crate::support::make::{self, app, hash, org};
+use crate::support::{Cluster, replay};
+
+pub(crate) fn id(text: &str) -> ScopedId {
+    ScopedId::parse(text).expect("a valid id")
+}
+
+pub(crate) fn grant() -> Grant {
+    Grant { role: Role::OrgViewer, org_id: Some(org("acme")), app_id: Some(app("alpha")) }
+}
+
+pub(crate) fn person(name: &str) -> Person {
+    Person {
+        provider: id("acme:login"),
+        subject: name.into(),
+        name: name.into(),
+        groups: vec!["staff".into()],
+        method: "oidc".into(),
+    }
+}
+
+pub(crate) fn holder(name: &str) -> Holder {
+    Holder::Person { person: person(name), provider_session: Some("sid".into()) }
+}
+
+fn session_id(number: usize) -> ScopedId {
+    id(&format!("acme:{}{number}", Session::id_prefix("admin")))
+}
+
+fn sign_in(number: usize, proof_until: Option<u64>) -> ChangeAccess {
+    let proof = proof_until.map(|until| TimedHash { hash: hash("proof"), until });
+    ChangeAccess::OpenSession(OpenSession {
+        id: session_id(number),
+        secret_hash: hash("s"),
+        holder: holder("one"),
+        proof,
+    })
+}
+
+fn ask(act: GuardedAct) -> ChangeAccess {
+    ChangeAccess::RequestApproval { id: id("acme:A"), act, reason: "why".into() }
+}
+
+fn rule(enabled: bool) -> ChangeAccess {
+    ChangeAccess::SetTwoPersonRule { org_id: org("acme"), enabled }
+}
+
+/// One of every change, in an order in which all are done where a second person approves.
+pub(crate) fn story() -> Vec<ChangeAccess> {
+    let (name, grantee) = (id("acme:login"), Grantee::group(id("acme:login"), "staff"));
+    vec![
+        ChangeAccess::PutProvider(PutProvider {
+            ends_sessions: false,
+            name: name.clone(),
+            replaces_revision: None,
+            enabled: true,
+            settings: "{}".into(),
+            secret: Some(make::sealed(1)),
+        }),
+        ChangeAccess::GrantRole { grantee: grantee.clone(), grant: grant() },
+        ChangeAccess::CreateApiToken(CreateApiToken {
+            id: "T".into(),
+            name: "deploy".into(),
+            grant: grant(),
+            networks: vec!["10.0.0.0/8".into()],
+            secret_hash: hash("old"),
+            valid_for_ms: 1000,
+        }),
+        sign_in(0, None),
+        ChangeAccess::RotateApiToken(RotateApiToken {
+            id: id("acme:T"),
+            expected_revision: None,
+            secret_hash: hash("new"),
+            valid_for_ms: 9000,
+            overlap_ms: 5000,
+        }),
+        ChangeAccess::NoteTokenUse(id("acme:T")),
+        ChangeAccess::NoteSessionUse(session_id(0)),
+        rule(false),
+        ask(GuardedAct::LiftRule),
+        ChangeAccess::Approve(id("acme:A")),
+        ChangeAccess::DeleteApproval(id("acme:A")),
+        ChangeAccess::EndSession(session_id(0)),
+        ChangeAccess::EndOwnSessions(Some(org("acme"))),
+        ChangeAccess::EndProviderSessions(EndProviderSessions {
+            provider: name.clone(),
+            subject: Some("one".into()),
+            provider_session: Some("sid".into()),
+            proof: None,
+        }),
+        ChangeAccess::DeleteApiToken(id("acme:T")),
+        ChangeAccess::WithdrawRole(grantee.binding_id(&grant())),
+        ChangeAccess::DeleteProvider { name, expected_revision: None },
+    ]
+}
+
+/// `acme` with a provider, a binding, an API token and a session.
+fn prepared() -> Cluster {
+    let mut cluster = Cluster::with_acme();
+    for change in story().into_iter().take(4) {
+        cluster.done(change.into());
+    }
+    cluster
+}
+
+/// Returns `done` or the refusal's code.
+fn by(cluster: &mut Cluster, principal: &str, command: impl Into<Command>) -> String {
+    match cluster.send_envelope(&Envelope::new(make::actor(principal), command.into())).outcome {
+        Outcome::Refused(refusal) => refusal.code,
+        _ => "done".to_owned(),
+    }
+}
+
+#[test]
+fn every_change_of_access_needs_version_seven_and_all_but_notes_are_audited() {
+    let (mut old, mut cluster) = (Cluster::with_acme_at(IDENTITY_FROM - 1), Cluster::with_acme());
+    for change in story() {
+        assert_eq!(old.refused(change.clone().into()), code::VERSION_NOT_ENABLED);
+        let entries = cluster.rows.of(Space::Audit).len();
+        let principal = if matches!(change, ChangeAccess::Approve(_)) { "two" } else { "admin" };
+        assert_eq!(by(&mut cluster, principal, change.clone()), "done", "{change:?}");
+        let is_note =
+            matches!(change, ChangeAccess::NoteTokenUse(_) | ChangeAccess::NoteSessionUse(_));
+        assert_eq!(cluster.rows.of(Space::Audit).len(), entries + usize::from(!is_note));
+    }
+}
+
+#[test]
+fn no_right_outlives_its_provider_formation_or_organization() {
+    let mut commands: Vec<Command> = story().into_iter().map(Into::into).collect();
+    commands.extend([
+        make::delete_formation("acme", "alpha"),
+        make::create_formation("acme", "alpha", "00000009"),
+        make::delete_organization("acme"),
+        make::create_organization("acme"),
+    ]);
+    let steps =
+        proptest::collection::vec((proptest::sample::select(commands), 0..SESSION_LIFE_MS), 1..30);
+    let held = TestRunner::deterministic().run(&steps, |steps| {
+        let mut cluster = prepared();
+        for (command, later_ms) in steps {
+            cluster.now += later_ms;
+            cluster.send(command);
+            let count = |space| cluster.rows.of(space).len();
+            assert_eq!(count(Space::RoleBinding), count(Space::GranteeRole));
+            assert_eq!(count(Space::ProviderSecret), count(Space::Provider));
+            assert!(count(Space::RoleBinding).max(count(Space::Session)) <= count(Space::Provider));
+            assert!(
+                count(Space::RoleBinding).max(count(Space::ApiToken)) <= count(Space::Formation)
+            );
+            assert!(
+                count(Space::Provider).max(count(Space::Approval)) <= count(Space::Organization)
+            );
+        }
+        assert_eq!(replay(&cluster.log, &[7]).0, cluster.rows);
+        Ok(())
+    });
+    held.unwrap();
+}
+
+#[test]
+fn people_of_an_organizations_provider_get_no_role_elsewhere() {
+    let mut cluster = prepared();
+    cluster.done(make::create_organization("other"));
+    for (role, place) in [
+        (Role::PlatformAdmin, None),
+        (Role::PlatformAdmin, Some("acme")),
+        (Role::OrgAdmin, None),
+        (Role::OrgAdmin, Some("other")),
+    ] {
+        let grant = Grant { role, org_id: place.map(org), app_id: None };
+        let change =
+            ChangeAccess::GrantRole { grantee: Grantee::person(id("acme:login"), "one"), grant };
+        assert_eq!(cluster.refused(change.into()), code::INVALID_GRANT);
+    }
+}
+
+#[test]
+fn proof_counts_once_also_after_it_is_forgotten() {
+    let mut cluster = prepared();
+    let until = Some(cluster.now + 60_000);
+    cluster.done(sign_in(1, until).into());
+    assert_eq!(cluster.refused(sign_in(2, until).into()), code::PROOF_USED);
+    cluster.now += 2 * SESSION_LIFE_MS;
+    cluster.done(sign_in(3, None).into());
+    assert_eq!(
+        [Space::UsedProof, Space::Session].map(|space| cluster.rows.of(space).len()),
+        [0, 1]
+    );
+    assert_eq!(cluster.refused(sign_in(4, until).into()), code::PROOF_USED);
+}
+
+#[test]
+fn use_prolongs_a_session_up_to_its_life_and_revives_none() {
+    for (pause_ms, uses) in [(SESSION_IDLE_MS, 0), (25 * 60_000, 28)] {
+        let mut cluster = prepared();
+        let survived = (0..100).take_while(|_| {
+            cluster.now += pause_ms;
+            cluster.done(ChangeAccess::NoteSessionUse(session_id(0)).into());
+            !cluster.rows.of(Space::Session).is_empty()
+        });
+        assert_eq!(survived.count(), uses);
+    }
+}
+
+#[test]
+fn one_session_too_many_ends_the_one_used_longest_ago() {
+    let mut cluster = prepared();
+    for number in 1..=SESSIONS_PER_PRINCIPAL_MAX {
+        cluster.now += 1;
+        cluster.done(sign_in(number, None).into());
+    }
+    assert_eq!(cluster.rows.of(Space::Session).len(), SESSIONS_PER_PRINCIPAL_MAX);
+    assert_eq!(query::scoped::<Session>(&cluster.rows, &session_id(0)).unwrap(), None);
+}
+
+#[test]
+fn dangerous_act_needs_another_persons_fresh_approval_of_that_very_act() {
+    let (org_id, app_id, node_id) = (org("acme"), app("alpha"), MeshNodeId::from_trusted("drone"));
+    let export = ExportCredentials { org_id: org_id.clone(), app_id: app_id.clone() };
+    let eject = RevokeCertificate {
+        org_id,
+        app_id: app_id.clone(),
+        node_id: node_id.clone(),
+        reason: "lost".into(),
+        eject: true,
+        subject: None,
+    };
+    let acts = [
+        (GuardedAct::DeleteOrganization, make::delete_organization("acme"), "done"),
+        (GuardedAct::ExportCredentials(app_id.clone()), Command::ExportCredentials(export), "done"),
+        (
+            GuardedAct::EjectNode { app_id, node_id },
+            Command::RevokeCertificate(eject),
+            code::NOT_FOUND,
+        ),
+        (GuardedAct::LiftRule, rule(false).into(), "done"),
+    ];
+    for (act, command, result) in &acts {
+        let cluster = &mut prepared();
+        cluster.done(rule(true).into());
+        assert_eq!(by(cluster, "one (sso)", ask(act.clone())), "done");
+        assert_eq!(
+            by(cluster, "one (card)", ChangeAccess::Approve(id("acme:A"))),
+            code::OWN_REQUEST
+        );
+        assert_eq!(by(cluster, "one (sso)", command.clone()), code::APPROVAL_REQUIRED);
+        assert_eq!(by(cluster, "two (sso)", ChangeAccess::Approve(id("acme:A"))), "done");
+        assert_eq!(by(cluster, "two (sso)", command.clone()), code::APPROVAL_REQUIRED);
+        for (_, other, _) in acts.iter().filter(|other| other.0 != *act) {
+            assert_eq!(by(cluster, "one (sso)", other.clone()), code::APPROVAL_REQUIRED);
+        }
+        let late = &mut Cluster { now: cluster.now + APPROVAL_LIFE_MS, ..cluster.clone() };
+        assert_eq!(by(late, "one (sso)", command.clone()), code::APPROVAL_REQUIRED);
+        assert_eq!(by(cluster, "one (sso)", command.clone()), *result);
+        // An act that is refused for another reason doesn't use the approval up.
+        assert_eq!(cluster.rows.of(Space::Approval).is_empty(), *result == "done");
+    }
+}

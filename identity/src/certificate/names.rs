@@ -1,0 +1,101 @@
+//! What a certificate says of its holder.
+
+use serde_json::{Value, json};
+use x509_cert::der::oid::ObjectIdentifier;
+use x509_cert::der::oid::db::rfc4519::{CN, O, OU};
+use x509_cert::der::{Any, Tag, Tagged};
+use x509_cert::ext::pkix::SubjectAltName;
+use x509_cert::ext::pkix::name::GeneralName;
+
+use super::x509::Parsed;
+use super::{NameFrom, Settings};
+use crate::Claims;
+
+const USER_PRINCIPAL_NAME: ObjectIdentifier =
+    ObjectIdentifier::new_unwrap("1.3.6.1.4.1.311.20.2.3");
+const EDIPI_DIGITS: usize = 10;
+
+/// Returns the fields as claims. A field that the certificate lacks is left out, so that rules see it as missing.
+pub(super) fn claims(holder: &Parsed) -> Claims {
+    let (mut email, mut upn, mut dns, mut uri) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    for name in holder.extension::<SubjectAltName>().into_iter().flat_map(|names| names.0) {
+        match name {
+            GeneralName::Rfc822Name(name) => email.push(name.to_string()),
+            GeneralName::DnsName(name) => dns.push(name.to_string()),
+            GeneralName::UniformResourceIdentifier(name) => uri.push(name.to_string()),
+            GeneralName::OtherName(name) if name.type_id == USER_PRINCIPAL_NAME => {
+                upn.extend(text(&name.value))
+            }
+            _ => {}
+        }
+    }
+    let common_name = subject_values(holder, CN).pop();
+    let dotted =
+        |all: Vec<ObjectIdentifier>| all.iter().map(ToString::to_string).collect::<Value>();
+    let fields = [
+        ("subject", json!(holder.fields.subject.to_string())),
+        ("issuer", json!(holder.fields.issuer.to_string())),
+        ("serial", json!(hex::encode(holder.fields.serial_number.as_bytes()))),
+        ("edipi", json!(common_name.as_deref().and_then(edipi))),
+        ("common_name", json!(common_name)),
+        ("organization", json!(subject_values(holder, O))),
+        ("units", json!(units(holder))),
+        ("email", json!(email)),
+        ("upn", json!(upn)),
+        ("dns", json!(dns)),
+        ("uri", json!(uri)),
+        ("policies", dotted(holder.policies())),
+        ("purposes", dotted(holder.purposes())),
+    ];
+    let present = fields.into_iter().filter(|(_, value)| !value.is_null() && *value != json!([]));
+    present.map(|(name, value)| (name.to_owned(), value)).collect()
+}
+
+/// Returns the organisational units, which stand for the holder's groups.
+pub(super) fn units(holder: &Parsed) -> Vec<String> {
+    subject_values(holder, OU)
+}
+
+/// Returns the value of the field that names the holder, and the name that the settings map that value to.
+pub(super) fn person(claims: &Claims, settings: &Settings) -> Result<(String, String), String> {
+    let field = match settings.name_from {
+        NameFrom::Email => "email",
+        NameFrom::Upn => "upn",
+        NameFrom::CommonName => "common_name",
+        NameFrom::Edipi => "edipi",
+        NameFrom::Dns => "dns",
+        NameFrom::Uri => "uri",
+        NameFrom::Subject => "subject",
+    };
+    let value = claims
+        .get(field)
+        .and_then(|value| value.get(0).unwrap_or(value).as_str())
+        .filter(|value| !value.is_empty() && !value.contains(char::is_control))
+        .ok_or_else(|| {
+            format!(
+                "it has no {field} to name its holder: use another certificate, or change name_from"
+            )
+        })?;
+    let mapped = settings.names.iter().find(|(from, _)| from.trim().eq_ignore_ascii_case(value));
+    Ok((value.to_owned(), mapped.map_or(value, |(_, name)| name.trim()).to_owned()))
+}
+
+fn edipi(common_name: &str) -> Option<&str> {
+    let (_, last) = common_name.rsplit_once('.')?;
+    (last.len() == EDIPI_DIGITS && last.bytes().all(|byte| byte.is_ascii_digit())).then_some(last)
+}
+
+fn subject_values(holder: &Parsed, kind: ObjectIdentifier) -> Vec<String> {
+    let parts = holder.fields.subject.0.iter().flat_map(|part| part.0.iter());
+    parts.filter(|part| part.oid == kind).filter_map(|part| text(&part.value)).collect()
+}
+
+fn text(value: &Any) -> Option<String> {
+    if value.tag() == Tag::BmpString {
+        let (pairs, _) = value.value().as_chunks();
+        return char::decode_utf16(pairs.iter().map(|pair| u16::from_be_bytes(*pair)))
+            .map(Result::ok)
+            .collect();
+    }
+    String::from_utf8(value.value().to_vec()).ok()
+}

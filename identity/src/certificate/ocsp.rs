@@ -1,0 +1,97 @@
+//! Questions to an OCSP responder, and its answers (RFC 6960).
+//!
+//! Questions carry no nonce, as in RFC 5019: large authorities sign their answers in advance. An answer's dates bound its replay.
+
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+use x509_cert::der::asn1::OctetString;
+use x509_cert::der::oid::db::rfc5280::{ID_AD_OCSP, ID_KP_OCSP_SIGNING};
+use x509_cert::der::oid::db::rfc5912::ID_SHA_1;
+use x509_cert::der::{self, Any, Decode, Encode};
+use x509_cert::ext::pkix::AuthorityInfoAccessSyntax;
+use x509_cert::spki::AlgorithmIdentifierOwned;
+use x509_ocsp::{
+    BasicOcspResponse, CertId, CertStatus, OcspGeneralizedTime, OcspRequest, OcspResponse, Request,
+    TbsRequest,
+};
+
+use super::cache::Dated;
+use super::fetch;
+use super::x509::{Parsed, http_url, millis};
+use crate::Fetcher;
+
+/// Further certificates in an answer are ignored.
+const SIGNERS_MAX: usize = 4;
+
+/// Returns the responder that a certificate names.
+pub(super) fn responder_of(certificate: &Parsed) -> Option<String> {
+    let access = certificate.extension::<AuthorityInfoAccessSyntax>()?.0;
+    access
+        .iter()
+        .filter(|way| way.access_method == ID_AD_OCSP)
+        .find_map(|way| http_url(&way.access_location))
+}
+
+/// Asks for a certificate's status, and checks that its issuer stands behind the answer.
+pub(super) async fn status(
+    fetcher: &Fetcher,
+    url: &str,
+    certificate: &Parsed,
+    issuer: &Parsed,
+    now_ms: u64,
+) -> Result<Dated<CertStatus>, String> {
+    let (id, response) = ask(fetcher, url, certificate, issuer).await?;
+    let Some(bytes) = response.response_bytes else {
+        return Err(format!("the responder answered {:?}", response.response_status));
+    };
+    let signed = bytes.response.as_bytes();
+    let answer = BasicOcspResponse::from_der(signed).map_err(not_ocsp)?;
+    let enclosed = answer.certs.iter().flatten().take(SIGNERS_MAX);
+    let mut delegates =
+        enclosed.filter_map(|signer| Parsed::new(&signer.to_der().ok()?).ok()).filter(|signer| {
+            signer.purposes().contains(&ID_KP_OCSP_SIGNING)
+                && signer.validity_ms().contains(&now_ms)
+                && issuer.has_signed(&signer.der)
+        });
+    if !issuer.has_signed(signed) && !delegates.any(|signer| signer.has_signed(signed)) {
+        return Err("the answer is signed neither by the issuer nor by a responder that the issuer appointed".to_owned());
+    }
+    // Responders differ in how they encode the hash algorithm's parameters.
+    let is_asked = |other: &CertId| {
+        id == CertId { hash_algorithm: id.hash_algorithm.clone(), ..other.clone() }
+    };
+    let single = answer.tbs_response_data.responses.iter().find(|single| is_asked(&single.cert_id));
+    let single = single.ok_or("the answer is about another certificate")?;
+    let time_ms = |time: OcspGeneralizedTime| millis(time.0.to_unix_duration());
+    Ok(Dated::new(single.cert_status, time_ms(single.this_update), single.next_update.map(time_ms)))
+}
+
+/// Returns how the question named the certificate, and the unchecked answer.
+pub(super) async fn ask(
+    fetcher: &Fetcher,
+    url: &str,
+    certificate: &Parsed,
+    issuer: &Parsed,
+) -> Result<(CertId, OcspResponse), String> {
+    let (id, question) = question(certificate, issuer)
+        .map_err(|error| format!("couldn't encode the question: {error}"))?;
+    let body = fetch::ocsp(fetcher, url, question).await?;
+    Ok((id, OcspResponse::from_der(&body).map_err(not_ocsp)?))
+}
+
+fn question(certificate: &Parsed, issuer: &Parsed) -> der::Result<(CertId, Vec<u8>)> {
+    // SHA-1 only names the issuer here, and is the one hash that every responder knows.
+    let hash = |bytes: &[u8]| OctetString::new(digest(&SHA1_FOR_LEGACY_USE_ONLY, bytes).as_ref());
+    let id = CertId {
+        hash_algorithm: AlgorithmIdentifierOwned { oid: ID_SHA_1, parameters: Some(Any::null()) },
+        issuer_name_hash: hash(&certificate.fields.issuer.to_der()?)?,
+        issuer_key_hash: hash(issuer.key())?,
+        serial_number: certificate.fields.serial_number.clone(),
+    };
+    let request_list = vec![Request { req_cert: id.clone(), single_request_extensions: None }];
+    let tbs_request = TbsRequest { request_list, ..TbsRequest::default() };
+    Ok((id, OcspRequest { tbs_request, optional_signature: None }.to_der()?))
+}
+
+fn not_ocsp(error: der::Error) -> String {
+    format!("the answer isn't OCSP ({error})")
+}

@@ -1,0 +1,243 @@
+//! Whether a certificate is revoked.
+//!
+//! ```text
+//!   lists in the settings ──► OCSP ──► lists by address ──► earlier answers, within the grace
+//! ```
+//!
+//! "Revoked" ends the search however old the answer is. "Good" ends it only if a reachable source says so of the present.
+
+use std::sync::Arc;
+
+use rustls::pki_types::CertificateRevocationListDer;
+use x509_ocsp::CertStatus;
+
+use super::cache::{Cache, Dated, Known};
+use super::crl::{self, List};
+use super::x509::{Parsed, read_pem};
+use super::{Revocation, Settings, fetch, ocsp, refused};
+use crate::{Error, Fetcher, Finding};
+
+/// How long an OCSP answer is used before the responder is asked again.
+const OCSP_REFRESH_MS: u64 = 5 * 60_000;
+const OCSP_ANSWERS_MAX: usize = 10_000;
+/// How long a list is used before it is fetched again.
+const LIST_REFRESH_MS: u64 = 3_600_000;
+const LISTS_MAX: usize = 32;
+/// Settings with more addresses of lists are refused; a certificate's further addresses are ignored.
+const LIST_URLS_MAX: usize = 8;
+
+pub(super) struct Sources {
+    mode: Revocation,
+    grace_ms: u64,
+    ocsp_url: Option<String>,
+    list_urls: Vec<String>,
+    stored_lists: Vec<Dated<Arc<List>>>,
+    issuers: Vec<Parsed>,
+    fetcher: Fetcher,
+    answers: Cache<CertStatus>,
+    lists: Cache<Arc<List>>,
+}
+
+/// What the sources have said so far about one certificate.
+struct Search<'a> {
+    certificate: &'a Parsed,
+    issuer: &'a Parsed,
+    now_ms: u64,
+    grace_ms: u64,
+    /// Whether an answer that still counts says that the certificate is good.
+    is_vouched_for: bool,
+    troubles: Vec<String>,
+}
+
+impl Search<'_> {
+    /// Notes what a source said, and returns whether that settles the question.
+    fn hear<T>(
+        &mut self,
+        source: &str,
+        known: Known<T>,
+        revokes: impl Fn(&T) -> Option<bool>,
+    ) -> Result<bool, Error> {
+        let mut why = "it says nothing of this certificate";
+        if let Some(answer) = &known.answer
+            && let Some(is_revoked) = revokes(&answer.value)
+        {
+            if is_revoked {
+                return Err(refused(format!("{} is revoked", self.certificate.fields.subject)));
+            }
+            self.is_vouched_for |= answer.counts_at(self.now_ms, self.grace_ms);
+            if known.trouble.is_none() && answer.counts_at(self.now_ms, 0) {
+                return Ok(true);
+            }
+            why = "it is out of date";
+        }
+        self.troubles.push(format!("{source}: {}", known.trouble.as_deref().unwrap_or(why)));
+        Ok(false)
+    }
+}
+
+impl Sources {
+    pub(super) fn new(
+        settings: &Settings,
+        issuers: Vec<Parsed>,
+        fetcher: Fetcher,
+    ) -> Result<Self, String> {
+        if settings.crl_urls.len() > LIST_URLS_MAX {
+            return Err(format!("crl_urls may have at most {LIST_URLS_MAX} addresses"));
+        }
+        for (setting, urls) in
+            [("ocsp_url", settings.ocsp_url.as_slice()), ("crl_urls", &settings.crl_urls)]
+        {
+            if !urls.iter().all(|url| fetch::is_plain_url(url)) {
+                return Err(format!(
+                    "{setting} can't be used: expected an http(s) URL without a password"
+                ));
+            }
+        }
+        let stored_lists =
+            read_pem::<CertificateRevocationListDer<'static>>(&settings.crls_pem, "X509 CRL")
+                .and_then(|lists| lists.iter().map(|list| List::read(list, &issuers)).collect())
+                .map_err(|why| format!("crls_pem can't be used: {why}"))?;
+        Ok(Self {
+            mode: settings.revocation,
+            grace_ms: settings.offline_grace_ms,
+            ocsp_url: settings.ocsp_url.clone(),
+            list_urls: settings.crl_urls.clone(),
+            stored_lists,
+            issuers,
+            fetcher,
+            answers: Cache::new(OCSP_ANSWERS_MAX, OCSP_REFRESH_MS),
+            lists: Cache::new(LISTS_MAX, LIST_REFRESH_MS),
+        })
+    }
+
+    /// Checks each certificate below the trusted authority, from the top, so that no address of a revoked issuer's making is asked.
+    pub(super) async fn check_path(&self, path: &[Parsed], now_ms: u64) -> Result<(), Error> {
+        if self.mode == Revocation::Off {
+            return Ok(());
+        }
+        for (depth, link) in path.windows(2).enumerate().rev() {
+            let (certificate, issuer, is_holder) = (&link[0], &link[1], depth == 0);
+            let responder = self
+                .ocsp_url
+                .clone()
+                .filter(|_| is_holder)
+                .or_else(|| ocsp::responder_of(certificate));
+            // Roots that are kept offline often publish nothing about their intermediates.
+            let needs_answer =
+                is_holder || responder.is_some() || !crl::urls_of(certificate).is_empty();
+            let grace_ms = self.grace_ms;
+            let mut search = Search {
+                certificate,
+                issuer,
+                now_ms,
+                grace_ms,
+                is_vouched_for: false,
+                troubles: Vec::new(),
+            };
+            Box::pin(self.search(&mut search, responder, &path[1..])).await?;
+            if needs_answer && !search.is_vouched_for {
+                self.without_answer(&search)?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn search(
+        &self,
+        search: &mut Search<'_>,
+        responder: Option<String>,
+        chain: &[Parsed],
+    ) -> Result<(), Error> {
+        let Search { certificate, issuer, now_ms, .. } = *search;
+        let revokes = |list: &Arc<List>| list.revokes(certificate, issuer);
+        for list in &self.stored_lists {
+            search.hear(
+                "crls_pem",
+                Known { answer: Some(list.clone()), trouble: None },
+                revokes,
+            )?;
+        }
+        if let Some(url) = responder {
+            let key = format!("{} {}", hex::encode(issuer.key()), certificate.fields.serial_number);
+            let ask = ocsp::status(&self.fetcher, &url, certificate, issuer, now_ms);
+            let known = self.answers.get(key, now_ms, ask).await;
+            if matches!(known.answer, Some(Dated { value: CertStatus::Unknown(_), .. })) {
+                return Err(refused(format!(
+                    "the responder {url} doesn't know {}",
+                    certificate.fields.subject
+                )));
+            }
+            if search.hear(&url, known, |status| Some(*status != CertStatus::good()))? {
+                return Ok(());
+            }
+        }
+        let named = crl::urls_of(certificate);
+        for url in self.list_urls.iter().chain(named.iter().take(LIST_URLS_MAX)) {
+            let known = self.lists.get(url.clone(), now_ms, self.fetch_list(url, chain)).await;
+            if search.hear(url, known, revokes)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn without_answer(&self, search: &Search<'_>) -> Result<(), Error> {
+        let (subject, troubles) = (&search.certificate.fields.subject, search.troubles.join("; "));
+        if self.mode == Revocation::BestEffort {
+            tracing::warn!(%subject, troubles, "took a certificate without knowing whether it is revoked");
+            return Ok(());
+        }
+        if troubles.is_empty() {
+            return Err(refused(
+                "it names no source of revocation: set the provider's ocsp_url, crl_urls or crls_pem",
+            ));
+        }
+        Err(Error::Unavailable(format!(
+            "couldn't find out whether {subject} is revoked: {troubles}"
+        )))
+    }
+
+    /// Fetches a list that an authority of the settings or of the verified `chain` signed.
+    async fn fetch_list(&self, url: &str, chain: &[Parsed]) -> Result<Dated<Arc<List>>, String> {
+        let bytes = fetch::list(&self.fetcher, url).await?;
+        let issuers = [chain, &self.issuers].concat();
+        let read = tokio::task::spawn_blocking(move || List::read(&bytes, &issuers));
+        read.await.map_err(|error| error.to_string())?
+    }
+
+    /// Asks each source that the settings name, past the cache.
+    pub(super) async fn check(&self, now_ms: u64) -> Vec<Finding> {
+        if self.mode == Revocation::Off {
+            return vec![Finding::good("revocation is off: a lost card works until it expires")];
+        }
+        let judge = |source: &str, list: &Dated<Arc<List>>| {
+            let name =
+                format!("the revocation list of {} in {source}", list.value.issuer.fields.subject);
+            if list.counts_at(now_ms, 0) {
+                Finding::good(format!("{name} is up to date"))
+            } else {
+                Finding::bad(format!("{name} is out of date: get a newer one"))
+            }
+        };
+        let failed = |url: &str, why: String| Finding::bad(format!("couldn't use {url}: {why}"));
+        let mut findings: Vec<_> =
+            self.stored_lists.iter().map(|list| judge("crls_pem", list)).collect();
+        for url in &self.list_urls {
+            let list = self.fetch_list(url, &[]).await;
+            findings.push(list.map_or_else(|why| failed(url, why), |list| judge(url, &list)));
+        }
+        if let (Some(url), Some(authority)) = (&self.ocsp_url, self.issuers.first()) {
+            let answer = ocsp::ask(&self.fetcher, url, authority, authority).await;
+            findings.push(answer.map_or_else(
+                |why| failed(url, why),
+                |_| Finding::good(format!("{url} answers in OCSP")),
+            ));
+        }
+        if findings.is_empty() {
+            findings.push(Finding::good(
+                "revocation is asked at the addresses that each certificate names",
+            ));
+        }
+        findings
+    }
+}

@@ -1,0 +1,131 @@
+//! Reading certificates, and checking what their keys signed.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use rustls::crypto::WebPkiSupportedAlgorithms;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer};
+use x509_cert::der::asn1::{AnyRef, BitStringRef};
+use x509_cert::der::oid::{AssociatedOid, ObjectIdentifier};
+use x509_cert::der::{self, Decode, DecodeOwned, Encode, Reader, SliceReader};
+use x509_cert::ext::pkix::name::GeneralName;
+use x509_cert::ext::pkix::{CertificatePolicies, ExtendedKeyUsage, KeyUsage, KeyUsages};
+use x509_cert::{Certificate, TbsCertificate};
+
+/// A certificate as it was signed, and its fields.
+#[derive(Clone)]
+pub(super) struct Parsed {
+    pub(super) der: CertificateDer<'static>,
+    pub(super) fields: TbsCertificate,
+}
+
+impl Parsed {
+    pub(super) fn new(der: &[u8]) -> Result<Self, String> {
+        let certificate =
+            Certificate::from_der(der).map_err(|error| format!("it isn't X.509: {error}"))?;
+        Ok(Self { der: der.to_vec().into(), fields: certificate.tbs_certificate })
+    }
+
+    /// Returns an extension if the certificate has it once and well-formed.
+    pub(super) fn extension<T: DecodeOwned + AssociatedOid>(&self) -> Option<T> {
+        self.fields.get().ok().flatten().map(|(_, extension)| extension)
+    }
+
+    /// A certificate without the extension `keyUsage` permits every use (RFC 5280 §4.2.1.3).
+    pub(super) fn permits(&self, usage: KeyUsages) -> bool {
+        let stated = self.fields.get::<KeyUsage>();
+        stated.is_ok_and(|stated| stated.is_none_or(|(_, usages)| usages.0.contains(usage)))
+    }
+
+    pub(super) fn purposes(&self) -> Vec<ObjectIdentifier> {
+        self.extension::<ExtendedKeyUsage>().map(|usage| usage.0).unwrap_or_default()
+    }
+
+    pub(super) fn policies(&self) -> Vec<ObjectIdentifier> {
+        let policies = self.extension::<CertificatePolicies>().into_iter().flat_map(|all| all.0);
+        policies.map(|policy| policy.policy_identifier).collect()
+    }
+
+    /// Returns the Unix times at which the certificate is valid. X.509 includes the whole last second.
+    pub(super) fn validity_ms(&self) -> Range<u64> {
+        let validity = self.fields.validity;
+        millis(validity.not_before.to_unix_duration())
+            ..millis(validity.not_after.to_unix_duration()) + 1000
+    }
+
+    pub(super) fn key(&self) -> &[u8] {
+        self.fields.subject_public_key_info.subject_public_key.raw_bytes()
+    }
+
+    /// Whether this certificate's key signed a certificate, a revocation list or an OCSP answer.
+    pub(super) fn has_signed(&self, der: &[u8]) -> bool {
+        Signed::parse(der).is_ok_and(|signed| {
+            self.verifies(Some(signed.algorithm), signed.content, signed.signature)
+        })
+    }
+
+    /// Checks a signature of this certificate's key. Without an `algorithm`, each algorithm that
+    /// suits the key is tried.
+    pub(super) fn verifies(
+        &self,
+        algorithm: Option<&[u8]>,
+        message: &[u8],
+        signature: &[u8],
+    ) -> bool {
+        let Ok(key) = self.fields.subject_public_key_info.to_der() else { return false };
+        let key = SubjectPublicKeyInfoDer::from(key);
+        let Ok(key) = webpki::RawPublicKeyEntity::try_from(&key) else { return false };
+        algorithms()
+            .all
+            .iter()
+            .filter(|known| {
+                algorithm.is_none_or(|named| known.signature_alg_id().as_ref() == named)
+            })
+            .any(|known| key.verify_signature(*known, message, signature).is_ok())
+    }
+}
+
+/// The three parts that certificates, revocation lists and OCSP answers begin with, as the signer encoded them.
+pub(super) struct Signed<'a> {
+    pub(super) content: &'a [u8],
+    algorithm: &'a [u8],
+    signature: &'a [u8],
+}
+
+impl<'a> Signed<'a> {
+    pub(super) fn parse(der: &'a [u8]) -> der::Result<Self> {
+        let mut reader = SliceReader::new(AnyRef::from_der(der)?.value())?;
+        Ok(Self {
+            content: reader.tlv_bytes()?,
+            algorithm: AnyRef::decode(&mut reader)?.value(),
+            signature: BitStringRef::decode(&mut reader)?.raw_bytes(),
+        })
+    }
+}
+
+/// Returns the signature algorithms of TLS, which leave out SHA-1 and RSA keys below 2,048 bits.
+pub(super) fn algorithms() -> WebPkiSupportedAlgorithms {
+    rustls::crypto::ring::default_provider().signature_verification_algorithms
+}
+
+/// Reads the PEM sections of one kind, also from text that an editor indented or gave a byte order mark.
+pub(super) fn read_pem<T: PemObject>(text: &str, label: &str) -> Result<Vec<T>, String> {
+    let lines: Vec<_> =
+        text.lines().map(|line| line.trim_start_matches('\u{feff}').trim()).collect();
+    let sections: Result<Vec<T>, _> = T::pem_slice_iter(lines.join("\n").as_bytes()).collect();
+    let sections = sections.ok().filter(|found| !found.is_empty() || text.trim().is_empty());
+    sections.ok_or_else(|| {
+        format!("expected PEM from -----BEGIN {label}----- to -----END {label}-----")
+    })
+}
+
+/// Returns an address that the gateway can ask. Certificates often name LDAP addresses too.
+pub(super) fn http_url(name: &GeneralName) -> Option<String> {
+    let GeneralName::UniformResourceIdentifier(url) = name else { return None };
+    url.as_str().starts_with("http").then(|| url.to_string())
+}
+
+pub(super) fn millis(duration: Duration) -> u64 {
+    duration.as_secs() * 1000
+}

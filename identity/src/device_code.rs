@@ -1,0 +1,52 @@
+//! The device code flow (RFC 8628): a person approves in a browser elsewhere, while the device polls.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The codes of a device code flow (RFC 8628): one to show to a person, and one to poll with.
+#[derive(Clone, Deserialize, Serialize, ToSchema)]
+pub struct DeviceCode {
+    /// The secret with which the device polls.
+    pub device_code: String,
+    /// The code that the person types at `verification_uri`.
+    pub user_code: String,
+    /// The provider's page on which the code is typed.
+    #[serde(alias = "verification_url")]
+    pub verification_uri: String,
+    /// `verification_uri` with the user code filled in, for a QR code; absent if the provider
+    /// offers none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verification_uri_complete: Option<String>,
+    /// Seconds until both codes expire.
+    pub expires_in: u64,
+    /// Seconds to wait between polls.
+    #[serde(default = "default_interval_s")]
+    pub interval: u64,
+}
+
+/// The interval where the provider names none. (RFC 8628 §3.2)
+fn default_interval_s() -> u64 {
+    5
+}
+
+/// The answer to one poll.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Polled<T> {
+    /// The person has not decided yet.
+    Pending,
+    /// As `Pending`, and the device must add five seconds to its interval.
+    SlowDown,
+    /// The person has approved.
+    Done(T),
+}
+
+impl<T> Polled<T> {
+    /// Maps the value of `Done`, and keeps the other variants.
+    pub fn map<U>(self, turn: impl FnOnce(T) -> U) -> Polled<U> {
+        match self {
+            Self::Pending => Polled::Pending,
+            Self::SlowDown => Polled::SlowDown,
+            Self::Done(value) => Polled::Done(turn(value)),
+        }
+    }
+}

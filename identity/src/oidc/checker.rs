@@ -1,0 +1,144 @@
+//! Checks the tokens of one provider.
+
+use std::sync::Arc;
+
+use sha2::{Digest, Sha256};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use zeroize::Zeroizing;
+
+use super::claims::Checked;
+use super::discovery::{Discovery, Published, endpoint};
+use super::keys::Algorithm;
+use super::token::text;
+use super::{Logout, Settings, Token};
+use crate::{Error, Fetcher, Identity};
+
+/// The event that makes a token a logout token. (Back-Channel Logout 1.0 §2.4)
+const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
+/// Most signatures that this process checks at once; further ones wait.
+const SIGNATURE_CHECKS_MAX: usize = 32;
+
+static SIGNATURE_CHECKS: Semaphore = Semaphore::const_new(SIGNATURE_CHECKS_MAX);
+
+/// The gateway as a client of one OpenID provider. Caches the provider's keys, so keep the checker
+/// until the settings change.
+///
+/// Every method fails with the [`Error`] that says whether the proof, the provider or the settings are at fault.
+pub struct Checker {
+    pub(super) settings: Settings,
+    pub(super) secret: Option<Zeroizing<String>>,
+    pub(super) fetcher: Fetcher,
+    pub(super) discovery: Arc<Discovery>,
+}
+
+impl Checker {
+    /// Makes a checker without asking the provider. A public client has no `secret`.
+    pub fn new(settings: Settings, secret: Option<Zeroizing<String>>, fetcher: Fetcher) -> Self {
+        let discovery = Discovery::new(settings.clone(), fetcher.clone());
+        Self { settings, secret, fetcher, discovery }
+    }
+
+    /// Checks a signed token that a person or machine shows.
+    pub async fn verify(&self, token: Token, now_ms: u64) -> Result<Identity, Error> {
+        let checked = self.checked(token, self.settings.accepted_audiences(), now_ms).await?;
+        checked.into_identity(&self.settings)
+    }
+
+    /// Asks the provider about an opaque token. (RFC 7662)
+    pub async fn introspect(&self, token: &str, now_ms: u64) -> Result<Identity, Error> {
+        // A lenient provider might take a respelt token, which would then count as a second proof.
+        if token.matches('.').count() > 1 || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+            let why = "the token is malformed or encrypted: send a signed or opaque one, exactly as it was issued";
+            return Err(Error::Refused(why.to_owned()));
+        }
+        let metadata = &self.discovery.current().await?.metadata;
+        let url = endpoint(metadata.introspection_endpoint.as_deref(), "introspection")
+            .map_err(|why| Error::Refused(format!("the token is no signed JWT, and {why}")))?;
+        let form = [("token", token), ("token_type_hint", "access_token")];
+        let mut claims = self.post(metadata, url, &form).await??;
+        let is_bearer = text(&claims, "token_type")
+            .is_none_or(|kind| kind.eq_ignore_ascii_case("bearer") || kind == "access_token");
+        if !is_bearer || !claims.get("active").is_some_and(|active| active == true) {
+            let why = "the provider says that this is no active access token: get a new one";
+            return Err(Error::Refused(why.to_owned()));
+        }
+        // These claims are optional. Subject and audience default to the client to which the token
+        // was issued.
+        let client = claims.get("client_id").cloned().unwrap_or_default();
+        claims.entry("iss").or_insert_with(|| self.settings.issuer_url.as_str().into());
+        claims.entry("aud").or_insert_with(|| client.clone());
+        claims.entry("sub").or_insert(client);
+        let proof_hash = match text(&claims, "jti") {
+            Some(id) => Sha256::digest(format!("{} {id}", self.settings.issuer_url)),
+            None => Sha256::digest(token.trim_end_matches('=')),
+        };
+        let audiences = self.settings.accepted_audiences();
+        Checked::new(claims, proof_hash.into(), &self.settings, audiences, now_ms)?
+            .into_identity(&self.settings)
+    }
+
+    /// Checks a logout token that the provider has posted.
+    pub async fn verify_logout(&self, token: &str, now_ms: u64) -> Result<Logout, Error> {
+        let Checked { claims, proof_hash, valid_until_ms } =
+            self.checked_for_client(token, now_ms).await?;
+        let [subject, session] = ["sub", "sid"].map(|name| text(&claims, name).map(str::to_owned));
+        let is_logout = claims.get("events").is_some_and(|events| events[LOGOUT_EVENT].is_object());
+        if !is_logout || claims.contains_key("nonce") || (subject.is_none() && session.is_none()) {
+            let why = "a logout token must have the logout event, `sub` or `sid`, and no nonce";
+            return Err(Error::Refused(why.to_owned()));
+        }
+        Ok(Logout { subject, session, proof_hash, valid_until_ms })
+    }
+
+    /// Checks an ID token or logout token: both are addressed to the client itself.
+    pub(super) async fn checked_for_client(
+        &self,
+        token: &str,
+        now_ms: u64,
+    ) -> Result<Checked, Error> {
+        let token = Token::read(token).ok_or_else(|| {
+            Error::Refused("the provider's token is missing or no signed JWT".to_owned())
+        })?;
+        let client = &self.settings.client_id;
+        let checked = self.checked(token, std::slice::from_ref(client), now_ms).await?;
+        if text(&checked.claims, "azp").is_some_and(|party| party != client) {
+            return Err(Error::Refused(
+                "the token was issued to another client (`azp`)".to_owned(),
+            ));
+        }
+        Ok(checked)
+    }
+
+    async fn checked(
+        &self,
+        token: Token,
+        audiences: &[String],
+        now_ms: u64,
+    ) -> Result<Checked, Error> {
+        let algorithm = Algorithm::of(&token)?;
+        let (token, asked) = (Arc::new(token), Instant::now());
+        let cached = self.discovery.current().await?;
+        if !is_signed(token.clone(), algorithm, cached.clone()).await {
+            // The provider may have rotated its keys.
+            let fresh = self.discovery.fetched_since(asked, Some(&cached)).await?;
+            if !is_signed(token.clone(), algorithm, fresh).await {
+                let why = "none of the provider's keys made the token's signature";
+                return Err(Error::Refused(why.to_owned()));
+            }
+        }
+        let Token { claims, signed, .. } = Arc::unwrap_or_clone(token);
+        // The hash leaves out the signature, because anybody can turn an ECDSA signature into a second valid one.
+        Checked::new(claims, Sha256::digest(signed).into(), &self.settings, audiences, now_ms)
+    }
+}
+
+/// Checks a signature off the threads that serve requests.
+async fn is_signed(token: Arc<Token>, algorithm: Algorithm, published: Arc<Published>) -> bool {
+    let turn = SIGNATURE_CHECKS.acquire().await;
+    let check = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        published.keys.iter().any(|key| key.has_signed(&token, algorithm))
+    });
+    check.await.unwrap_or(false)
+}

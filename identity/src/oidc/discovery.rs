@@ -1,0 +1,158 @@
+//! What a provider publishes: endpoints and keys. The last good copy serves for as long as the provider is down.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use tokio::time::Instant;
+
+use super::claims::quoted;
+use super::keys::Key;
+use super::{Settings, check_url};
+use crate::{Error, Fetcher};
+
+/// Most bytes of an answer of the provider; a larger one is refused.
+pub(super) const ANSWER_BYTES_MAX: usize = 512 << 10;
+/// Age at which the copy is fetched again, so that a key that the provider has withdrawn stops counting.
+const REFRESH_AGE: Duration = Duration::from_secs(300);
+/// How long a request waits for that refresh before it uses the old copy.
+const REFRESH_WAIT: Duration = Duration::from_secs(1);
+/// Shortest pause between two fetches, so that made-up tokens can't make the gateway flood the provider.
+const FETCH_PAUSE: Duration = Duration::from_secs(1);
+
+/// The discovery document. Issuers of machines' tokens, such as Kubernetes, publish keys and no endpoints.
+#[derive(Deserialize)]
+pub(super) struct Metadata {
+    issuer: String,
+    jwks_uri: String,
+    pub(super) authorization_endpoint: Option<String>,
+    pub(super) token_endpoint: Option<String>,
+    pub(super) userinfo_endpoint: Option<String>,
+    pub(super) introspection_endpoint: Option<String>,
+    pub(super) device_authorization_endpoint: Option<String>,
+    pub(super) token_endpoint_auth_methods_supported: Option<Vec<String>>,
+    pub(super) code_challenge_methods_supported: Option<Vec<String>>,
+    pub(super) backchannel_logout_supported: Option<bool>,
+}
+
+/// A cached copy of the provider's published metadata and keys.
+pub(super) struct Published {
+    pub(super) metadata: Metadata,
+    pub(super) keys: Vec<Key>,
+}
+
+/// The cache of one provider.
+pub(super) struct Discovery {
+    settings: Settings,
+    fetcher: Fetcher,
+    /// The last good copy, and when to refresh it.
+    good: Mutex<Option<(Arc<Published>, Instant)>>,
+    /// Locked for the whole of a fetch, so that all requests that wait share one.
+    last: Arc<tokio::sync::Mutex<Option<Fetch>>>,
+}
+
+struct Fetch {
+    began: Instant,
+    ended: Instant,
+    result: Result<Arc<Published>, Error>,
+}
+
+impl Discovery {
+    pub(super) fn new(settings: Settings, fetcher: Fetcher) -> Arc<Self> {
+        Arc::new(Self { settings, fetcher, good: Mutex::default(), last: Arc::default() })
+    }
+
+    /// Returns the cached copy. Fails only where the provider has never answered.
+    pub(super) async fn current(self: &Arc<Self>) -> Result<Arc<Published>, Error> {
+        let now = Instant::now();
+        let good = self.good().clone();
+        match good {
+            None => self.fetched_since(now, None).await,
+            Some((copy, due)) if now < due => Ok(copy),
+            Some((old, _)) => {
+                let new =
+                    tokio::time::timeout(REFRESH_WAIT, self.fetched_since(now, Some(&old))).await;
+                Ok(new.ok().and_then(Result::ok).unwrap_or(old))
+            }
+        }
+    }
+
+    /// Returns a copy that replaces `known`, or else the result of a fetch that began after `asked`.
+    pub(super) async fn fetched_since(
+        self: &Arc<Self>,
+        asked: Instant,
+        known: Option<&Arc<Published>>,
+    ) -> Result<Arc<Published>, Error> {
+        let mut last = self.last.clone().lock_owned().await;
+        if let Some(fetch) = &*last {
+            let answers = match &fetch.result {
+                Ok(copy) => {
+                    fetch.began >= asked || known.is_none_or(|known| !Arc::ptr_eq(known, copy))
+                }
+                Err(_) => asked < fetch.ended + FETCH_PAUSE,
+            };
+            if answers {
+                return fetch.result.clone();
+            }
+            tokio::time::sleep_until(fetch.ended + FETCH_PAUSE).await;
+        }
+        // In a task of its own, the fetch is finished and counted even where the request is given up.
+        let this = self.clone();
+        let fetch = tokio::spawn(async move {
+            let began = Instant::now();
+            let result = this.fetch().await.map(Arc::new);
+            if let Err(error) = &result {
+                tracing::warn!(issuer = this.settings.issuer_url, %error, "could not fetch a provider's keys");
+            }
+            let ended = Instant::now();
+            let mut good = this.good();
+            let copy = result.clone().ok().or_else(|| good.take().map(|(old, _)| old));
+            *good = copy.map(|copy| (copy, ended + REFRESH_AGE));
+            *last = Some(Fetch { began, ended, result: result.clone() });
+            result
+        });
+        fetch
+            .await
+            .map_err(|error| Error::Unavailable(format!("fetching keys ended early: {error}")))?
+    }
+
+    /// Asks the provider, past the cache.
+    pub(super) async fn fetch(&self) -> Result<Published, Error> {
+        let issuer = self.settings.issuer_url.trim_end_matches('/');
+        let url = format!("{issuer}/.well-known/openid-configuration");
+        let metadata: Metadata = self.document(&url, "a discovery document").await?;
+        if !self.settings.is_issuer(&metadata.issuer) {
+            return Err(Error::Misconfigured(format!(
+                "the provider at {issuer} calls itself {}: issuer_url must be the provider's own issuer",
+                quoted(&metadata.issuer)
+            )));
+        }
+        let url = endpoint(Some(&metadata.jwks_uri), "keys")?;
+        let keys = Key::read_set(&self.document(url, "a key set").await?);
+        Ok(Published { metadata, keys })
+    }
+
+    async fn document<T: DeserializeOwned>(&self, url: &str, what: &str) -> Result<T, Error> {
+        let (status, body) = self.fetcher.send(self.fetcher.get(url), ANSWER_BYTES_MAX).await?;
+        let document = serde_json::from_slice(&body).ok().filter(|_| status.is_success());
+        document.ok_or_else(|| match status.is_server_error() {
+            true => Error::Unavailable(format!("{url} answered {status}")),
+            false => Error::Misconfigured(format!(
+                "{url} answered {status} without {what}: check issuer_url"
+            )),
+        })
+    }
+
+    fn good(&self) -> MutexGuard<'_, Option<(Arc<Published>, Instant)>> {
+        self.good.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns a URL that the provider names, where secrets and people may be sent to it.
+pub(super) fn endpoint<'u>(url: Option<&'u str>, purpose: &str) -> Result<&'u str, Error> {
+    let unusable =
+        |why| Error::Misconfigured(format!("the provider's endpoint for {purpose} {why}"));
+    let url = url.ok_or_else(|| unusable("is missing from its discovery document".to_owned()))?;
+    check_url(url).map(|_| url).map_err(unusable)
+}

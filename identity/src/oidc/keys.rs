@@ -1,0 +1,102 @@
+//! A provider's public keys, and the check of a signature.
+//!
+//! `ring` does the arithmetic, as it does for TLS: enrolment checks thousands of RSA signatures a second.
+
+use jsonwebtoken::jwk::Jwk;
+use jsonwebtoken::{AlgorithmFamily, DecodingKey, DecodingKeyKind};
+use ring::signature::{
+    self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
+};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::claims::quoted;
+use super::token::{Token, text};
+use crate::Error;
+
+/// Most keys of one provider; further ones are ignored. A token without a key id is tried with each.
+const KEYS_MAX: usize = 64;
+
+/// An algorithm that is accepted. `none` and shared secrets are not: anybody could sign with a public key as the secret.
+#[derive(Clone, Copy)]
+pub(super) enum Algorithm {
+    Rsa(&'static RsaParameters),
+    Curve(AlgorithmFamily, &'static dyn VerificationAlgorithm),
+}
+
+impl Algorithm {
+    /// Returns the algorithm that a token's header names.
+    pub(super) fn of(token: &Token) -> Result<Self, Error> {
+        if token.header.contains_key("crit") {
+            let why = "the token demands extensions (`crit`) that the gateway doesn't know";
+            return Err(Error::Refused(why.to_owned()));
+        }
+        Ok(match text(&token.header, "alg").unwrap_or_default() {
+            "RS256" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
+            "RS384" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA384),
+            "RS512" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA512),
+            "PS256" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA256),
+            "PS384" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA384),
+            "PS512" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA512),
+            "ES256" => Self::Curve(AlgorithmFamily::Ec, &signature::ECDSA_P256_SHA256_FIXED),
+            "ES384" => Self::Curve(AlgorithmFamily::Ec, &signature::ECDSA_P384_SHA384_FIXED),
+            "EdDSA" | "Ed25519" => Self::Curve(AlgorithmFamily::Ed, &signature::ED25519),
+            other => {
+                return Err(Error::Refused(format!(
+                    "the token's algorithm {} is not accepted: have the provider sign with RS256, PS256, ES256 or EdDSA",
+                    quoted(other)
+                )));
+            }
+        })
+    }
+}
+
+/// One public key for signatures.
+pub(super) struct Key {
+    id: Option<String>,
+    /// The only algorithm of this key, where the provider names one.
+    algorithm: Option<String>,
+    public: DecodingKey,
+}
+
+impl Key {
+    /// Reads a key set (RFC 7517). Keys for encryption and of unknown kinds are left out.
+    pub(super) fn read_set(set: &Value) -> Vec<Self> {
+        set["keys"].as_array().into_iter().flatten().filter_map(Self::read).take(KEYS_MAX).collect()
+    }
+
+    fn read(key: &Value) -> Option<Self> {
+        let member = |name: &str| key[name].as_str().map(str::to_owned);
+        let public = DecodingKey::from_jwk(&Jwk::deserialize(key).ok()?).ok()?;
+        let signs = member("use").is_none_or(|purpose| purpose == "sig");
+        (signs && public.family() != AlgorithmFamily::Hmac).then(|| Self {
+            id: member("kid"),
+            algorithm: member("alg"),
+            public,
+        })
+    }
+
+    /// Whether this key made the token's signature. Keeps the thread busy.
+    pub(super) fn has_signed(&self, token: &Token, algorithm: Algorithm) -> bool {
+        let agrees = |own: &Option<String>, name| {
+            own.as_deref().zip(text(&token.header, name)).is_none_or(|(own, named)| own == named)
+        };
+        if !agrees(&self.id, "kid") || !agrees(&self.algorithm, "alg") {
+            return false;
+        }
+        let (message, signature) = (token.signed.as_bytes(), &token.signature);
+        match (algorithm, self.public.kind()) {
+            (Algorithm::Rsa(parameters), DecodingKeyKind::RsaModulusExponent { n, e }) => {
+                // Some Java libraries put a sign byte before the modulus.
+                let n = n.strip_prefix(&[0]).unwrap_or(n);
+                let key = RsaPublicKeyComponents { n, e: e.as_slice() };
+                key.verify(parameters, message, signature).is_ok()
+            }
+            (Algorithm::Curve(family, curve), DecodingKeyKind::SecretOrDer(point)) => {
+                family == self.public.family()
+                    && UnparsedPublicKey::new(curve, point).verify(message, signature).is_ok()
+            }
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! The settings of an OpenID provider, and their validation.
+
+use std::net::IpAddr;
+
+use reqwest::Url;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Allowance for wrong clocks where the settings name none.
+const CLOCK_SKEW_S_DEFAULT: u64 = 60;
+/// Largest allowance: every token is honoured for that long after its end.
+const CLOCK_SKEW_S_MAX: u64 = 600;
+
+/// The settings of an OpenID provider, without the client's secret.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = OidcSettings)]
+pub struct Settings {
+    /// The issuer, as tokens name it in `iss`: `https`, or `http` on loopback.
+    pub issuer_url: String,
+    /// The gateway's client id at the provider.
+    pub client_id: String,
+    /// A token that is shown to the gateway must name one of these in `aud`. Default: the client id.
+    #[serde(default)]
+    pub audiences: Vec<String>,
+    /// Scopes that a sign-in asks for besides `openid`. Default: `profile` and `email`.
+    #[serde(default)]
+    pub scopes: Vec<String>,
+    /// The claim that names a person; people must not be able to choose its value. Default: `email`, which counts only
+    /// where it is verified. Without the claim the name is `sub:` and the subject.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name_claim: Option<String>,
+    /// The claim that lists groups; a nested one is written as `realm_access.roles`. Default: `groups`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub groups_claim: Option<String>,
+    /// Seconds by which the provider's clock may differ, at most 600. Default: 60.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub clock_skew_s: Option<u64>,
+    /// The only authorities that may sign the provider's TLS certificate, as PEM. Default: the
+    /// machine's trusted authorities.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_pem: Option<String>,
+}
+
+impl Settings {
+    /// Strips stray pasted characters from the values, and validates the settings.
+    ///
+    /// # Errors
+    /// The field that can't work, and why.
+    pub fn tidy(&mut self) -> Result<(), (&'static str, String)> {
+        let issuer = self.issuer_url.trim().trim_end_matches("/.well-known/openid-configuration");
+        self.issuer_url = issuer.to_owned();
+        let url = check_url(&self.issuer_url).map_err(|why| ("issuer_url", why))?;
+        if url.query().is_some() || url.fragment().is_some() {
+            return Err(("issuer_url", "must have no query and no fragment".to_owned()));
+        }
+        for (field, texts) in [
+            ("client_id", std::slice::from_mut(&mut self.client_id)),
+            ("audiences", self.audiences.as_mut_slice()),
+            ("scopes", self.scopes.as_mut_slice()),
+            ("name_claim", self.name_claim.as_mut_slice()),
+            ("groups_claim", self.groups_claim.as_mut_slice()),
+        ] {
+            for text in texts {
+                *text = text.trim().to_owned();
+                if text.is_empty() {
+                    return Err((field, "must not be blank".to_owned()));
+                }
+            }
+        }
+        if self.clock_skew_s > Some(CLOCK_SKEW_S_MAX) {
+            return Err(("clock_skew_s", format!("must be at most {CLOCK_SKEW_S_MAX}")));
+        }
+        Ok(())
+    }
+
+    /// Whether `issuer` is this provider. A slash at the end doesn't count, as both spellings lead to one discovery document.
+    pub fn is_issuer(&self, issuer: &str) -> bool {
+        issuer.trim_end_matches('/') == self.issuer_url.trim_end_matches('/')
+    }
+
+    /// Returns the audiences of which a bearer token must name one.
+    pub fn accepted_audiences(&self) -> &[String] {
+        match self.audiences.is_empty() {
+            true => std::slice::from_ref(&self.client_id),
+            false => &self.audiences,
+        }
+    }
+
+    /// Returns the allowance for wrong clocks.
+    pub fn clock_skew_ms(&self) -> u64 {
+        self.clock_skew_s.unwrap_or(CLOCK_SKEW_S_DEFAULT).saturating_mul(1000)
+    }
+}
+
+/// Reads a URL to which secrets may be sent.
+///
+/// # Errors
+/// Completes "the URL …".
+pub fn check_url(text: &str) -> Result<Url, String> {
+    let url = Url::parse(text).map_err(|error| format!("must begin with https:// ({error})"))?;
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    let is_loopback =
+        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+    if !(url.scheme() == "https" || (url.scheme() == "http" && is_loopback)) {
+        return Err("must begin with https://; plain http is for loopback only".to_owned());
+    }
+    if !url.username().is_empty() || url.password().is_some() {
+        return Err("must not hold a user name or password".to_owned());
+    }
+    Ok(url)
+}

@@ -1,0 +1,90 @@
+//! A signed token (RFC 7519), taken apart but not believed yet.
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde_json::Value;
+
+use super::Settings;
+use crate::Claims;
+
+/// Most bytes of a token, enough for hundreds of groups; a longer text is not read.
+const TOKEN_BYTES_MAX: usize = 32 << 10;
+
+/// A token whose signature has not been checked. Its claims serve only to choose the provider that checks it.
+#[derive(Clone)]
+#[cfg_attr(not(feature = "oidc"), expect(dead_code, reason = "only the checker reads signatures"))]
+pub struct Token {
+    pub(super) header: Claims,
+    pub(super) claims: Claims,
+    /// Header and payload as they were signed.
+    pub(super) signed: String,
+    pub(super) signature: Vec<u8>,
+}
+
+/// What a checked logout token says. At least one of `subject` and `session` is present.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Logout {
+    /// The person who was signed out.
+    pub subject: Option<String>,
+    /// The session at the provider that ended (`sid`).
+    pub session: Option<String>,
+    /// Names the token, so that a second use can be refused.
+    pub proof_hash: [u8; 32],
+    /// Unix time in ms from which on the token is refused.
+    pub valid_until_ms: u64,
+}
+
+impl Token {
+    /// Takes a token apart; `None` where the text is no signed JWT.
+    pub fn read(text: &str) -> Option<Self> {
+        if text.len() > TOKEN_BYTES_MAX {
+            return None;
+        }
+        let (signed, signature) = text.rsplit_once('.')?;
+        let (header, claims) = signed.split_once('.')?;
+        let object = |part: &str| serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok();
+        Some(Self {
+            header: object(header)?,
+            claims: object(claims)?,
+            signed: signed.to_owned(),
+            signature: URL_SAFE_NO_PAD.decode(signature).ok()?,
+        })
+    }
+
+    /// Whether the token claims to come from this provider.
+    pub fn names_issuer(&self, settings: &Settings) -> bool {
+        text(&self.claims, "iss").is_some_and(|issuer| settings.is_issuer(issuer))
+    }
+
+    /// Whether the token claims to be for an audience that this provider's settings accept.
+    pub fn names_audience(&self, settings: &Settings) -> bool {
+        names_any(self.claims.get("aud"), settings.accepted_audiences())
+    }
+
+    /// Whether the token is recognisably an ID token: it tells a client who signed in, and grants no access.
+    pub fn is_id_token(&self) -> bool {
+        let has_any = |names: [&str; 2]| names.iter().any(|name| self.claims.contains_key(*name));
+        let grants_access = has_any(["scope", "scp"])
+            || text(&self.header, "typ").is_some_and(|kind| kind.ends_with("at+jwt"));
+        text(&self.claims, "typ") == Some("ID") || (has_any(["nonce", "at_hash"]) && !grants_access)
+    }
+}
+
+/// Returns a member that is a text and not empty.
+pub(super) fn text<'c>(object: &'c Claims, name: &str) -> Option<&'c str> {
+    object.get(name)?.as_str().filter(|text| !text.is_empty())
+}
+
+/// Returns the texts of a claim that is one text or a list.
+pub(super) fn texts(claim: Option<&Value>) -> impl Iterator<Item = &str> {
+    let values = match claim {
+        Some(Value::Array(values)) => values.as_slice(),
+        Some(value) => std::slice::from_ref(value),
+        None => &[],
+    };
+    values.iter().filter_map(Value::as_str)
+}
+
+pub(super) fn names_any(claim: Option<&Value>, accepted: &[String]) -> bool {
+    texts(claim).any(|named| accepted.iter().any(|accepted| accepted == named))
+}

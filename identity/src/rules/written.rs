@@ -1,0 +1,126 @@
+//! Conditions as people write them in JSON.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::ToSchema;
+
+use super::evaluate::text;
+use super::{Condition, Node, Test};
+
+/// Conditions that nest deeper are refused.
+const DEPTH_MAX: usize = 8;
+/// Longer paths of claims are refused.
+const PATH_BYTES_MAX: usize = 256;
+
+/// A condition on claims: one of `all`, `any` and `not`, or `claim` with one test.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = RuleCondition, no_recursion)]
+pub struct Written {
+    /// Holds if each of these conditions does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    all: Option<Vec<Written>>,
+    /// Holds if at least one of these conditions does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    any: Option<Vec<Written>>,
+    /// Holds if this condition is false. A test of a missing claim is neither true nor false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    not: Option<Box<Written>>,
+    /// The claim to test, such as `realm_access.roles`. A list passes if one of its values does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    claim: Option<String>,
+    /// The claim is this text, number or boolean. Case matters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    equals: Option<Value>,
+    /// The claim is one of these values.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    one_of: Option<Vec<Value>>,
+    /// The claim begins with this text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    starts_with: Option<String>,
+    /// The claim ends with this text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ends_with: Option<String>,
+    /// The claim is this number or a greater one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    at_least: Option<f64>,
+    /// The claim is this number or a smaller one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    at_most: Option<f64>,
+    /// The claim has any value. Only `true` is allowed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    present: Option<bool>,
+}
+
+impl Written {
+    /// Returns the condition that a claim equals a value.
+    pub fn equality(claim: String, value: String) -> Self {
+        Self { claim: Some(claim), equals: Some(value.into()), ..Self::default() }
+    }
+
+    /// Returns claim and value, if the condition is a single equality.
+    pub fn as_equality(&self) -> Option<(String, String)> {
+        Some((self.claim.clone()?, text(self.equals.as_ref()?)?.into_owned()))
+    }
+
+    /// Validates the written condition, and converts it for evaluation.
+    ///
+    /// # Errors
+    /// Says where the condition is malformed, as in `all[1]: …`.
+    pub fn checked(&self) -> Result<Condition, String> {
+        self.node(1).map(Condition)
+    }
+
+    fn node(&self, depth: usize) -> Result<Node, String> {
+        if depth > DEPTH_MAX {
+            return Err(format!("conditions may nest {DEPTH_MAX} deep"));
+        }
+        let parts = |name: &str, parts: &[Written]| {
+            if parts.is_empty() {
+                return Err(format!("`{name}` needs at least one condition"));
+            }
+            let nodes = parts.iter().map(|part| part.node(depth + 1)).enumerate();
+            nodes.map(|(at, node)| node.map_err(|why| format!("{name}[{at}]: {why}"))).collect()
+        };
+        match (&self.all, &self.any, &self.not, self.claim.as_deref().map(str::trim), &self.tests()?[..]) {
+            (Some(all), None, None, None, []) => parts("all", all).map(Node::All),
+            (None, Some(any), None, None, []) => parts("any", any).map(Node::Any),
+            (None, None, Some(inner), None, []) => {
+                Ok(Node::Not(Box::new(inner.node(depth + 1).map_err(|why| format!("not: {why}"))?)))
+            }
+            (None, None, None, Some(path), [test]) => {
+                if path.is_empty() || path.len() > PATH_BYTES_MAX {
+                    return Err(format!("the name of a claim must have 1 to {PATH_BYTES_MAX} bytes"));
+                }
+                Ok(Node::Claim { path: path.to_owned(), test: test.clone() })
+            }
+            _ => Err("expected one of `all`, `any` and `not`, or `claim` with one of `equals`, `one_of`, \
+                      `starts_with`, `ends_with`, `at_least`, `at_most` and `present`"
+                .to_owned()),
+        }
+    }
+
+    fn tests(&self) -> Result<Vec<Test>, &'static str> {
+        if self.present == Some(false) {
+            return Err("`present` must be true: a missing claim never meets a condition");
+        }
+        let filled = |text: &str| (!text.trim().is_empty()).then(|| text.to_owned());
+        let one_of = |values: &[Value]| {
+            let texts: Option<Vec<_>> = values.iter().map(|value| filled(&text(value)?)).collect();
+            texts.filter(|texts| !texts.is_empty()).map(Test::OneOf)
+        };
+        let compared = [
+            self.equals.as_ref().map(std::slice::from_ref).map(one_of),
+            self.one_of.as_deref().map(one_of),
+            self.starts_with.as_deref().map(|start| filled(start).map(Test::StartsWith)),
+            self.ends_with.as_deref().map(|end| filled(end).map(Test::EndsWith)),
+        ];
+        let tests: Option<Vec<_>> = compared.into_iter().flatten().collect();
+        let mut tests = tests
+            .ok_or("a claim is compared with a number, a boolean or a text that isn't blank")?;
+        tests.extend(self.at_least.map(Test::AtLeast));
+        tests.extend(self.at_most.map(Test::AtMost));
+        tests.extend(self.present.map(|_| Test::Present));
+        Ok(tests)
+    }
+}

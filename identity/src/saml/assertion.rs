@@ -1,0 +1,170 @@
+//! Checks a signed assertion as SAML profiles §4.1.4.3 demands, and reads the identity.
+
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+
+use super::Settings;
+use super::xml::{ASSERTION, Element};
+use crate::{Claims, Identity};
+
+const BEARER: &str = "urn:oasis:names:tc:SAML:2.0:cm:bearer";
+const TRANSIENT: &str = "urn:oasis:names:tc:SAML:2.0:nameid-format:transient";
+/// How far the provider's clock may be from the gateway's.
+const CLOCK_SKEW_MS: u64 = 60_000;
+/// An older assertion is refused regardless of its expiry. That bounds how long a use must be
+/// remembered.
+const AGE_MS_MAX: u64 = 24 * 3_600_000;
+
+/// What an assertion must say to be taken.
+pub(super) struct Expected<'a> {
+    pub(super) issuer: &'a str,
+    pub(super) audience: &'a str,
+    pub(super) recipient: &'a str,
+    /// The request that is being answered. Devices bring assertions that the gateway didn't ask for.
+    pub(super) request_id: Option<&'a str>,
+    pub(super) now_ms: u64,
+}
+
+pub(super) fn identity(
+    assertion: &Element,
+    expected: &Expected<'_>,
+    settings: &Settings,
+) -> Result<Identity, String> {
+    let issuer = &assertion.one(ASSERTION, "Issuer")?.text;
+    if issuer != expected.issuer {
+        return Err(format!("its issuer is {issuer:?}, not {:?}", expected.issuer));
+    }
+    let conditions = assertion.one(ASSERTION, "Conditions")?;
+    check_conditions(conditions, expected.audience)?;
+    let subject = assertion.one(ASSERTION, "Subject")?;
+    let confirmation = confirmation(subject, expected)?;
+    let valid_until_ms = check_times(assertion, conditions, confirmation, expected.now_ms)?;
+    if expected.request_id.is_some() && assertion.all(ASSERTION, "AuthnStatement").next().is_none()
+    {
+        return Err("it has no AuthnStatement, so it doesn't say that anybody signed in".to_owned());
+    }
+
+    let name_id = subject.one(ASSERTION, "NameID")?;
+    let mut claims = attributes(assertion);
+    let is_transient = name_id.attribute("Format") == Some(TRANSIENT);
+    let name = match &settings.name_attribute {
+        Some(attribute) => texts(&claims, attribute).into_iter().next().ok_or_else(|| {
+            format!("it lacks the attribute {attribute:?}: let the provider send it, or change name_attribute")
+        })?,
+        None if is_transient => {
+            return Err("its NameID changes with every sign-in: set name_attribute".to_owned());
+        }
+        None => name_id.text.clone(),
+    };
+    if name.is_empty() || name_id.text.is_empty() {
+        return Err("it names nobody".to_owned());
+    }
+    let subject = if is_transient { name.clone() } else { name_id.text.clone() };
+    let groups = texts(&claims, &settings.groups_attribute);
+    claims.insert("iss".to_owned(), json!(issuer));
+    claims.insert("sub".to_owned(), json!(subject));
+    claims.insert("acr".to_owned(), json!(context_class(assertion)));
+    // With the recipient in the hash, one organisation's provider can't use up the ids of another's.
+    let id = assertion.attribute("ID").ok_or("its Assertion has no ID")?;
+    let proof_hash = Sha256::digest(["saml", expected.recipient, issuer, id].join("\0")).into();
+    Ok(Identity { subject, name, groups, claims, proof_hash, valid_until_ms })
+}
+
+fn check_conditions(conditions: &Element, audience: &str) -> Result<(), String> {
+    let mut restrictions = conditions.all(ASSERTION, "AudienceRestriction").peekable();
+    let names_gateway = |restriction: &Element| {
+        restriction.all(ASSERTION, "Audience").any(|named| named.text == audience)
+    };
+    if restrictions.peek().is_none() || !restrictions.all(names_gateway) {
+        return Err(format!("it is meant for another service: its audience must be {audience:?}"));
+    }
+    let known = ["AudienceRestriction", "OneTimeUse", "ProxyRestriction"];
+    if !conditions.children.iter().all(|child| known.iter().any(|name| child.is(ASSERTION, name))) {
+        return Err("it has a condition that the gateway doesn't know".to_owned());
+    }
+    Ok(())
+}
+
+/// Returns the `SubjectConfirmationData` that lets the bearer present the assertion here.
+fn confirmation<'a>(subject: &'a Element, expected: &Expected<'_>) -> Result<&'a Element, String> {
+    let data = subject
+        .all(ASSERTION, "SubjectConfirmation")
+        .filter(|confirmation| confirmation.attribute("Method") == Some(BEARER))
+        .flat_map(|confirmation| confirmation.all(ASSERTION, "SubjectConfirmationData"))
+        .find(|data| data.attribute("Recipient") == Some(expected.recipient))
+        .ok_or_else(|| {
+            format!("it confirms no bearer for the recipient {:?}", expected.recipient)
+        })?;
+    if expected.request_id.is_some() && data.attribute("InResponseTo") != expected.request_id {
+        return Err(
+            "it doesn't answer this browser's request: sign in again from the gateway's page"
+                .to_owned(),
+        );
+    }
+    Ok(data)
+}
+
+/// Returns the time from which on the assertion is refused.
+fn check_times(
+    assertion: &Element,
+    conditions: &Element,
+    confirmation: &Element,
+    now_ms: u64,
+) -> Result<u64, String> {
+    let issued = time_ms(assertion, "IssueInstant")?.ok_or("it has no IssueInstant")?;
+    if confirmation.attribute("NotOnOrAfter").is_none() {
+        return Err("its SubjectConfirmationData has no NotOnOrAfter".to_owned());
+    }
+    let (mut start, mut end) = (issued, issued + AGE_MS_MAX);
+    for element in [conditions, confirmation] {
+        start = start.max(time_ms(element, "NotBefore")?.unwrap_or(start));
+        end = end.min(time_ms(element, "NotOnOrAfter")?.unwrap_or(end));
+    }
+    if now_ms + CLOCK_SKEW_MS < start {
+        let seconds = (start - now_ms) / 1000;
+        return Err(format!(
+            "it becomes valid in {seconds} s: check the clocks of provider and gateway"
+        ));
+    }
+    if now_ms >= end + CLOCK_SKEW_MS {
+        let seconds = (now_ms - end) / 1000;
+        return Err(format!("it expired {seconds} s ago: get a new one, or check the clocks"));
+    }
+    Ok(end + CLOCK_SKEW_MS)
+}
+
+fn time_ms(element: &Element, attribute: &str) -> Result<Option<u64>, String> {
+    let Some(text) = element.attribute(attribute) else { return Ok(None) };
+    let time =
+        OffsetDateTime::parse(text, &Rfc3339).map_err(|_| format!("its {attribute} is no time"))?;
+    Ok(Some(u64::try_from(time.unix_timestamp_nanos() / 1_000_000).unwrap_or_default()))
+}
+
+/// Returns each attribute's values as a list under its `Name`. Some providers repeat the attribute for each value.
+fn attributes(assertion: &Element) -> Claims {
+    let mut claims = Claims::new();
+    let statements = assertion.all(ASSERTION, "AttributeStatement");
+    for attribute in statements.flat_map(|statement| statement.all(ASSERTION, "Attribute")) {
+        if let Some(name) = attribute.attribute("Name")
+            && let Value::Array(values) = claims.entry(name).or_insert_with(|| json!([]))
+        {
+            values
+                .extend(attribute.all(ASSERTION, "AttributeValue").map(|value| json!(value.text)));
+        }
+    }
+    claims
+}
+
+fn texts(claims: &Claims, name: &str) -> Vec<String> {
+    let values = claims.get(name).and_then(Value::as_array).into_iter().flatten();
+    values.filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+/// Returns how the subject signed in, such as by password or smart card.
+fn context_class(assertion: &Element) -> Option<&str> {
+    let statement = assertion.all(ASSERTION, "AuthnStatement").next()?;
+    let context = statement.one(ASSERTION, "AuthnContext").ok()?;
+    Some(&context.one(ASSERTION, "AuthnContextClassRef").ok()?.text)
+}

@@ -1,0 +1,99 @@
+//! Finds the one assertion that the provider signed.
+//!
+//! Signature wrapping needs a second assertion, or a signature that stands apart from the signed
+//! element. Only the shape of SAML core §5.4 is accepted, which has room for neither.
+
+use saml_rs::crypto::verify_signature;
+
+use super::xml::{ASSERTION, Element, PROTOCOL, SIGNATURE};
+
+const METHODS: [&str; 6] = [
+    "http://www.w3.org/2001/04/xmldsig-more#rsa-sha256",
+    "http://www.w3.org/2001/04/xmldsig-more#rsa-sha384",
+    "http://www.w3.org/2001/04/xmldsig-more#rsa-sha512",
+    "http://www.w3.org/2001/04/xmldsig-more#ecdsa-sha256",
+    "http://www.w3.org/2001/04/xmldsig-more#ecdsa-sha384",
+    "http://www.w3.org/2001/04/xmldsig-more#ecdsa-sha512",
+];
+const DIGESTS: [&str; 3] = [
+    "http://www.w3.org/2001/04/xmlenc#sha256",
+    "http://www.w3.org/2001/04/xmldsig-more#sha384",
+    "http://www.w3.org/2001/04/xmlenc#sha512",
+];
+const EXCLUSIVE: &str = "http://www.w3.org/2001/10/xml-exc-c14n#";
+/// Other transforms, such as XPath, could leave parts of the assertion unsigned.
+const TRANSFORMS: [&str; 2] = ["http://www.w3.org/2000/09/xmldsig#enveloped-signature", EXCLUSIVE];
+
+/// Returns the assertion of `root`, which was parsed from `xml`, if one of `certificates` signed
+/// the assertion or the enclosing response.
+pub(super) fn signed_assertion<'a>(
+    xml: &str,
+    root: &'a Element,
+    certificates: &[String],
+) -> Result<&'a Element, String> {
+    if !root.anywhere("EncryptedAssertion").is_empty() {
+        return Err("its assertion is encrypted: switch encryption off at the provider".to_owned());
+    }
+    let (response, assertion) = if root.is(PROTOCOL, "Response") {
+        (Some(root), root.one(ASSERTION, "Assertion")?)
+    } else if root.is(ASSERTION, "Assertion") {
+        (None, root)
+    } else {
+        return Err("it is neither a Response nor an Assertion of SAML 2.0".to_owned());
+    };
+    if root.anywhere("Assertion").len() != 1 {
+        return Err("it must have exactly one Assertion".to_owned());
+    }
+    let mut in_place = 0;
+    for signed in response.into_iter().chain([assertion]) {
+        if let Ok(signature) = signed.one(SIGNATURE, "Signature") {
+            check_shape(signature, signed)?;
+            in_place += 1;
+        }
+    }
+    if root.anywhere("Signature").len() != in_place {
+        return Err("a signature is out of place".to_owned());
+    }
+    if in_place == 0 {
+        return Err("it isn't signed: let the provider sign assertions".to_owned());
+    }
+    // The library verifies the first signature. Each of the two possible ones covers the assertion.
+    match verify_signature(xml, certificates) {
+        Ok((true, Some(_))) => Ok(assertion),
+        _ => Err("the signature isn't the provider's, or the text was changed after signing; \
+                  if the provider has a new key, store its new metadata"
+            .to_owned()),
+    }
+}
+
+/// Checks that a signature covers the whole element that it stands in, with strong algorithms.
+fn check_shape(signature: &Element, signed: &Element) -> Result<(), String> {
+    let reference = signature.one(SIGNATURE, "SignedInfo")?.one(SIGNATURE, "Reference")?;
+    let target = reference.attribute("URI").and_then(|uri| uri.strip_prefix('#'));
+    if target.is_none_or(str::is_empty)
+        || target != signed.attribute("ID")
+        || signature.anywhere("Reference").len() != 1
+        || signature.anywhere("Transform").len() > TRANSFORMS.len()
+        || !signature.anywhere("Object").is_empty()
+    {
+        return Err("a signature must cover just the element that it stands in".to_owned());
+    }
+    let allowed: [(&str, &[&str]); 4] = [
+        ("SignatureMethod", &METHODS),
+        ("DigestMethod", &DIGESTS),
+        ("CanonicalizationMethod", &[EXCLUSIVE]),
+        ("Transform", &TRANSFORMS),
+    ];
+    for (name, algorithms) in allowed {
+        let is_allowed = |step: &Element| {
+            step.attribute("Algorithm").is_some_and(|used| algorithms.contains(&used))
+        };
+        if !signature.anywhere(name).into_iter().all(is_allowed) {
+            return Err(format!(
+                "its {name} isn't accepted: let the provider use {}",
+                algorithms[0]
+            ));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,98 @@
+//! Reads XML with the parser that signatures are verified on, so that the gateway reads exactly the
+//! signed content.
+//!
+//! The tree of `saml_rs` drops namespaces: it reads `xmlns:NotOnOrAfter="…"`, which a signature doesn't cover, as an
+//! attribute. That tree is therefore only built to enforce bounds.
+
+use saml_rs::xml::{XmlLimits, dom};
+use uppsala::{Document, NodeId};
+
+pub(super) const ASSERTION: &str = "urn:oasis:names:tc:SAML:2.0:assertion";
+pub(super) const PROTOCOL: &str = "urn:oasis:names:tc:SAML:2.0:protocol";
+pub(super) const METADATA: &str = "urn:oasis:names:tc:SAML:2.0:metadata";
+pub(super) const SIGNATURE: &str = "http://www.w3.org/2000/09/xmldsig#";
+
+/// Larger documents are refused unread.
+const BYTES_MAX: usize = 256 * 1024;
+/// Documents whose elements nest deeper are refused.
+const DEPTH_MAX: usize = 32;
+
+/// An element with its namespace resolved.
+pub(super) struct Element {
+    namespace: String,
+    pub(super) name: String,
+    /// The attributes without a namespace: SAML defines no others.
+    attributes: Vec<(String, String)>,
+    pub(super) children: Vec<Element>,
+    /// All text inside, trimmed. A comment doesn't end the text, since signatures ignore comments.
+    pub(super) text: String,
+}
+
+impl Element {
+    /// Returns the root of a document, or what is wrong with the document.
+    pub(super) fn parse(xml: &str) -> Result<Self, String> {
+        let limits =
+            XmlLimits { max_bytes: BYTES_MAX, max_depth: DEPTH_MAX, ..XmlLimits::default() };
+        dom::parse_with_limits(xml, limits).map_err(|error| error.to_string())?;
+        let document = uppsala::parse(xml).map_err(|error| error.to_string())?;
+        Self::read(&document, document.document_element().ok_or("it has no element")?)
+    }
+
+    fn read(document: &Document<'_>, node: NodeId) -> Result<Self, String> {
+        let element = document.element(node).ok_or("it has no element")?;
+        let mut attributes = Vec::new();
+        for (position, attribute) in element.attributes.iter().enumerate() {
+            let name = &attribute.name.local_name;
+            // The signature library finds attributes by local name, and might take `x:ID` for `ID`.
+            if element.attributes[..position].iter().any(|other| other.name.local_name == *name) {
+                return Err("an element has two attributes of one name".to_owned());
+            }
+            if attribute.name.prefix.is_none() {
+                attributes.push((name.to_string(), attribute.value.to_string()));
+            }
+        }
+        let children =
+            document.children_iter(node).filter(|child| document.element(*child).is_some());
+        Ok(Self {
+            namespace: element.name.namespace_uri.as_deref().unwrap_or_default().to_owned(),
+            name: element.name.local_name.to_string(),
+            attributes,
+            children: children
+                .map(|child| Self::read(document, child))
+                .collect::<Result<_, _>>()?,
+            text: document.text_content_deep(node).trim().to_owned(),
+        })
+    }
+
+    pub(super) fn is(&self, namespace: &str, name: &str) -> bool {
+        self.namespace == namespace && self.name == name
+    }
+
+    pub(super) fn attribute(&self, name: &str) -> Option<&str> {
+        self.attributes.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
+    }
+
+    /// Returns the children of that name.
+    pub(super) fn all(
+        &self,
+        namespace: &'static str,
+        name: &'static str,
+    ) -> impl Iterator<Item = &Self> {
+        self.children.iter().filter(move |child| child.is(namespace, name))
+    }
+
+    /// Returns the only child of that name, or says that there is none or several.
+    pub(super) fn one(&self, namespace: &'static str, name: &'static str) -> Result<&Self, String> {
+        let mut found = self.all(namespace, name);
+        match (found.next(), found.next()) {
+            (Some(only), None) => Ok(only),
+            _ => Err(format!("its {} must have exactly one {name}", self.name)),
+        }
+    }
+
+    /// Returns the elements of that name at any depth and in any namespace, this element included.
+    pub(super) fn anywhere(&self, name: &str) -> Vec<&Self> {
+        let below = self.children.iter().flat_map(|child| child.anywhere(name));
+        (self.name == name).then_some(self).into_iter().chain(below).collect()
+    }
+}

@@ -1,0 +1,207 @@
+//! SAML answers that xmlsec1 signed, as they were signed and rearranged.
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use peat_gateway_identity::saml::{Checker, Settings};
+use peat_gateway_identity::{Error, Identity};
+
+use crate::support::saml_provider::{
+    AUDIENCE, ISSUER, SamlProvider, assertion, response, with_template,
+};
+use crate::support::{DAY_MS, MINUTE_MS, assert_says, now_ms};
+
+const ANSWER_URL: &str = "https://gateway.example/answer";
+
+fn checker(metadata: &str, name_attribute: Option<&str>) -> Result<Checker, Error> {
+    let settings = serde_json::json!({"metadata_xml": metadata, "name_attribute": name_attribute});
+    let settings: Settings =
+        serde_json::from_value(settings).expect("the other settings have defaults");
+    Checker::new(&settings, AUDIENCE, ANSWER_URL)
+}
+
+fn plain() -> String {
+    assertion("_one", ANSWER_URL, "_asked")
+}
+
+fn finish(provider: &SamlProvider, xml: &str) -> Result<Identity, Error> {
+    checker(&provider.metadata(), None)?.finish(&STANDARD.encode(xml), "_asked", now_ms())
+}
+
+/// Returns the first element of that name with its tags.
+fn element(xml: &str, name: &str) -> String {
+    let (start, end) = (format!("<{name}"), format!("</{name}>"));
+    let inside = xml.split_once(&start).and_then(|(_, rest)| rest.split_once(&end));
+    format!("{start}{}{end}", inside.expect("the element is there").0)
+}
+
+#[test]
+fn another_node_takes_the_answer_to_a_request() {
+    let Some(provider) = SamlProvider::new() else { return };
+    let [first, second] = [(); 2].map(|()| checker(&provider.metadata(), None).unwrap());
+    let begun = first.begin("_asked", "/a?b&c", now_ms()).unwrap();
+    let url = reqwest::Url::parse(&begun).unwrap();
+    let query: std::collections::HashMap<_, _> = url.query_pairs().collect();
+    assert_eq!((&*query["b"], &*query["RelayState"]), ("2", "/a?b&c"));
+    let request =
+        saml_rs::binding::deflate_raw_decode(&STANDARD.decode(&*query["SAMLRequest"]).unwrap());
+    let request =
+        saml_rs::xml::dom::parse(str::from_utf8(&request.unwrap()).unwrap()).unwrap().root;
+    let [answer_url, id] =
+        ["AssertionConsumerServiceURL", "ID"].map(|name| request.attr(name).unwrap());
+    let answer = STANDARD.encode(response(&provider.sign(&assertion("_one", answer_url, id))));
+
+    let ann = second.finish(&answer, "_asked", now_ms()).unwrap();
+    assert_eq!(ann.name, "ann@example.com");
+    assert_eq!(ann.groups, ["pilots", "R&D"]);
+    assert_says(second.finish(&answer, "_other", now_ms()), "this browser's request");
+    second.verify(&answer, ann.valid_until_ms - 1).unwrap();
+    assert_says(second.verify(&answer, ann.valid_until_ms), "expired");
+    assert_says(second.verify(&answer, now_ms() - 5 * MINUTE_MS), "check the clocks");
+    let ours = saml_rs::metadata::SpMetadata::from_xml(&first.metadata()).unwrap();
+    assert_eq!(ours.get_entity_id(), Some(AUDIENCE));
+}
+
+#[test]
+fn every_spelling_of_an_assertion_is_the_same_proof_of_the_same_person() {
+    let Some(provider) = SamlProvider::new() else { return };
+    let plain = plain();
+    let signed = provider.sign(&plain);
+    let ann = checker(&provider.metadata(), None)
+        .unwrap()
+        .verify(&URL_SAFE_NO_PAD.encode(&signed), now_ms())
+        .unwrap();
+    for spelling in [
+        response(&signed),
+        provider.sign(&response(&plain)),
+        provider.sign(&response(&signed)),
+        signed.replace('\n', "\r\n"),
+        signed.replace("ann@example.com", "ann@example.co<!-- -->m"),
+        signed.replace("ann@example.com", "ann@example.co<![CDATA[m]]>"),
+        signed.replace("<saml:Attribute ", r#"<saml:Attribute xmlns:Name="urn:other" "#),
+    ] {
+        assert_eq!(finish(&provider, &spelling).as_ref(), Ok(&ann), "{spelling}");
+    }
+    let next = finish(&provider, &provider.sign(&plain.replace("_one", "_two"))).unwrap();
+    assert_ne!(next.proof_hash, ann.proof_hash);
+}
+
+/// The forms are those of Somorovsky et al., "On Breaking SAML" (2012), and their later variants.
+#[test]
+fn wrapped_signatures_are_refused() {
+    let Some(provider) = SamlProvider::new() else { return };
+    let plain = plain();
+    let (signed, answer) = (provider.sign(&plain), provider.sign(&response(&plain)));
+    let empty_answer = provider.sign(&response(""));
+    finish(&provider, &response(&signed)).unwrap();
+    let [signature, outer, of_empty] =
+        [&signed, &answer, &empty_answer].map(|xml| element(xml, "ds:Signature"));
+    let with =
+        |xml: &str, more: &str| xml.replacen("</saml:Issuer>", &format!("</saml:Issuer>{more}"), 1);
+    let holding = |signature: &str, more: &str| {
+        signature.replace("</ds:Signature>", &format!("{more}</ds:Signature>"))
+    };
+    let extension = |xml: &str| format!("<samlp:Extensions>{xml}</samlp:Extensions>");
+    for (id, answer_id) in [("_one", "_response"), ("_forged", "_other")] {
+        let forged = plain.replace("ann@", "root@").replace("_one", id);
+        let forged_answer = response(&forged).replace("_response", answer_id);
+        let object = format!("<ds:Object>{plain}</ds:Object>");
+        for (form, xml) in [
+            (
+                "answer inside its signature",
+                with(&forged_answer, &holding(&outer, &response(&plain))),
+            ),
+            ("answer beside its signature", with(&forged_answer, &(response(&plain) + &outer))),
+            ("forged one first", response(&format!("{forged}{signed}"))),
+            ("forged one last", response(&format!("{signed}{forged}"))),
+            ("signed one inside", response(&with(&forged, &signed))),
+            ("signature moved", response(&(with(&forged, &signature) + &plain))),
+            ("inside the signature", response(&with(&forged, &holding(&signature, &plain)))),
+            ("inside an object", response(&with(&forged, &holding(&signature, &object)))),
+            ("inside extensions", with(&forged_answer, &extension(&signed))),
+            ("forged one inside the signature", response(&holding(&signed, &forged))),
+            ("empty answer inside extensions", with(&forged_answer, &extension(&empty_answer))),
+            (
+                "empty answer inside its signature",
+                with(&forged_answer, &holding(&of_empty, &response(""))),
+            ),
+            ("second root", format!("{answer}{forged_answer}")),
+            ("changed after signing", response(&with(&forged, &signature))),
+        ] {
+            let result = finish(&provider, &xml);
+            assert!(matches!(result, Err(Error::Refused(_))), "{form}, {id}: {result:?}");
+        }
+    }
+    let two_ids = signed.replace(" ID=", r#" saml:ID="_other" ID="#);
+    assert_says(finish(&provider, &two_ids), "two attributes");
+    assert_says(
+        finish(&provider, &holding(&signed, &element(&signed, "ds:SignedInfo"))),
+        "one SignedInfo",
+    );
+    assert_says(finish(&provider, &format!("<!DOCTYPE a [<!ENTITY b \"c\">]>{signed}")), "DOCTYPE");
+}
+
+#[test]
+fn a_signed_assertion_is_refused_unless_all_that_it_says_fits() {
+    let Some(provider) = SamlProvider::new() else { return };
+    let restriction = element(&plain(), "saml:AudienceRestriction");
+    let transform = r#"<ds:Transform Algorithm="http://www.w3.org/2001/10/xml-exc-c14n#"/>"#;
+    let without_subject = r#"<ds:Transform Algorithm="http://www.w3.org/TR/1999/REC-xpath-19991116">
+        <ds:XPath>not(ancestor-or-self::saml:Subject)</ds:XPath></ds:Transform>"#;
+    for (right, wrong, words) in [
+        (ISSUER, "urn:other", "its issuer"),
+        (AUDIENCE, "urn:other", "another service"),
+        (&restriction, "", "another service"),
+        (ANSWER_URL, "https://other.example/", "recipient"),
+        ("cm:bearer", "cm:holder-of-key", "no bearer"),
+        (r#"InResponseTo="_asked""#, "", "this browser's request"),
+        ("NotOnOrAfter", "Address", "no NotOnOrAfter"),
+        ("</saml:Conditions>", "<saml:Condition/></saml:Conditions>", "a condition"),
+        ("AuthnStatement", "Statement", "no AuthnStatement"),
+        ("ann@example.com", " ", "names nobody"),
+        ("2001/04/xmldsig-more#rsa-sha256", "2000/09/xmldsig#rsa-sha1", "SignatureMethod"),
+        ("2001/04/xmlenc#sha256", "2000/09/xmldsig#sha1", "DigestMethod"),
+        (transform, without_subject, "Transform"),
+    ] {
+        let signed = provider.fill_in(&with_template(&plain()).replace(right, wrong));
+        assert_says(finish(&provider, &response(&signed)), words);
+    }
+    assert_says(finish(&provider, &response(&plain())), "isn't signed");
+    assert_says(finish(&provider, &response("<saml:EncryptedAssertion/>")), "encryption off");
+    assert_says(
+        finish(&provider, &response("").replace("Success", "RequestDenied")),
+        "RequestDenied",
+    );
+    assert_says(finish(&provider, &"<a>".repeat(10_000)), "depth");
+}
+
+#[test]
+fn only_keys_in_the_metadata_count_and_two_may_overlap() {
+    let (Some(old), Some(new)) = (SamlProvider::new(), SamlProvider::new()) else { return };
+    let signed = new.sign(&plain());
+    assert_says(finish(&old, &signed), "isn't the provider's");
+    assert_says(
+        finish(&old, &signed.replace(&element(&signed, "ds:KeyInfo"), "")),
+        "isn't the provider's",
+    );
+    let new_key = element(&new.metadata(), "KeyDescriptor");
+    let both = old.metadata().replace("</KeyDescriptor>", &format!("</KeyDescriptor>{new_key}"));
+    let both = checker(&format!("\u{feff}\r\n{both}"), Some("uid")).unwrap();
+    for signed in [signed, old.sign(&plain())] {
+        assert_eq!(both.verify(&STANDARD.encode(signed), now_ms()).unwrap().name, "ann");
+    }
+    assert!(both.check(now_ms()).iter().all(|finding| finding.ok));
+    assert!(
+        both.check(now_ms() + 3 * DAY_MS)
+            .iter()
+            .any(|finding| !finding.ok && finding.text.contains("expired"))
+    );
+    assert_says(
+        checker(&old.metadata().replace("signing", "encryption"), None),
+        "no signing certificate",
+    );
+    assert_says(
+        checker(&old.metadata().replace("https://", "javascript:"), None),
+        "no http(s) URL",
+    );
+    assert_says(checker(&both.metadata(), None), "IDPSSODescriptor");
+}

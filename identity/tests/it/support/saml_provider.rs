@@ -1,0 +1,92 @@
+//! A SAML provider whose signatures xmlsec1 makes.
+
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+
+use super::{MINUTE_MS, Workshop, now_ms};
+
+pub(crate) const ISSUER: &str = "urn:example:provider";
+pub(crate) const AUDIENCE: &str = "urn:example:gateway";
+
+pub(crate) struct SamlProvider(Workshop);
+
+impl SamlProvider {
+    pub(crate) fn new() -> Option<Self> {
+        let files = Workshop::with(&["openssl", "xmlsec1"])?;
+        files.run("openssl req -x509 -newkey rsa:2048 -nodes -keyout key -out crt -days 2 -subj /CN=provider");
+        Some(Self(files))
+    }
+
+    pub(crate) fn metadata(&self) -> String {
+        let certificate: String =
+            self.0.read("crt").lines().filter(|line| !line.starts_with('-')).collect();
+        format!(
+            r#"<EntityDescriptor xmlns="urn:oasis:names:tc:SAML:2.0:metadata" entityID="{ISSUER}">
+<IDPSSODescriptor protocolSupportEnumeration="urn:oasis:names:tc:SAML:2.0:protocol">
+<KeyDescriptor use="signing"><KeyInfo xmlns="http://www.w3.org/2000/09/xmldsig#">
+<X509Data><X509Certificate>{certificate}</X509Certificate></X509Data></KeyInfo></KeyDescriptor>
+<SingleSignOnService Binding="urn:oasis:names:tc:SAML:2.0:bindings:HTTP-Redirect" Location="https://provider.example/sso?a=1&amp;b=2"/>
+</IDPSSODescriptor></EntityDescriptor>"#
+        )
+    }
+
+    /// Signs the root element.
+    pub(crate) fn sign(&self, xml: &str) -> String {
+        self.fill_in(&with_template(xml))
+    }
+
+    /// Computes the first signature template of a document.
+    pub(crate) fn fill_in(&self, xml: &str) -> String {
+        self.0.write("in", xml);
+        self.0.run("xmlsec1 --sign --privkey-pem key,crt --id-attr:ID Assertion --id-attr:ID Response --output out in");
+        self.0.read("out").split_once("?>").expect("an XML declaration").1.trim().to_owned()
+    }
+}
+
+/// Adds an empty signature to the root element.
+pub(crate) fn with_template(xml: &str) -> String {
+    let id = xml.split(" ID=\"").nth(1).and_then(|rest| rest.split('"').next()).expect("an ID");
+    let template = format!(
+        r##"</saml:Issuer><ds:Signature xmlns:ds="http://www.w3.org/2000/09/xmldsig#"><ds:SignedInfo>
+<ds:CanonicalizationMethod Algorithm="http://www.w3.org/2001/10/xml-exc-c14n#"/>
+<ds:SignatureMethod Algorithm="http://www.w3.org/2001/04/xmldsig-more#rsa-sha256"/>
+<ds:Reference URI="#{id}"><ds:Transforms>
+<ds:Transform Algorithm="http://www.w3.org/2000/09/xmldsig#enveloped-signature"/>
+<ds:Transform Algorithm="http://www.w3.org/2001/10/xml-exc-c14n#"/></ds:Transforms>
+<ds:DigestMethod Algorithm="http://www.w3.org/2001/04/xmlenc#sha256"/><ds:DigestValue/></ds:Reference>
+</ds:SignedInfo><ds:SignatureValue/><ds:KeyInfo><ds:X509Data/></ds:KeyInfo></ds:Signature>"##
+    );
+    xml.replacen("</saml:Issuer>", &template, 1)
+}
+
+/// Returns an unsigned assertion for ann@example.com in the groups `pilots` and `R&D`, valid for five minutes.
+pub(crate) fn assertion(id: &str, recipient: &str, request_id: &str) -> String {
+    let [now, end] = [now_ms(), now_ms() + 5 * MINUTE_MS].map(|ms| {
+        let time = OffsetDateTime::UNIX_EPOCH + std::time::Duration::from_millis(ms);
+        time.format(&Rfc3339).expect("a time of today")
+    });
+    format!(
+        r#"<saml:Assertion xmlns:saml="urn:oasis:names:tc:SAML:2.0:assertion" ID="{id}" Version="2.0" IssueInstant="{now}">
+<saml:Issuer>{ISSUER}</saml:Issuer>
+<saml:Subject><saml:NameID>ann@example.com</saml:NameID>
+<saml:SubjectConfirmation Method="urn:oasis:names:tc:SAML:2.0:cm:bearer">
+<saml:SubjectConfirmationData InResponseTo="{request_id}" Recipient="{recipient}" NotOnOrAfter="{end}"/>
+</saml:SubjectConfirmation></saml:Subject>
+<saml:Conditions NotBefore="{now}"><saml:AudienceRestriction><saml:Audience>{AUDIENCE}</saml:Audience></saml:AudienceRestriction></saml:Conditions>
+<saml:AuthnStatement AuthnInstant="{now}"/>
+<saml:AttributeStatement>
+<saml:Attribute Name="uid"><saml:AttributeValue>ann</saml:AttributeValue></saml:Attribute>
+<saml:Attribute Name="groups"><saml:AttributeValue>pilots</saml:AttributeValue></saml:Attribute>
+<saml:Attribute Name="groups"><saml:AttributeValue>R&amp;D</saml:AttributeValue></saml:Attribute>
+</saml:AttributeStatement></saml:Assertion>"#
+    )
+}
+
+/// Returns an unsigned, successful answer around `content`.
+pub(crate) fn response(content: &str) -> String {
+    format!(
+        r#"<samlp:Response xmlns:samlp="urn:oasis:names:tc:SAML:2.0:protocol" xmlns:saml="urn:oasis:names:tc:SAML:2.0:assertion" ID="_response" Version="2.0">
+<saml:Issuer>{ISSUER}</saml:Issuer>
+<samlp:Status><samlp:StatusCode Value="urn:oasis:names:tc:SAML:2.0:status:Success"/></samlp:Status>{content}</samlp:Response>"#
+    )
+}

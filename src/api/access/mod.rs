@@ -1,0 +1,15 @@
+//! Routes about access: the caller's session, roles, API tokens and approvals.
+
+mod api_tokens;
+mod approvals;
+mod listing;
+mod roles;
+mod sessions;
+
+use utoipa_axum::router::OpenApiRouter;
+
+use super::Api;
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    sessions::routes().merge(roles::routes()).merge(api_tokens::routes()).merge(approvals::routes())
+}

@@ -1,0 +1,71 @@
+//! The admin UI at `/_/`. The page holds no data, so anybody gets it, also over plain HTTP.
+
+mod source;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::get;
+
+use super::transfer::{accepts, has_tag};
+use super::{Api, problem, protection};
+use source::Asset;
+pub use source::Ui;
+
+/// Where the UI begins.
+const ROOT: &str = "/_/";
+
+/// Returns the routes of the page. They are no part of the API or of its document.
+pub(super) fn routes() -> Router<Api> {
+    Router::new()
+        .route("/_", get(async || Redirect::temporary(ROOT)))
+        .route(ROOT, get(page))
+        .route("/_/{*address}", get(page))
+}
+
+/// Sends a browser from `/` to the UI, and tells everybody else that the path is unknown.
+pub(super) async fn fallback(method: Method, uri: Uri, headers: HeaderMap) -> Response {
+    if method.is_safe() && uri.path() == "/" && accepts(headers.get(header::ACCEPT), "text/html") {
+        return Redirect::temporary(ROOT).into_response();
+    }
+    problem::unknown_path().await.into_response()
+}
+
+async fn page(State(api): State<Api>, uri: Uri, asked: HeaderMap) -> Response {
+    let reading = tokio::task::spawn_blocking(move || {
+        api.ui.asset(uri.path().strip_prefix(ROOT).unwrap_or_default())
+    });
+    let mut response = match reading.await.unwrap_or_else(|panic| Err(panic.into())) {
+        Ok(asset) => answer(asset, &asked),
+        Err(error) => {
+            let text = format!(
+                "could not read the UI in PEAT_UI_DIR: {error}; build the UI there, or unset the variable\n"
+            );
+            (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
+        }
+    };
+    protection::protect(&Method::GET, response.headers_mut());
+    response
+}
+
+fn answer(asset: Asset, asked: &HeaderMap) -> Response {
+    // The tag is weak because all encodings share it.
+    let tag = format!("W/\"{}\"", asset.hash);
+    let is_accepted = |(coding, _): &(&str, _)| accepts(asked.get(header::ACCEPT_ENCODING), coding);
+    let body = if has_tag(asked.get(header::IF_NONE_MATCH), &tag) {
+        StatusCode::NOT_MODIFIED.into_response()
+    } else if let Some((coding, bytes)) = asset.encoded.into_iter().find(is_accepted) {
+        ([(header::CONTENT_ENCODING, coding)], Body::from(bytes)).into_response()
+    } else {
+        Body::from(asset.plain).into_response()
+    };
+    let headers = [
+        (header::CONTENT_TYPE, HeaderValue::from_static(asset.content_type)),
+        (header::CACHE_CONTROL, HeaderValue::from_static("no-cache")),
+        (header::VARY, HeaderValue::from_static("accept-encoding")),
+        (header::CONTENT_SECURITY_POLICY, asset.policy),
+    ];
+    (headers, [(header::ETAG, tag)], body).into_response()
+}

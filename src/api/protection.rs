@@ -1,0 +1,31 @@
+//! Security headers, which restrict a browser's use of an answer.
+
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
+
+/// The content security policy of all answers but the UI's page.
+pub(super) const NOTHING_LOADS: &str = "default-src 'none'; frame-ancestors 'none'";
+
+const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
+const OPENER_POLICY: HeaderName = HeaderName::from_static("cross-origin-opener-policy");
+
+/// Adds the missing security headers. Each header costs time on every request, so an answer gets
+/// only the relevant ones.
+pub(super) fn protect(method: &Method, headers: &mut HeaderMap) {
+    let is_data =
+        headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().ends_with(b"json"));
+    let mut add = |name: HeaderName, value| {
+        headers.entry(name).or_insert(value);
+    };
+    add(header::CONTENT_SECURITY_POLICY, const { HeaderValue::from_static(NOTHING_LOADS) });
+    add(header::X_CONTENT_TYPE_OPTIONS, const { HeaderValue::from_static("nosniff") });
+    if method.is_safe() {
+        add(RESOURCE_POLICY, const { HeaderValue::from_static("same-origin") });
+        // A shared cache can't tell that a cookie made an answer personal.
+        add(header::CACHE_CONTROL, const { HeaderValue::from_static("private, no-cache") });
+    }
+    if !is_data {
+        add(OPENER_POLICY, HeaderValue::from_static("same-origin"));
+        add(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+        add(header::X_FRAME_OPTIONS, HeaderValue::from_static("DENY"));
+    }
+}

@@ -1,0 +1,59 @@
+//! Lets the pods of a StatefulSet make one cluster, once.
+//!
+//! Pods with empty volumes can't tell a first installation from the loss of every volume. So the leader writes the
+//! cluster's id into the ConfigMap `<StatefulSet>-cluster`, and no cluster is made while an id stands there.
+
+use peat_gateway_cluster::{Founders, Handle};
+use serde_json::json;
+
+use super::client::CONFIG_MAP;
+use super::{StatefulSet, leads};
+
+/// The ConfigMap's key that holds the cluster's id.
+const KEY: &str = "cluster-id";
+
+impl StatefulSet {
+    /// Tells a new node which nodes may found the cluster, and has the leader record the cluster.
+    pub(super) async fn mind_founding(&self, node: &Handle) -> Result<(), String> {
+        if leads(node) {
+            return self.record_cluster(node).await;
+        }
+        if node.membership().index > 0 || node.leader().is_some() {
+            return Ok(());
+        }
+        let founders = self.read_founders().await;
+        let unknown = |why| Founders::Nobody(format!("the Kubernetes API: {why}"));
+        self.founders.send_replace(founders.clone().unwrap_or_else(unknown));
+        founders.map(drop)
+    }
+
+    async fn read_founders(&self) -> Result<Founders, String> {
+        let names = self.wanted_pods().await?.names();
+        Ok(match self.recorded_cluster().await? {
+            None => Founders::Named(names),
+            Some(cluster) => Founders::Nobody(format!(
+                "a member of cluster {cluster}, which this StatefulSet has made before. Bring its volumes back or \
+                 restore a backup; to begin again with no data, remove the key {KEY} from the ConfigMap {}",
+                self.config_map()
+            )),
+        })
+    }
+
+    /// Writes the id where it is missing or differs: a restore and a recovery give the cluster a new id.
+    async fn record_cluster(&self, node: &Handle) -> Result<(), String> {
+        let Some(cluster) = node.cluster_id().map(hex::encode) else { return Ok(()) };
+        if self.recorded_cluster().await?.as_ref() == Some(&cluster) {
+            return Ok(());
+        }
+        self.client.patch(CONFIG_MAP, &self.config_map(), json!({ "data": { KEY: cluster } })).await
+    }
+
+    async fn recorded_cluster(&self) -> Result<Option<String>, String> {
+        let record = self.client.get(CONFIG_MAP, &self.config_map()).await?;
+        Ok(record["data"][KEY].as_str().map(str::to_owned))
+    }
+
+    fn config_map(&self) -> String {
+        format!("{}-cluster", self.name)
+    }
+}

@@ -1,0 +1,14 @@
+//! Connections to mesh nodes: which nodes may connect, dialling, reading and writing, and watching for silence.
+
+pub(super) mod access;
+pub(super) mod admission;
+mod census;
+pub(super) mod connection;
+pub(super) mod credentials;
+pub(super) mod dialing;
+pub(super) mod outbox;
+pub(super) mod peers;
+pub(super) mod ports;
+pub(super) mod troubles;
+pub(super) mod twins;
+pub(super) mod vigil;

@@ -1,0 +1,72 @@
+//! Documents on hold: after a failure, their changes are ignored for a while.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use peat_gateway_state::ids::DocumentKey;
+
+/// How long a document that can't be journalled is left alone before it is tried again: at first, and at most.
+const HELD_FOR: Duration = Duration::from_secs(60);
+const HELD_FOR_MAX: Duration = Duration::from_secs(600);
+/// Most documents that are remembered. At the limit all are forgotten, and tried again.
+const HELD_MAX: usize = 10_000;
+
+/// The documents on hold, each with the time of its next try.
+#[derive(Default)]
+pub(super) struct Held(HashMap<DocumentKey, Hold>);
+
+#[derive(Clone, Copy)]
+struct Hold {
+    until: Instant,
+    lasts: Duration,
+    /// Whether the nodes are to be asked for the document once the time is over.
+    is_missed: bool,
+}
+
+impl Held {
+    /// Whether a document is on hold.
+    pub(super) fn contains(&self, document: &DocumentKey, now: Instant) -> bool {
+        self.0.get(document).is_some_and(|hold| now < hold.until)
+    }
+
+    /// Puts a document on hold, each time for longer. Returns whether the hold is new, so that the
+    /// caller logs it once.
+    pub(super) fn hold(&mut self, document: &DocumentKey, now: Instant) -> bool {
+        if self.0.len() >= HELD_MAX {
+            self.0.clear();
+        }
+        let before = self.0.get(document).copied();
+        let lasts = before.map_or(HELD_FOR, |hold| (hold.lasts * 2).min(HELD_FOR_MAX));
+        self.0.insert(document.clone(), Hold { until: now + lasts, lasts, is_missed: true });
+        before.is_none()
+    }
+
+    /// Whether a hold has ended since the last call. Nodes must then be asked, because they don't
+    /// repeat unanswered offers.
+    pub(super) fn take_missed(&mut self, now: Instant) -> bool {
+        let mut is_missed = false;
+        for hold in self.0.values_mut().filter(|hold| hold.is_missed && now >= hold.until) {
+            hold.is_missed = false;
+            is_missed = true;
+        }
+        is_missed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_document_is_tried_again_once_each_time_and_ever_later() {
+        let (mut held, key) = (Held::default(), DocumentKey::from_trusted("docs:1"));
+        let mut now = Instant::now();
+        assert!(held.hold(&key, now));
+        for pause in [HELD_FOR, HELD_FOR * 2, HELD_FOR * 4] {
+            assert!(held.contains(&key, now) && !held.take_missed(now));
+            now += pause;
+            assert!(!held.contains(&key, now) && held.take_missed(now) && !held.take_missed(now));
+            assert!(!held.hold(&key, now), "it is said once");
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Values that are never shown.
+
+use std::fmt;
+
+use peat_gateway_cluster::saved_text::{trim, unquoted};
+use zeroize::Zeroizing;
+
+/// A secret text, such as a token. `Debug` redacts it; memory is wiped on drop.
+#[derive(Clone)]
+pub struct Secret(Zeroizing<String>);
+
+impl Secret {
+    /// Wraps a text.
+    pub fn new(text: &str) -> Self {
+        Self(Zeroizing::new(text.to_owned()))
+    }
+
+    /// Reads what a variable or a file holds: one secret, or several, one a line. What nobody sees around them isn't a part
+    /// of them, and neither are empty lines.
+    ///
+    /// # Errors
+    /// The text is empty, or has more in it than the secret. The message completes "the secret is
+    /// …" and shows nothing of the text.
+    pub fn saved(text: &str) -> Result<Self, &'static str> {
+        let mut kept = Zeroizing::new(String::with_capacity(text.len()));
+        for line in text.lines().map(trim).filter(|line| !line.is_empty()) {
+            check_bare(line)?;
+            if !kept.is_empty() {
+                kept.push('\n');
+            }
+            kept.push_str(line);
+        }
+        if kept.is_empty() { Err("empty") } else { Ok(Self(kept)) }
+    }
+
+    /// Returns the secret itself; the caller must not log it.
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+
+    /// Returns the first of several; the caller must not log it.
+    pub fn first(&self) -> &str {
+        self.0.lines().next().unwrap_or_default()
+    }
+}
+
+/// Refuses quotes and prefixes that were copied along with a secret. As part of the secret they
+/// would lock everybody out.
+fn check_bare(line: &str) -> Result<(), &'static str> {
+    let begins_with = |start: &str| {
+        line.get(..start.len()).is_some_and(|begun| begun.eq_ignore_ascii_case(start))
+    };
+    if unquoted(line) != line {
+        return Err("in quotes, which would be a part of it; leave them out");
+    }
+    if ["PEAT_", "export PEAT_"].into_iter().any(begins_with) && line.contains('=') {
+        return Err("a whole line of an env file; leave out the name and the '='");
+    }
+    if ["Bearer ", "Authorization:"].into_iter().any(begins_with) {
+        return Err("a whole HTTP header; leave out what stands before the token");
+    }
+    Ok(())
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("[redacted]")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_is_the_same_whoever_saved_it() {
+        for text in ["canary", "canary\n", "\u{feff}canary \r\n\r\n", "\tcanary\u{a0}", "\ncanary"]
+        {
+            assert_eq!(Secret::saved(text).unwrap().expose(), "canary", "{text:?}");
+        }
+        let several = Secret::saved("one \r\n\r\n two\r\n").unwrap();
+        assert_eq!((several.expose(), several.first()), ("one\ntwo", "one"));
+    }
+
+    #[test]
+    fn what_was_copied_with_its_surroundings_is_refused_with_the_reason() {
+        for (text, reason) in [
+            ("\"canary\"", "quotes"),
+            ("'canary'\n", "quotes"),
+            ("\u{201c}canary\u{201d}", "quotes"),
+            ("PEAT_ADMIN_TOKEN=canary", "env file"),
+            ("export PEAT_KEK=canary", "env file"),
+            ("Bearer canary", "HTTP header"),
+            ("authorization: bearer canary", "HTTP header"),
+            (" \u{feff}\n", "empty"),
+        ] {
+            let refused = Secret::saved(text).unwrap_err();
+            assert!(refused.contains(reason) && !refused.contains("canary"), "{text}: {refused}");
+        }
+        // The end of base64 is no assignment.
+        assert!(Secret::saved("Q0FOQVJZ=").is_ok());
+    }
+}

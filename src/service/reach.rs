@@ -1,0 +1,135 @@
+//! Requests that span organisations and formations: which of them a caller asks for and may see.
+
+use std::fmt::Display;
+
+use peat_gateway_state::ids::{AppId, OrgId};
+use peat_gateway_state::keys::KeyRange;
+use peat_gateway_state::record::Formation;
+use peat_gateway_state::{Reader, Space, keys, query};
+
+use super::access::{Caller, Operation, Resource, authorize};
+use super::{Call, Error, Reply, Service};
+
+/// The formations that a request is about; the default is all that the caller may see.
+#[derive(Clone, Debug, Default)]
+pub struct Reach {
+    /// Only formations of this organisation.
+    pub org: Option<String>,
+    /// Only formations of this id.
+    pub app: Option<String>,
+}
+
+impl Reach {
+    /// Refuses a caller that may do the operation nowhere within the reach.
+    ///
+    /// # Errors
+    /// As [`authorize`].
+    pub fn authorize(&self, caller: &Caller, operation: Operation) -> Result<(), Error> {
+        let mut places =
+            caller.grants().map(|grant| Resource::of(grant.org_id.as_ref(), grant.app_id.as_ref()));
+        if places.any(|place| self.shows(caller, operation, place)) {
+            return Ok(());
+        }
+        // With the caller's own organisation, the refusal names roles that the caller could get.
+        let org =
+            self.org.as_deref().or_else(|| caller.organizations().pop_first().map(OrgId::as_str));
+        authorize(caller, operation, org.map_or(Resource::Platform, Resource::Organization))
+    }
+
+    /// Whether the reach includes a resource and the caller may do the operation to it.
+    pub(super) fn shows(
+        &self,
+        caller: &Caller,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        let fits =
+            |wanted: &Option<String>, id: &str| wanted.as_deref().is_none_or(|wanted| wanted == id);
+        let is_within = match resource {
+            Resource::Platform => self.org.is_none(),
+            Resource::Organization(org) => fits(&self.org, org),
+            Resource::Formation(org, app) => fits(&self.org, org) && fits(&self.app, app),
+        };
+        is_within && caller.may(operation, resource)
+    }
+
+    /// Returns the key ranges to read, in order. A tenant's request reads no row of another tenant.
+    pub(super) fn ranges(&self, caller: &Caller) -> Vec<KeyRange> {
+        match &self.org {
+            Some(org) => vec![keys::organization_range(&OrgId::from_trusted(org))],
+            None if caller.may(Operation::ReadOrganization, Resource::Platform) => {
+                vec![keys::whole_space()]
+            }
+            None => caller.organizations().into_iter().map(keys::organization_range).collect(),
+        }
+    }
+
+    /// Returns the formations within the reach in which the caller may do the operation, in the order of their ids.
+    pub(super) fn formations(
+        &self,
+        reader: &dyn Reader,
+        caller: &Caller,
+        operation: Operation,
+    ) -> Result<Vec<Formation>, Error> {
+        // An empty list would hide a mistyped id.
+        if let Some(org) = &self.org
+            && !query::has_organization(reader, &OrgId::from_trusted(org))?
+        {
+            return Err(Error::not_found("organization", org));
+        }
+        let mut found = Vec::new();
+        for range in self.ranges(caller) {
+            query::scan_records(
+                reader,
+                Space::Formation,
+                &range,
+                false,
+                &mut |_, one: Formation| {
+                    if self.shows(
+                        caller,
+                        operation,
+                        Resource::Formation(one.org_id.as_str(), one.app_id.as_str()),
+                    ) {
+                        found.push(one);
+                    }
+                    true
+                },
+            )?;
+        }
+        Ok(found)
+    }
+}
+
+/// Where a page of a list over formations ended.
+#[derive(Debug)]
+pub struct Bookmark {
+    pub(super) org: OrgId,
+    pub(super) app: AppId,
+    pub(super) id: String,
+}
+
+impl Bookmark {
+    /// Returns the text for a page that ends with this item.
+    pub fn write(org: &OrgId, app: &AppId, id: &impl Display) -> String {
+        format!("{org}/{app}/{id}")
+    }
+
+    /// Reads what [`Bookmark::write`] gave; `None` stands before the first item.
+    pub fn read(text: Option<&str>) -> Self {
+        let mut parts = text.unwrap_or_default().splitn(3, '/');
+        let mut next = || parts.next().unwrap_or_default().to_owned();
+        Self { org: OrgId::from_trusted(next()), app: AppId::from_trusted(next()), id: next() }
+    }
+}
+
+impl Service {
+    /// Reads many rows on a blocking thread, from a view that is as new as the call demands.
+    pub(super) async fn read_at_length<T: Send + 'static>(
+        &self,
+        call: &Call,
+        read: impl FnOnce(&dyn Reader, &Caller) -> Result<T, Error> + Send + 'static,
+    ) -> Result<Reply<T>, Error> {
+        let (snapshot, caller) = (self.read(call).await?, call.caller.clone());
+        snapshot.read_long(move |reader| read(reader, &caller)).await
+    }
+}

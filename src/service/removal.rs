@@ -1,0 +1,117 @@
+//! What a deletion would remove. Asking needs the right to delete, and changes nothing.
+
+use peat_gateway_state::ids::SinkId;
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::record::{Formation, Sink};
+use peat_gateway_state::{Reader, query};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::access::{Operation, Resource, authorize};
+use super::usage::Enrolled;
+use super::{Call, Error, Kind, Reply, Service, app_id, org_id};
+
+/// The part of an organisation that would be deleted.
+#[derive(Clone, Debug)]
+pub enum Part {
+    /// The organisation with all that it holds.
+    Whole,
+    /// The formation of this id.
+    Formation(String),
+    /// The sink of this id.
+    Sink(String),
+}
+
+/// What a deletion would remove.
+#[derive(Debug, Default, Serialize, ToSchema)]
+#[schema(as = DeletionPreview)]
+pub struct Removal {
+    /// The number of formations that would be deleted, each with its root of trust.
+    formations: u64,
+    /// The number of valid certificates that would be deleted.
+    certificates: u64,
+    /// The number of enrolment tokens that would be deleted.
+    tokens: u64,
+    /// The number of devices that wait for approval.
+    waiting_devices: u64,
+    /// The number of documents that would be removed, including documents marked as deleted.
+    documents: u64,
+    /// The number of sinks that would be deleted, each with its credentials.
+    sinks: u64,
+    /// The number of dead letters that would be deleted with their sinks.
+    dead_letters: u64,
+    /// The number of events that the slowest affected sink hasn't acknowledged.
+    undelivered_events: u64,
+}
+
+impl Service {
+    /// Counts what deleting a part of an organisation would remove.
+    ///
+    /// # Errors
+    /// `not_found` and `precondition_failed`, as the deletion would.
+    pub async fn removal(
+        &self,
+        call: &Call,
+        org: &str,
+        part: Part,
+        expected_revision: Option<u64>,
+    ) -> Result<Reply<Removal>, Error> {
+        let (operation, resource) = match &part {
+            Part::Whole => (Operation::DeleteOrganization, Resource::Organization(org)),
+            Part::Formation(app) => (Operation::DeleteFormation, Resource::Formation(org, app)),
+            Part::Sink(_) => (Operation::DeleteSink, Resource::Organization(org)),
+        };
+        authorize(&call.caller, operation, resource)?;
+        let org = org_id(org)?;
+        self.read_at_length(call, move |reader, _| {
+            let (revision, formations, sinks) = match part {
+                Part::Whole => {
+                    let found = query::organization(reader, &org)?
+                        .ok_or_else(|| Error::not_found("organization", org.as_str()))?;
+                    let formations = query::formations(reader, &org, None, usize::MAX)?;
+                    (found.revision, formations, query::sinks(reader, &org, None, usize::MAX)?)
+                }
+                Part::Formation(app) => {
+                    let found = query::formation(reader, &org, &app_id(&app)?)?
+                        .ok_or_else(|| Error::not_found("formation", &app))?;
+                    (found.revision, vec![found], Vec::new())
+                }
+                Part::Sink(sink) => {
+                    let found = query::sink(reader, &org, &SinkId::from_trusted(&sink))?
+                        .ok_or_else(|| Error::not_found("sink", &sink))?;
+                    (found.revision, Vec::new(), vec![found])
+                }
+            };
+            if let Some(expected) = expected_revision.filter(|expected| *expected != revision) {
+                let detail = format!("the revision is {revision}, not {expected}; read it again");
+                return Err(Error::new(
+                    Kind::PreconditionFailed,
+                    code::PRECONDITION_FAILED,
+                    detail,
+                ));
+            }
+            count(reader, &formations, &sinks)
+        })
+        .await
+    }
+}
+
+fn count(reader: &dyn Reader, formations: &[Formation], sinks: &[Sink]) -> Result<Removal, Error> {
+    let mut removal = Removal::default();
+    for formation in formations {
+        let enrolled = Enrolled::in_formation(reader, formation)?;
+        removal.formations += 1;
+        removal.certificates += enrolled.certificates;
+        removal.tokens += u64::from(enrolled.tokens);
+        removal.waiting_devices += enrolled.waiting;
+        removal.documents += u64::from(formation.documents);
+    }
+    for Sink { org_id, sink_id, .. } in sinks {
+        let cursor = query::cursor(reader, org_id, sink_id)?.unwrap_or_default();
+        let behind = cursor.lag(query::journal_bounds(reader, org_id)?.last);
+        removal.sinks += 1;
+        removal.dead_letters += cursor.letters.map_or(0, |count| count.letters);
+        removal.undelivered_events = removal.undelivered_events.max(behind);
+    }
+    Ok(removal)
+}

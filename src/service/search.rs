@@ -1,0 +1,255 @@
+//! Finds things by the beginning of their id, name or key, within the caller's rights.
+//!
+//! Devices, tokens and documents are found by key ranges, so their number doesn't matter, and their case does.
+//! Organisations, formations and sinks are few: they are read and compared without case.
+
+use peat_gateway_state::codec::{after_prefix, take_text};
+use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::keys::KeyRange;
+use peat_gateway_state::record::{EnrollmentRequest, Formation, OrganizationRow, Sink};
+use peat_gateway_state::{Reader, Space, keys, query};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::access::{Caller, Operation, Resource};
+use super::reach::Reach;
+use super::{Call, Error, Reply, Service};
+
+/// Most hits of a search.
+const HITS_MAX: usize = 20;
+/// Most organisations whose names are compared. Further ones are found by their id, as it is written.
+const ORGANIZATIONS_COMPARED_MAX: usize = 10_000;
+/// Fewest hexadecimal digits that are taken for the beginning of a key.
+const KEY_DIGITS_MIN: usize = 8;
+/// What is escaped in a segment of a path.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+
+/// The kind of resource that a search found. Hits are listed in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum HitKind {
+    Organization,
+    Formation,
+    Sink,
+    Member,
+    Certificate,
+    Enrollment,
+    Token,
+    Document,
+}
+
+/// A resource that matches a search.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
+pub struct SearchHit {
+    /// Comes first because exact matches are listed first.
+    #[serde(skip)]
+    is_partial: bool,
+    /// The kind of resource that was found.
+    kind: HitKind,
+    /// The hit's name, or its id where it has no name.
+    name: String,
+    /// The path of this API that shows or lists the resource.
+    path: String,
+    /// The hit's organisation; null for a member of the cluster.
+    org_id: Option<String>,
+    /// The hit's formation, where it has one.
+    app_id: Option<String>,
+}
+
+impl Service {
+    /// Returns at most 20 things whose id, name or key begins with a text; nothing for an empty text.
+    ///
+    /// # Errors
+    /// The state can't be read as new as the call demands.
+    pub async fn search(&self, call: &Call, text: &str) -> Result<Reply<Vec<SearchHit>>, Error> {
+        let text = text.trim().to_owned();
+        let members = self.cluster.named_members();
+        self.read_at_length(call, move |reader, caller| {
+            if text.is_empty() {
+                return Ok(Vec::new());
+            }
+            let mut search =
+                Search { reader, caller, lowered: text.to_lowercase(), text, hits: Vec::new() };
+            for (id, name) in members {
+                search.offer(
+                    HitKind::Member,
+                    Resource::Platform,
+                    &[&name, &id.to_string()],
+                    &format!("/cluster/members/{id}"),
+                );
+            }
+            search.organizations(&beginning(&[], search.text.as_bytes()))?;
+            for range in Reach::default().ranges(caller) {
+                search.organizations(&range)?;
+                search.sinks(&range)?;
+            }
+            for formation in
+                Reach::default().formations(reader, caller, Operation::ReadFormation)?
+            {
+                search.formation(&formation)?;
+            }
+            Ok(search.hits)
+        })
+        .await
+    }
+}
+
+struct Search<'s> {
+    reader: &'s dyn Reader,
+    caller: &'s Caller,
+    text: String,
+    lowered: String,
+    /// The best hits so far, in order.
+    hits: Vec<SearchHit>,
+}
+
+impl Search<'_> {
+    /// Keeps a thing if one of its names matches and the caller may read it. The first name is the one shown, and `rest`
+    /// follows the path of the owner.
+    fn offer(&mut self, kind: HitKind, owner: Resource<'_>, names: &[&str], rest: &str) {
+        let lowered = names.iter().map(|name| name.to_lowercase());
+        let matches = lowered.filter(|name| name.starts_with(&self.lowered));
+        let Some(is_partial) = matches.map(|name| name != self.lowered).min() else { return };
+        let operation = match kind {
+            HitKind::Organization => Operation::ReadOrganization,
+            HitKind::Formation => Operation::ReadFormation,
+            HitKind::Sink => Operation::ReadSink,
+            HitKind::Member => Operation::ReadCluster,
+            HitKind::Certificate => Operation::ReadCertificate,
+            HitKind::Enrollment => Operation::ReadEnrollment,
+            HitKind::Token => Operation::ReadToken,
+            HitKind::Document => Operation::ReadDocument,
+        };
+        if !self.caller.may(operation, owner) {
+            return;
+        }
+        let (path, org, app) = match owner {
+            Resource::Platform => (rest.to_owned(), None, None),
+            Resource::Organization(org) => (format!("/orgs/{org}{rest}"), Some(org), None),
+            Resource::Formation(org, app) => {
+                (format!("/orgs/{org}/formations/{app}{rest}"), Some(org), Some(app))
+            }
+        };
+        let name = names.first().copied().unwrap_or_default().to_owned();
+        let hit = SearchHit {
+            is_partial,
+            kind,
+            name,
+            path,
+            org_id: org.map(str::to_owned),
+            app_id: app.map(str::to_owned),
+        };
+        if let Err(place) = self.hits.binary_search(&hit) {
+            self.hits.insert(place, hit);
+            self.hits.truncate(HITS_MAX);
+        }
+    }
+
+    fn organizations(&mut self, range: &KeyRange) -> Result<(), Error> {
+        let mut compared = 0;
+        Ok(query::scan_records(
+            self.reader,
+            Space::Organization,
+            range,
+            false,
+            &mut |_, row: OrganizationRow| {
+                let id = row.organization.org_id.as_str();
+                self.offer(
+                    HitKind::Organization,
+                    Resource::Organization(id),
+                    &[&row.organization.display_name, id],
+                    "",
+                );
+                compared += 1;
+                compared < ORGANIZATIONS_COMPARED_MAX
+            },
+        )?)
+    }
+
+    fn sinks(&mut self, range: &KeyRange) -> Result<(), Error> {
+        Ok(query::scan_records(self.reader, Space::Sink, range, false, &mut |_, sink: Sink| {
+            let (owner, id) = (Resource::Organization(sink.org_id.as_str()), sink.sink_id.as_str());
+            self.offer(
+                HitKind::Sink,
+                owner,
+                &[sink.name.as_deref().unwrap_or(id), id],
+                &format!("/sinks/{id}"),
+            );
+            true
+        })?)
+    }
+
+    fn formation(&mut self, formation: &Formation) -> Result<(), Error> {
+        let Formation { org_id, app_id, mesh_id, .. } = formation;
+        let owner = Resource::Formation(org_id.as_str(), app_id.as_str());
+        let base = keys::formation(org_id, app_id);
+        let below = |list: &str, id: &str| format!("/{list}/{}", utf8_percent_encode(id, ESCAPED));
+        self.offer(HitKind::Formation, owner, &[app_id.as_str(), mesh_id], "");
+        for node in self.ids(Space::Certificate, &base)? {
+            self.offer(HitKind::Certificate, owner, &[&node], &below("certificates", &node));
+        }
+        for document in self.ids(Space::Document, &base)? {
+            self.offer(HitKind::Document, owner, &[&document], &below("documents", &document));
+        }
+        for token in self.ids(Space::FormationToken, &base)? {
+            self.offer(HitKind::Token, owner, &[&token], "/tokens");
+        }
+        for key in self.certified_keys(&base)? {
+            if let Some(node) = query::node_of_key(self.reader, org_id, app_id, &key)? {
+                self.offer(
+                    HitKind::Certificate,
+                    owner,
+                    &[node.as_str(), &key.to_string()],
+                    &below("certificates", node.as_str()),
+                );
+            }
+        }
+        // Requests are stored by key alone, and a formation has 2000 at most.
+        for EnrollmentRequest { node_id, subject, .. } in
+            query::enrollment_requests(self.reader, org_id, app_id, None, usize::MAX)?
+        {
+            let key =
+                if self.text.len() >= KEY_DIGITS_MIN { subject.to_string() } else { String::new() };
+            self.offer(HitKind::Enrollment, owner, &[node_id.as_str(), &key], "/enrollments");
+        }
+        Ok(())
+    }
+
+    /// Returns a formation's first ids that begin with the text as typed, in small letters or in capitals.
+    fn ids(&self, space: Space, base: &[u8]) -> Result<Vec<String>, Error> {
+        let mut spellings = vec![self.lowered.clone(), self.text.clone(), self.text.to_uppercase()];
+        spellings.dedup();
+        let mut ids = Vec::new();
+        for spelling in spellings {
+            let keys = self.keys(space, base, spelling.as_bytes())?;
+            ids.extend(keys.iter().filter_map(|key| take_text(key)).map(|(id, _)| id));
+        }
+        Ok(ids)
+    }
+
+    fn certified_keys(&self, base: &[u8]) -> Result<Vec<PublicKey>, Error> {
+        let Some(Ok(prefix)) = self.text.get(..KEY_DIGITS_MIN).map(hex::decode) else {
+            return Ok(Vec::new());
+        };
+        let keys = self.keys(Space::CertificateSubject, base, &prefix)?;
+        Ok(keys.into_iter().filter_map(|key| key.try_into().ok()).map(PublicKey).collect())
+    }
+
+    /// Returns what follows `base` in the first keys that go on with `prefix`.
+    fn keys(&self, space: Space, base: &[u8], prefix: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
+        let (start, end) = beginning(base, prefix);
+        let mut found = Vec::new();
+        self.reader.scan(space, &start, &end, false, &mut |key, _| {
+            found.extend(key.strip_prefix(base).map(<[u8]>::to_vec));
+            found.len() < HITS_MAX
+        })?;
+        Ok(found)
+    }
+}
+
+fn beginning(base: &[u8], prefix: &[u8]) -> KeyRange {
+    let start = [base, prefix].concat();
+    let end = after_prefix(&start);
+    (start, end)
+}

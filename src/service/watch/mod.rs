@@ -1,0 +1,147 @@
+//! Tells watchers what changed, from this node's own state.
+//!
+//! ```text
+//!   apply ─► tap: which rows? ─► feed: which paths? ─┐
+//!   heads and cursors ───────────────────────────────┼─► a task per watcher: may the caller see it? ─► stream
+//!   the members' status ─────────────────────────────┘
+//! ```
+//!
+//! The left side is worked out once per node, when a watcher asks. Without watchers nothing here runs.
+
+mod changed;
+mod feed;
+mod paths;
+mod records;
+mod watcher;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::{Duration, Instant};
+
+use serde::Deserialize;
+
+use super::flow::{Flow, Flows};
+use super::reach::Reach;
+use super::restored::Restored;
+use super::status::ClusterStatus;
+use super::{Call, Error, Kind, Operation, Reply, Service};
+pub use changed::ChangedPath;
+use feed::Feed;
+pub use watcher::Watcher;
+
+/// Changes within this time are sent in one message.
+const CHANGES_INTERVAL: Duration = Duration::from_millis(200);
+/// How long a reading of the flow or of the cluster serves all watchers.
+const SHARED_AGE_MAX: Duration = Duration::from_millis(450);
+
+/// A topic that a client can subscribe to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Topic {
+    /// The paths whose answers changed.
+    Changed,
+    /// Journal heads and cursors.
+    Flow,
+    /// The cluster's members and leader.
+    Cluster,
+}
+
+/// A message to a watcher.
+pub enum News {
+    /// These paths are to be read again.
+    Changed(Vec<ChangedPath>),
+    /// The flow of each organisation, by its path.
+    Flow(BTreeMap<String, Flow>),
+    /// The cluster's status, and the origin of a restored cluster.
+    Cluster(Arc<(ClusterStatus, Option<Restored>)>),
+    /// Everything is to be read again, for this reason.
+    Reset(&'static str),
+}
+
+/// The feed and the cached readings that a node's watchers share.
+#[derive(Default)]
+pub(super) struct Hub {
+    feed: Mutex<Weak<Mutex<Feed>>>,
+    flows: Recent<Flows>,
+    cluster: Recent<(ClusterStatus, Option<Restored>)>,
+}
+
+/// A cached reading, shared by requests that arrive shortly after one another.
+struct Recent<T>(tokio::sync::Mutex<Option<(Instant, Arc<T>)>>);
+
+impl<T> Default for Recent<T> {
+    fn default() -> Self {
+        Self(tokio::sync::Mutex::new(None))
+    }
+}
+
+impl<T> Recent<T> {
+    async fn or_read(
+        &self,
+        read: impl Future<Output = Result<Arc<T>, Error>>,
+    ) -> Result<Arc<T>, Error> {
+        let mut kept = self.0.lock().await;
+        if let Some((_, value)) = kept.as_ref().filter(|(at, _)| at.elapsed() < SHARED_AGE_MAX) {
+            return Ok(value.clone());
+        }
+        let value = read.await?;
+        *kept = Some((Instant::now(), value.clone()));
+        Ok(value)
+    }
+}
+
+impl Service {
+    /// Begins to watch, above the log index `after` or from now. Needs no majority.
+    ///
+    /// # Errors
+    /// The reach names an organisation that the caller may not read, or this node doesn't reach the demanded index.
+    pub async fn watch(
+        &self,
+        call: Call,
+        reach: Reach,
+        topics: Vec<Topic>,
+        after: Option<u64>,
+    ) -> Result<Reply<Watcher>, Error> {
+        if reach.org.is_some() {
+            reach.authorize(&call.caller, Operation::ReadOrganization)?;
+        }
+        drop(self.read_since(call.consistency.min_index).await?);
+        let service = self.clone();
+        let (feed, index) = tokio::task::spawn_blocking(move || service.join_feed())
+            .await
+            .map_err(Error::internal)??;
+        let position = after.map_or(index, |after| after.min(index));
+        let value = Watcher {
+            service: self.clone(),
+            call: Mutex::new(call),
+            reach,
+            topics,
+            feed,
+            position: position.into(),
+        };
+        Ok(Reply { value, index })
+    }
+
+    /// Returns the cluster's id, once this node belongs to one.
+    pub fn own_cluster_id(&self) -> Option<[u8; 16]> {
+        self.cluster.cluster_id()
+    }
+
+    /// Returns the node's feed, which the first watcher starts, and the index that it has reached. Blocks.
+    fn join_feed(&self) -> Result<(Arc<Mutex<Feed>>, u64), Error> {
+        let mut shared = self.watchers.feed.lock().unwrap_or_else(PoisonError::into_inner);
+        let start =
+            || self.cluster.tap(paths::key_depth).map(|tap| Arc::new(Mutex::new(Feed::new(tap))));
+        let feed = shared.upgrade().or_else(start);
+        let feed = feed.ok_or_else(|| {
+            Error::new(
+                Kind::Unavailable,
+                "unavailable",
+                "this node can't be watched; try another one",
+            )
+        })?;
+        *shared = Arc::downgrade(&feed);
+        let index = feed.lock().unwrap_or_else(PoisonError::into_inner).look()?;
+        Ok((feed, index))
+    }
+}

@@ -1,0 +1,119 @@
+//! How an organisation, a formation or a sink differs between two views.
+
+use peat_gateway_state::ids::AppId;
+use peat_gateway_state::query::record;
+use peat_gateway_state::record::{
+    EnrollmentToken, Formation, LastChange, Organization, OrganizationRow, Sink,
+};
+use peat_gateway_state::{ReadError, Reader, Space};
+
+use super::changed::ChangedPath;
+
+/// A record that clients edit.
+trait Edited: PartialEq {
+    fn version(&self) -> (u64, Option<&LastChange>);
+
+    /// Returns each field's name in the API, and whether the field differs.
+    fn differences(&self, old: &Self) -> Vec<(&'static str, bool)>;
+}
+
+/// Returns the details of a row's change, without the path; `None` if clients would see no
+/// difference.
+pub(super) fn compare(
+    space: Space,
+    key: &[u8],
+    before: &dyn Reader,
+    now: &dyn Reader,
+) -> Result<Option<ChangedPath>, ReadError> {
+    Ok(match space {
+        Space::Organization => {
+            // The row is also written for each audit entry.
+            let shown = |row: Option<OrganizationRow>| row.map(|row| row.organization);
+            change(shown(record(before, space, key)?), shown(record(now, space, key)?))
+        }
+        Space::Formation => {
+            change::<Formation>(record(before, space, key)?, record(now, space, key)?)
+        }
+        Space::Sink => change::<Sink>(record(before, space, key)?, record(now, space, key)?),
+        _ => Some(ChangedPath::default()),
+    })
+}
+
+/// Returns the formation of a row that is an enrolment token.
+pub(super) fn formation_of_token(
+    space: Space,
+    key: &[u8],
+    now: &dyn Reader,
+) -> Result<Option<AppId>, ReadError> {
+    if space != Space::EnrollmentToken {
+        return Ok(None);
+    }
+    Ok(record::<EnrollmentToken>(now, space, key)?.map(|token| token.app_id))
+}
+
+fn change<T: Edited>(old: Option<T>, new: Option<T>) -> Option<ChangedPath> {
+    // A client may have read an object that came and went between the two views.
+    let Some(new) = new else {
+        return Some(ChangedPath { deleted: true, below: true, ..ChangedPath::default() });
+    };
+    if old.as_ref() == Some(&new) {
+        return None;
+    }
+    let (revision, changed) = new.version();
+    // Counters move without a new revision, and without an author.
+    let is_edit = old.as_ref().is_none_or(|old| old.version().0 != revision);
+    let differences = old.iter().flat_map(|old| new.differences(old));
+    Some(ChangedPath {
+        revision: is_edit.then_some(revision),
+        by: changed.filter(|_| is_edit).map(|changed| changed.by.clone()),
+        fields: differences.filter_map(|(name, differs)| differs.then_some(name)).collect(),
+        ..ChangedPath::default()
+    })
+}
+
+impl Edited for Organization {
+    fn version(&self) -> (u64, Option<&LastChange>) {
+        (self.revision, self.changed.as_ref())
+    }
+
+    fn differences(&self, old: &Self) -> Vec<(&'static str, bool)> {
+        vec![
+            ("display_name", self.display_name != old.display_name),
+            ("quotas", self.quotas != old.quotas),
+        ]
+    }
+}
+
+impl Edited for Formation {
+    fn version(&self) -> (u64, Option<&LastChange>) {
+        (self.revision, self.changed.as_ref())
+    }
+
+    fn differences(&self, old: &Self) -> Vec<(&'static str, bool)> {
+        vec![
+            ("enrollment_policy", self.enrollment_policy != old.enrollment_policy),
+            ("status", self.status != old.status),
+            ("static_peers", self.static_peers != old.static_peers),
+            ("enrollment", self.enrollment_settings() != old.enrollment_settings()),
+            ("documents", self.documents != old.documents),
+        ]
+    }
+}
+
+impl Edited for Sink {
+    fn version(&self) -> (u64, Option<&LastChange>) {
+        (self.revision, self.changed.as_ref())
+    }
+
+    fn differences(&self, old: &Self) -> Vec<(&'static str, bool)> {
+        vec![
+            ("name", self.name != old.name),
+            ("sink_type", self.sink_type != old.sink_type),
+            ("filter", self.filter != old.filter),
+            ("order", self.order.unwrap_or_default() != old.order.unwrap_or_default()),
+            ("attempts_max", self.attempts_max != old.attempts_max),
+            ("enabled", self.enabled != old.enabled),
+            ("credentials", self.credentials_set_at != old.credentials_set_at),
+        ]
+    }
+}

@@ -1,0 +1,251 @@
+//! Every route with every role, and one organisation's people against another organisation.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::tenant::{self, Ids};
+use super::{ask, send, text, token};
+use crate::support::api::Answer;
+use crate::support::random::Random;
+use crate::support::{self, root};
+
+/// Requests of one random sequence.
+const STEPS: usize = 1500;
+
+/// One method of a line of `routes.txt`.
+struct Route {
+    request: String,
+    permissions: Vec<&'static str>,
+    body: &'static str,
+}
+
+fn routes() -> Vec<Route> {
+    let mut routes = Vec::new();
+    for line in include_str!("routes.txt").lines().filter(|line| !line.starts_with('#')) {
+        let parts: Vec<_> = line.split(' ').collect();
+        routes.extend(parts[0].split(',').map(|method| Route {
+            request: format!("{method} {}", parts[1]),
+            permissions: parts[2].split('+').filter(|name| *name != "-").collect(),
+            body: parts.get(3).copied().unwrap_or(if method == "GET" { "" } else { "{}" }),
+        }));
+    }
+    routes
+}
+
+impl Route {
+    fn names(&self, ids: &[&str]) -> bool {
+        ids.iter()
+            .map(|id| format!("{{{id}}}"))
+            .any(|id| self.request.contains(&id) || self.body.contains(&id))
+    }
+
+    /// Sends the request with a revision that nothing has, which keeps most of what the routes would delete.
+    async fn send(&self, url: &str, token: &str, ids: &Ids) -> Answer {
+        let headers = [("authorization", &*format!("Bearer {token}")), ("if-match", "\"1\"")];
+        send(url, &ids.fill(&self.request), &headers, &ids.fill(self.body)).await
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Verdict {
+    Hidden,
+    Denied,
+    Allowed,
+}
+
+impl Verdict {
+    fn of(answer: &Answer) -> Self {
+        let code = answer.json()["code"].as_str().unwrap_or_default().to_owned();
+        assert!(!["unauthenticated", "internal"].contains(&code.as_str()), "{answer:?}");
+        match answer.status {
+            404 if answer.body.contains("there is no organization") => Self::Hidden,
+            403 if code == "forbidden" => Self::Denied,
+            _ => Self::Allowed,
+        }
+    }
+}
+
+/// An API token, with what the list of roles says of its role.
+struct Holder {
+    role: Value,
+    org: Option<&'static str>,
+    app: Option<&'static str>,
+    secret: String,
+}
+
+impl Holder {
+    /// Says how a request about `acme` and its formation `field` must be answered.
+    fn expects(&self, route: &Route) -> Verdict {
+        let has = |name: &&str| {
+            self.role["permissions"].as_array().expect("a list").contains(&json!(name))
+        };
+        let in_org = route.names(&["org_id", "binding_id", "session_id", "api_token_id", "job_id"]);
+        let is_the_way = route.permissions == ["organization:read"]
+            || route.request == "GET /orgs/{org_id}/formations";
+        let reaches = match self.app {
+            Some(app) => is_the_way || (app == "field" && route.names(&["app_id", "token_id"])),
+            None => in_org || self.org.is_none(),
+        };
+        if route.permissions.is_empty() {
+            Verdict::Allowed
+        } else if let Some(anywhere) = route.permissions[0].strip_prefix('~') {
+            if has(&anywhere) { Verdict::Allowed } else { Verdict::Denied }
+        } else if in_org && (self.org == Some("other") || !has(&"organization:read")) {
+            Verdict::Hidden
+        } else if reaches && route.permissions.iter().all(has) {
+            Verdict::Allowed
+        } else {
+            Verdict::Denied
+        }
+    }
+}
+
+#[test]
+fn every_route_allows_denies_or_hides_as_the_table_of_roles_says() {
+    let _alone = support::alone();
+    support::runtime().block_on(async {
+        let cluster = tenant::node().await;
+        let (admin, url) = (cluster.any(), cluster.nodes[0].url());
+        let ids = tenant::create(&cluster, "acme").await;
+        tenant::create(&cluster, "other").await;
+        let roles = admin.read("/access/roles").await.as_array().expect("a list").clone();
+        check_page_of_roles(&roles);
+        let mut holders = Vec::new();
+        for role in roles {
+            let places = match role["scope"] == "platform" {
+                true => vec![(None, None)],
+                false => vec![
+                    (Some("acme"), None),
+                    (Some("acme"), Some("field")),
+                    (Some("acme"), Some("depot")),
+                    (Some("other"), None),
+                ],
+            };
+            for (org, app) in places {
+                let secret = token(&admin, &text(&role["role"]), org, app).await;
+                holders.push(Holder { role: role.clone(), org, app, secret });
+            }
+        }
+        let mut wrong = unlisted(&admin.read("/openapi.json").await);
+        for route in routes() {
+            // The holders that are refused ask first, while the record is still there.
+            holders.sort_by_key(|holder| (holder.expects(&route), holder.app.is_none()));
+            for holder in &holders {
+                let (answer, expected) =
+                    (route.send(&url, &holder.secret, &ids).await, holder.expects(&route));
+                let Holder { role, org, app, .. } = holder;
+                if Verdict::of(&answer) != expected {
+                    let said = (answer.status, answer.json()["detail"].to_string());
+                    wrong.push(format!(
+                        "{} by {} {org:?} {app:?}: not {expected:?} but {said:?}",
+                        route.request, role["role"]
+                    ));
+                    break;
+                }
+            }
+        }
+        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    });
+}
+
+/// Names the routes that only one of `routes.txt` and the API's document has.
+fn unlisted(document: &Value) -> Vec<String> {
+    let mut served = BTreeSet::from(["GET /openapi.json".to_owned()]);
+    for (path, item) in document["paths"].as_object().expect("an object") {
+        let guarded = item
+            .as_object()
+            .expect("an object")
+            .iter()
+            .filter(|(_, route)| route["security"].is_array());
+        served.extend(guarded.map(|(method, _)| format!("{} {path}", method.to_uppercase())));
+    }
+    let listed = routes()
+        .iter()
+        .map(|route| route.request.split('?').next().expect("a path").to_owned())
+        .collect();
+    served
+        .symmetric_difference(&listed)
+        .map(|route| format!("{route}: routes.txt and the API differ"))
+        .collect()
+}
+
+/// Holds the published table against the roles that are served, so that no permission moves unnoticed.
+fn check_page_of_roles(roles: &[Value]) {
+    let mut page = "# Roles\n\nWhat `GET /access/roles` answers. [Access](../operations/access.md) says how roles are given.\n\n\
+                    | role | given for | purpose | permissions |\n|---|---|---|---|\n".to_owned();
+    for role in roles {
+        let [name, scope, purpose] =
+            ["role", "scope", "description"].map(|field| text(&role[field]));
+        let permissions: Vec<_> =
+            role["permissions"].as_array().expect("a list").iter().map(text).collect();
+        page += &format!("| `{name}` | {scope} | {purpose} | `{}` |\n", permissions.join("` `"));
+    }
+    let path = root().join("docs/reference/roles.md");
+    if std::env::var_os("UPDATE").is_some() {
+        std::fs::write(&path, &page).expect("the page is written");
+    }
+    assert_eq!(
+        std::fs::read_to_string(path).expect("the page"),
+        page,
+        "write the page again with UPDATE=1"
+    );
+}
+
+#[test]
+fn no_sequence_of_requests_of_one_organization_changes_or_shows_anything_of_another() {
+    let _alone = support::alone();
+    support::runtime().block_on(async {
+        let cluster = tenant::node().await;
+        let (admin, url) = (cluster.any(), cluster.nodes[0].url());
+        let tenants =
+            [tenant::create(&cluster, "acme").await, tenant::create(&cluster, "other").await];
+        let mut tokens = Vec::new();
+        for role in ["org-admin", "integrator"] {
+            tokens.push(token(&admin, role, Some("acme"), None).await);
+        }
+        let mut routes = routes();
+        routes.retain(|route| route.request != "DELETE /orgs/{org_id}");
+        let mut random = Random::announced("requests across organisations");
+        let mut pick = |count: usize| random.next() as usize % count;
+        let mut own_was_shown = false;
+        for _ in 0..STEPS {
+            let (route, token) = (&routes[pick(routes.len())], &tokens[pick(4) / 3]);
+            // Each id is the own organisation's or the other's, in the path and the body apart.
+            let [request, body] = [&*route.request, route.body].map(|text| {
+                Ids((0..tenants[0].0.len())
+                    .map(|place| tenants[pick(2)].0[place].clone())
+                    .collect())
+                .fill(text)
+            });
+            let request = request
+                .split_once("?org_id")
+                .filter(|_| pick(2) == 0)
+                .map_or(&*request, |(all, _)| all);
+            let answer = ask(&url, token, request, &body).await;
+            assert!(!answer.body.contains("only-other-knows"), "{request} {body}: {answer:?}");
+            own_was_shown |= answer.body.contains("only-acme-knows");
+            if request.contains("other") || body.contains("other") {
+                let absent = |text: &str| text.replace("other", "absent");
+                let twin = ask(&url, token, &absent(request), &absent(&body)).await;
+                let said =
+                    |answer: &Answer| (answer.status, absent(&answer.json()["detail"].to_string()));
+                assert_eq!(
+                    said(&answer),
+                    said(&twin),
+                    "{request} {body} tells that the organisation exists"
+                );
+            } else {
+                assert!(!answer.body.contains("\"other\""), "{request} {body}: {answer:?}");
+            }
+        }
+        assert!(own_was_shown);
+        assert_eq!(ask(&url, &tokens[0], "DELETE /orgs/acme", "").await.status, 204);
+        assert_eq!(ask(&url, &tokens[0], "GET /session", "").await.status, 401);
+        // Nothing is changed without an entry in its organisation's chain.
+        for (org, has_acted) in [("acme", true), ("other", false)] {
+            let chain = admin.read(&format!("/orgs/{org}/audit?limit=1000")).await.to_string();
+            assert_eq!(chain.contains("(token of acme)"), has_acted, "{chain}");
+        }
+    });
+}

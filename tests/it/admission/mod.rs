@@ -1,0 +1,195 @@
+//! Devices enrol with proofs of real identity providers, in one cluster of three.
+
+mod oauth;
+mod proofs;
+mod rules;
+#[path = "../../../identity/tests/it/support/mod.rs"]
+mod signers;
+mod tokens;
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+use tokio::process::{Child, Command};
+
+use crate::support::api::{Answer, Api};
+use crate::support::cli::{self, Ended};
+use crate::support::cluster::{Cluster, command};
+use crate::support::device::Device;
+use crate::support::provider::Provider;
+use crate::support::{self, wait_for};
+
+const LIMIT: Duration = Duration::from_secs(60);
+const FIELD: &str = "/orgs/acme/formations/field";
+const RULES: &str = "/orgs/acme/policy-rules";
+
+/// The organisation `acme` with the controlled formations `field` and `depot` and the OpenID provider `sso`.
+struct Office {
+    cluster: Cluster,
+    api: Api,
+    provider: Provider,
+}
+
+#[test]
+fn devices_enrol_by_their_providers_proofs_as_the_rules_say() {
+    support::runtime().block_on(async {
+        let Some(provider) = Provider::start().await else { return };
+        let mut office = Office::open(provider).await;
+        rules::nobody_is_admitted_until_a_rule_says_so(&office).await;
+        rules::the_first_matching_rule_decides_and_simulation_shows_why(&office).await;
+        tokens::a_token_needs_the_right_audience_and_the_devices_key(&office).await;
+        oauth::a_token_is_exchanged(&office).await;
+        tokens::a_renewal_keeps_the_rules_validity(&office).await;
+        oauth::a_person_approves_a_device_code(&office).await;
+        proofs::a_certificate_enrols_one_device_of_its_holder(&office).await;
+        if cfg!(feature = "saml") {
+            proofs::an_assertion_enrols_once_however_it_is_spelt(&office).await;
+        }
+        tokens::one_token_enrols_one_device_in_the_whole_cluster(&mut office).await;
+        tokens::a_neighbour_who_guesses_does_not_lock_a_good_token_out(&office).await;
+    });
+}
+
+impl Office {
+    async fn open(provider: Provider) -> Self {
+        let mut cluster = Cluster::prepare(3);
+        cluster.calm();
+        cluster.set("PEAT_IDP_ALLOW_PRIVATE", "true");
+        cluster.set("PEAT_PUBLIC_URL", &cluster.nodes[0].url());
+        cluster.start_all();
+        cluster.wait_ready().await;
+        let api = cluster.any();
+        api.create("/orgs", &json!({"org_id": "acme", "display_name": "Acme"})).await;
+        for app in ["field", "depot"] {
+            api.create("/orgs/acme/formations", &json!({"app_id": app})).await;
+        }
+        api.create("/orgs/acme/idps", &merged(provider.body(), &json!({"idp_id": "sso"}))).await;
+        Self { cluster, api, provider }
+    }
+
+    /// Sends a request until the cluster has decided on it.
+    async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: &Value,
+        headers: &[(&str, &str)],
+    ) -> Answer {
+        wait_for(path, LIMIT, || async {
+            let answer = self.api.send(method.clone(), path, Some(body), headers).await?;
+            if answer.status > 500 { Err(answer.body) } else { Ok(answer) }
+        })
+        .await
+    }
+
+    async fn enroll_in(&self, app: &str, device: &Device, proof: &Value) -> Answer {
+        let body = merged(device.request(&format!("acme/{app}"), None), proof);
+        self.send(
+            Method::POST,
+            &format!("/orgs/acme/formations/{app}/enroll"),
+            &body,
+            &[("authorization", "")],
+        )
+        .await
+    }
+
+    /// Enrols a new device in `field`.
+    async fn enroll(&self, node: &str, proof: &Value) -> Answer {
+        self.enroll_in("field", &Device::new(node), proof).await
+    }
+
+    /// Returns a new token of Ann's with these roles.
+    async fn token(&self, roles: &[&str]) -> String {
+        self.provider.token(json!({"realm_access": {"roles": roles}})).await
+    }
+
+    /// Runs `peat-gateway rule` with arguments that hold no spaces.
+    fn rule(&self, line: &str) -> Ended {
+        let line = format!("rule {line} --org acme --url {}", self.cluster.nodes[0].url());
+        cli::run(&line.split(' ').collect::<Vec<_>>())
+    }
+
+    /// Writes a file as a Windows editor does, and returns its path.
+    fn save(&self, name: &str, text: &str) -> String {
+        let path = self.cluster.directory().join(name);
+        std::fs::write(&path, format!("\u{feff}{text}\n").replace('\n', "\r\n"))
+            .expect("the file is written");
+        cli::text(&path).to_owned()
+    }
+
+    /// Starts a `mesh-node` that enrols in `field`, over HTTP unless the options say `--enroll`.
+    async fn mesh_node(&self, name: &str, options: &[&str]) -> Child {
+        let mut node = Command::from(command());
+        let mesh = self.api.read(FIELD).await["mesh_id"].as_str().expect("a mesh id").to_owned();
+        node.args([
+            "mesh-node",
+            "--name",
+            name,
+            "--formation",
+            "field",
+            "--mesh",
+            &mesh,
+            "--rate",
+            "0",
+        ]);
+        node.arg("--state").arg(self.cluster.directory().join(name)).args(options);
+        if !options.contains(&"--enroll") {
+            node.args(["--org", "acme", "--enroll-url", &self.cluster.nodes[1].url()]);
+        }
+        node.stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .expect("the node starts")
+    }
+
+    /// Waits until a `mesh-node` keeps its certificate, and ends the node.
+    async fn wait_enrolled(&self, name: &str, mut node: Child) {
+        let kept = self.cluster.directory().join(name).join("certificate");
+        wait_for("the node's certificate", LIMIT, || {
+            let is_over = kept.exists() || node.try_wait().is_ok_and(|status| status.is_some());
+            std::future::ready(is_over.then_some(()).ok_or(name))
+        })
+        .await;
+        assert!(kept.exists(), "{:?}", node.wait_with_output().await);
+    }
+
+    /// Checks that the inventory and the audit log say that Ann let the device in, and with which proof.
+    async fn assert_vouched(&self, node: &str, method: &str) {
+        let voucher =
+            self.api.read(&format!("{FIELD}/certificates/{node}")).await["vouched_for"].take();
+        assert_eq!([&voucher["name"], &voucher["method"]], ["ann@example.com", method]);
+        let log = self.api.read("/orgs/acme/audit").await;
+        let is_about_node =
+            |entry: &&Value| entry["target"] == format!("certificate/acme/field/{node}");
+        let entry = log
+            .as_array()
+            .expect("entries")
+            .iter()
+            .find(is_about_node)
+            .expect("an entry")
+            .to_string();
+        for fact in ["name", "method", "proof_hash", "rule_id"] {
+            assert!(
+                entry.contains(voucher[fact].as_str().expect("text")),
+                "{fact} is missing from {entry}"
+            );
+        }
+    }
+}
+
+fn merged(mut object: Value, more: &Value) -> Value {
+    object.as_object_mut().expect("an object").extend(more.as_object().expect("an object").clone());
+    object
+}
+
+#[track_caller]
+fn expect(answer: Answer, status: u16, words: &str) -> Value {
+    assert!(
+        answer.status == status && answer.body.contains(words),
+        "expected {status} with {words:?}: {answer:?}"
+    );
+    answer.json()
+}

@@ -1,0 +1,108 @@
+//! The audit log, the history of documents, and jobs, as people use them through the command line and the API.
+
+mod documents;
+mod forwarding;
+mod jobs;
+mod offline;
+mod reads;
+mod trail;
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::support::api::Api;
+use crate::support::cli::{self, Ended};
+use crate::support::cluster::{ADMIN_TOKEN, Cluster};
+use crate::support::deliveries::text;
+use crate::support::{self, wait_for};
+
+/// How long background work may take.
+const LIMIT: Duration = Duration::from_secs(90);
+
+/// A running cluster and its clients.
+struct Office {
+    cluster: Cluster,
+    any: Api,
+}
+
+/// Runs a scenario on a prepared cluster.
+fn play(mut cluster: Cluster, scenario: impl AsyncFnOnce(Office)) {
+    let _alone = support::alone();
+    support::runtime().block_on(async {
+        cluster.start_all();
+        cluster.wait_ready().await;
+        Box::pin(scenario(Office { any: cluster.any(), cluster })).await;
+    });
+}
+
+impl Office {
+    /// Runs a command line with a token.
+    fn run_as(&self, token: &str, line: &str) -> Ended {
+        let urls: Vec<_> = self.cluster.nodes.iter().map(|node| node.url()).collect();
+        let line = format!("{line} --token {token} --url {}", urls.join(","));
+        cli::run(&line.split_whitespace().collect::<Vec<_>>())
+    }
+
+    /// Runs a command line as the administrator.
+    fn run(&self, line: &str) -> Ended {
+        self.run_as(ADMIN_TOKEN, line)
+    }
+
+    /// Runs a command line that must succeed, and returns its JSON.
+    fn json(&self, line: &str) -> Value {
+        self.run(&format!("{line} -o json")).json()
+    }
+
+    /// Makes an API token of acme that is named after its role, and returns the secret.
+    async fn token(&self, role: &str) -> String {
+        let new = json!({ "name": role, "role": role, "org_id": "acme" });
+        text(&self.any.create("/access/tokens", &new).await, "secret")
+    }
+
+    /// Waits until the answer at a path is as wanted, and returns the answer.
+    async fn until(&self, path: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
+        wait_for(path, LIMIT, || async {
+            let found = self.any.get_json(path).await?;
+            if is_wanted(&found) { Ok(found) } else { Err(found.to_string()) }
+        })
+        .await
+    }
+
+    /// Waits for an entry of acme that a query finds, and returns the newest.
+    async fn entry(&self, query: &str) -> Value {
+        self.until(&format!("/orgs/acme/audit?{query}"), |found| found[0].is_object()).await[0]
+            .take()
+    }
+
+    /// Kills the leader and starts it again.
+    async fn crash_leader(&mut self) {
+        let leader = self.cluster.leader().await;
+        self.cluster.nodes[leader].kill();
+        self.cluster.start_all();
+        self.cluster.wait_ready().await;
+    }
+}
+
+/// Returns one field of each item of a list.
+fn column(list: &Value, field: &str) -> Vec<Value> {
+    list.as_array().expect("a list").iter().map(|item| item[field].clone()).collect()
+}
+
+/// Returns the item of a list whose field has a value.
+fn item<'l>(list: &'l Value, field: &str, value: impl Into<Value>) -> &'l Value {
+    let value = value.into();
+    let found = list.as_array().into_iter().flatten().find(|item| item[field] == value);
+    found.unwrap_or_else(|| panic!("no {field} is {value} in {list}"))
+}
+
+fn detail(entry: &Value, name: &str) -> String {
+    text(item(&entry["details"], "name", name), "value")
+}
+
+/// Runs `audit verify` on a file with this content, without a gateway.
+fn verify(export: impl AsRef<[u8]>, options: &[&str]) -> Ended {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, export).expect("the file takes the export");
+    cli::run(&[&["audit", "verify", cli::text(file.path()), "-o", "json"], options].concat())
+}

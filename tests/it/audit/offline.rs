@@ -1,0 +1,59 @@
+//! `audit verify` on files. The fixtures follow the recipe in `docs/operations/audit.md`, and were made without the gateway's
+//! code; the UI's tests use them too.
+
+use super::{detail, verify};
+use crate::support::{self, cli};
+
+const CHAIN: &str = include_str!("../../fixtures/audit/chain.jsonl");
+/// The same chain with another fourth entry, and all hashes recomputed.
+const REWRITTEN: &str = include_str!("../../fixtures/audit/rewritten.jsonl");
+
+fn lines(numbers: &[usize]) -> String {
+    numbers
+        .iter()
+        .map(|number| CHAIN.split_inclusive('\n').nth(number - 1).expect("an entry"))
+        .collect()
+}
+
+fn of_checkpoint(name: &str) -> String {
+    detail(&serde_json::from_str(&lines(&[5])).expect("an entry"), name)
+}
+
+#[test]
+fn the_vectors_verify_however_they_were_saved() {
+    let windows = format!("\u{feff}{}\r\n", CHAIN.replace('\n', "\r\n"));
+    let powershell: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let repeated = lines(&[1, 2, 3, 2, 3, 4, 5]);
+    for export in [CHAIN.as_bytes(), windows.as_bytes(), &powershell, repeated.as_bytes()] {
+        let reports =
+            verify(export, &["--key", &of_checkpoint("public_key").to_uppercase()]).json();
+        assert_eq!(
+            ["entries", "signed_through", "unsigned"].map(|field| reports[0][field].clone()),
+            [5, 4, 0]
+        );
+    }
+    assert_eq!(verify(lines(&[3, 4, 5]), &[]).json()[0]["first"], 3);
+}
+
+#[test]
+fn a_changed_shortened_or_rewritten_export_fails_and_says_where() {
+    let (key, other_key) = (of_checkpoint("public_key"), "ab".repeat(32));
+    let kept = support::root().join("tests/fixtures/audit/chain.jsonl");
+    for (export, options, said) in [
+        (CHAIN.replace("strict", "closed"), &[][..], "entry 3 was altered"),
+        (CHAIN.replace("oidc", "saml"), &[], "entry 2 was altered"),
+        (CHAIN.replace("delete_sink", "create_sink"), &[], "entry 2 was altered"),
+        (lines(&[1, 2, 4, 5]), &[], "entry 4 follows entry 2"),
+        (CHAIN.replace(r#""chain":"acme""#, r#""chain":"beta""#), &[], "signature is wrong"),
+        (REWRITTEN.to_owned(), &[], "the chain was rewritten"),
+        (CHAIN.to_owned(), &["--key", &other_key], "is signed by the key"),
+        (lines(&[1, 2, 3]), &["--key", &key], "no checkpoint signs"),
+        (lines(&[1, 2, 3]), &["--checkpoints", cli::text(&kept)], "cut short"),
+        (format!("{CHAIN}{{\"chain\""), &[], "line 6"),
+        (CHAIN.to_owned(), &["--org", "beta"], "no entry of beta"),
+        (String::new(), &[], "no entry"),
+    ] {
+        let stderr = verify(export, options).failed(1);
+        assert!(stderr.contains(said), "{said}: {stderr}");
+    }
+}

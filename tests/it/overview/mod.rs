@@ -1,0 +1,127 @@
+//! What the admin UI and scripts need beyond single objects: one cluster, two tenants, and then fewer and fewer nodes.
+
+mod devices;
+mod live;
+mod nodes;
+mod objects;
+mod page;
+mod stream;
+
+use std::time::Duration;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::support::api::{Answer, Api};
+use crate::support::cluster::Cluster;
+use crate::support::deliveries::text;
+use crate::support::field::Field;
+use crate::support::{self, cli, wait_for};
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// Three nodes. Both acme and rival have a strict formation `depot` and a sink `orders`; acme also has a mesh node.
+struct Scene {
+    cluster: Cluster,
+    any: Api,
+    field: Field,
+    /// The path of acme's sink.
+    sink: String,
+    /// The API token of acme's administrator.
+    tenant: String,
+}
+
+#[test]
+fn tenants_watch_list_and_search_only_their_own_on_any_node_even_without_a_majority() {
+    let _alone = support::alone();
+    support::runtime().block_on(Box::pin(async {
+        let mut scene = Scene::start().await;
+        live::changes_reach_those_who_may_read_them(&scene).await;
+        live::a_stream_resumes_and_ends_with_its_token(&scene).await;
+        live::the_flow_has_a_history(&scene).await;
+        devices::the_inbox_spans_formations(&scene).await;
+        devices::certificates_are_listed_and_found(&scene).await;
+        devices::a_peer_shows_its_link_and_certificate(&scene).await;
+        objects::sinks_have_names_and_authors(&scene).await;
+        objects::usage_and_dry_runs_count(&scene).await;
+        objects::answers_are_tagged_and_compressed(&scene).await;
+        objects::the_document_names_headers(&scene).await;
+        nodes::any_node_shows_and_orders_the_backups_of_all(&scene).await;
+        nodes::the_last_node_still_answers(&mut scene).await;
+    }));
+}
+
+impl Scene {
+    async fn start() -> Self {
+        let mut cluster = Cluster::prepare(3);
+        cluster.calm();
+        let backups = cluster.directory().join("backups");
+        cluster.set("PEAT_BACKUP_DIR", cli::text(&backups));
+        cluster.start_all();
+        cluster.wait_ready().await;
+        let any = cluster.any();
+        let field = Field::start(&any, 1, 0, 1).await;
+        any.create("/orgs", &json!({ "org_id": "rival", "display_name": "Other people" })).await;
+        let mut sink = String::new();
+        for org in ["rival", "acme"] {
+            let depot = json!({ "app_id": "depot", "enrollment_policy": "Strict" });
+            any.create(&format!("/orgs/{org}/formations"), &depot).await;
+            let orders = json!({ "name": " orders ", "sink_type": { "File": { "name": org } } });
+            let id = text(&any.create(&format!("/orgs/{org}/sinks"), &orders).await, "sink_id");
+            sink = format!("/orgs/{org}/sinks/{id}");
+        }
+        let mut scene = Self { cluster, any, field, sink, tenant: String::new() };
+        scene.tenant = text(&scene.token("org-admin", None).await, "secret");
+        scene
+    }
+
+    /// Makes an API token with a role in acme, or in one of its formations.
+    async fn token(&self, role: &str, app: Option<&str>) -> Value {
+        let token = json!({ "name": role, "role": role, "org_id": "acme", "app_id": app });
+        self.any.create("/access/tokens", &token).await
+    }
+
+    /// Sends `METHOD /path` with a token. The line is also the idempotency key of a POST.
+    async fn ask_as(&self, token: &str, line: &str, body: Option<&Value>) -> Answer {
+        let (method, path) = line.split_once(' ').expect("a method and a path");
+        let bearer = format!("Bearer {token}");
+        let mut headers = vec![("authorization", bearer.as_str())];
+        headers.extend((method == "POST").then_some(("idempotency-key", line)));
+        self.any
+            .send(method.parse::<Method>().expect("a method"), path, body, &headers)
+            .await
+            .expect("an answer")
+    }
+
+    /// Sends a request as acme's administrator, checks the status, and returns the body.
+    async fn ask(&self, line: &str, body: Option<&Value>, status: u16) -> Value {
+        let answer = self.ask_as(&self.tenant, line, body).await;
+        assert_eq!(answer.status, status, "{line}: {}", answer.body);
+        answer.json()
+    }
+
+    async fn get(&self, path: &str) -> Value {
+        self.ask(&format!("GET {path}"), None, 200).await
+    }
+
+    /// Waits until acme's administrator reads what is wanted.
+    async fn until(&self, path: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
+        wait_for(path, LIMIT, || async {
+            let found = self.ask_as(&self.tenant, &format!("GET {path}"), None).await.json();
+            if is_wanted(&found) { Ok(found) } else { Err(found) }
+        })
+        .await
+    }
+
+    /// Runs a command as the platform's administrator.
+    fn run(&self, line: &str) -> cli::Ended {
+        let line = format!("{line} -o json --url {}", self.cluster.nodes[0].url());
+        cli::run(&line.split_whitespace().collect::<Vec<_>>())
+    }
+}
+
+/// Returns one field of each row.
+fn column(rows: &Value, pointer: &str) -> Vec<Value> {
+    let rows = rows.as_array().unwrap_or_else(|| panic!("{rows} is no list"));
+    rows.iter().map(|row| row.pointer(pointer).cloned().unwrap_or_default()).collect()
+}

@@ -1,0 +1,90 @@
+//! The UI's page at `/_/`.
+
+use std::fs;
+use std::io::Write;
+
+use flate2::write::GzEncoder;
+use reqwest::Response;
+
+use crate::support::cluster::Cluster;
+use crate::support::{self, cli};
+
+/// Asks the first node with these headers alone, and follows no redirect.
+pub(super) async fn fetch(cluster: &Cluster, path: &str, headers: &[(&str, &str)]) -> Response {
+    let client = reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
+    let request =
+        client.build().expect("a client").get(format!("{}{path}", cluster.nodes[0].url()));
+    headers
+        .iter()
+        .fold(request, |request, (name, value)| request.header(*name, *value))
+        .send()
+        .await
+        .expect("an answer")
+}
+
+#[test]
+fn anybody_gets_the_page_at_every_address_with_its_protection() {
+    support::runtime().block_on(async {
+        let cluster = Cluster::start(1).await;
+        // The API refuses what a proxy forwards over plain HTTP. The page must load to explain that.
+        let page = fetch(&cluster, "/_/orgs/acme?tab=x", &[("x-forwarded-for", "192.0.2.1")]).await;
+        let header = |name: &str| page.headers()[name].to_str().unwrap().to_owned();
+        for (name, start) in [
+            ("content-type", "text/html"),
+            ("content-security-policy", "default-src 'none'"),
+            ("cache-control", "no-cache"),
+            ("x-content-type-options", "nosniff"),
+            ("referrer-policy", "no-referrer"),
+            ("cross-origin-opener-policy", "same-origin"),
+            ("cross-origin-resource-policy", "same-origin"),
+            ("x-frame-options", "DENY"),
+        ] {
+            assert!(header(name).starts_with(start), "{name}");
+        }
+        assert_eq!(fetch(&cluster, "/_/", &[("if-none-match", &header("etag"))]).await.status(), 304);
+        let is_built = !include_bytes!(concat!(env!("OUT_DIR"), "/policy")).is_empty();
+        assert!(page.text().await.unwrap().contains(if is_built { "<script" } else { "npm --prefix ui run build" }));
+        for path in ["/", "/_"] {
+            assert_eq!(fetch(&cluster, path, &[("accept", "text/html,*/*;q=0.8")]).await.headers()["location"], "/_/");
+        }
+        assert_eq!(cluster.any().get("/").await.unwrap().json()["code"], "unknown_path");
+        let backups = cli::run(&["cluster", "backups", "--now", "--url", &cluster.nodes[0].url()]);
+        assert!(backups.stderr.contains("PEAT_BACKUP_DIR"), "{backups:?}");
+    });
+}
+
+#[test]
+fn a_folder_replaces_the_page_without_a_restart_and_shows_nothing_outside() {
+    support::runtime().block_on(async {
+        let mut cluster = Cluster::prepare(1);
+        let site = cluster.directory().join("site");
+        cluster.set("PEAT_UI_DIR", cli::text(&site));
+        cluster.start_all();
+        cluster.wait_ready().await;
+        let text = async |path, coding| {
+            fetch(&cluster, path, &[("accept-encoding", coding)]).await.text().await.unwrap()
+        };
+        assert!(text("/_/", "").await.contains("PEAT_UI_DIR"));
+
+        fs::create_dir(&site).unwrap();
+        for name in ["index.html", "app.js", "../outside.json", ".hidden.json"] {
+            fs::write(site.join(name), name).unwrap();
+        }
+        std::os::unix::fs::symlink("../outside.json", site.join("link.json")).unwrap();
+        assert_eq!(text("/_/app.js", "").await, "app.js");
+        for path in ["/_/orgs", "/_/..%2Foutside.json", "/_/link.json", "/_/.hidden.json"] {
+            assert_eq!(text(path, "").await, "index.html", "{path}");
+        }
+
+        let mut gzip = GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        gzip.write_all(b"built").unwrap();
+        fs::write(site.join("index.html.gz"), gzip.finish().unwrap()).unwrap();
+        fs::write(site.join("index.html.br"), "brotli").unwrap();
+        fs::write(site.join("policy"), "default-src 'none';\r\nimg-src data:\r\n").unwrap();
+        assert_eq!(text("/_/", "identity").await, "built");
+        assert_eq!(text("/_/", "gzip, br").await, "brotli");
+        let page = fetch(&cluster, "/_/", &[("accept-encoding", "br;q=0, gzip")]).await;
+        assert_eq!(page.headers()["content-encoding"], "gzip");
+        assert_eq!(page.headers()["content-security-policy"], "default-src 'none'; img-src data:");
+    });
+}

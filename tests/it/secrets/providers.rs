@@ -1,0 +1,52 @@
+//! The secrets of identity providers, and the secrets exchanged while a person signs in.
+
+use reqwest::Method;
+use serde_json::json;
+
+use super::canary::Canary;
+use super::watched::Watched;
+use crate::support::browser::Browser;
+use crate::support::ports;
+use crate::support::provider::{CLIENT_SECRET, Provider};
+
+impl Watched {
+    /// Gives the platform and the organisation a provider each, and lets a person in by browser and by access token.
+    pub async fn sign_in_through_provider(&mut self) {
+        let provider = Provider::start().await;
+        // Where no provider can run, the stored secrets are still searched for.
+        let absent = || format!("http://127.0.0.1:{}", ports::free());
+        let issuer = provider.as_ref().map_or_else(absent, |provider| provider.url.clone());
+        let file = self.file("client-secret", CLIENT_SECRET);
+        for owner in ["", "--org acme"] {
+            let client = format!("--client-id gateway --client-secret-file {file}");
+            self.done(&format!("idp create corp {owner} --issuer-url {issuer} {client}")).await;
+        }
+        self.canaries.push(Canary::sealed("a provider's client secret", CLIENT_SECRET));
+        self.ids.push(("idp_id", "corp".to_owned()));
+        let Some(provider) = provider else { return };
+        self.done("idp check corp").await;
+
+        let mut browser = Browser::new();
+        let login = format!("{}/session/login/acme:corp", self.cluster.nodes[0].url());
+        let callback = browser.until_callback(&login, &[("login", "ann")]).await;
+        let ticket = browser.cookies.iter().find(|(name, _)| name.contains("peat-login"));
+        self.canaries.push(Canary::unstored("a sign-in's ticket", ticket.expect("its cookie").1));
+        assert_eq!(browser.send(&callback).await.status, 303);
+        self.canaries.push(Canary::unstored("a person's session", &browser.cookies["__Host-peat"]));
+
+        let token = provider.token(json!({})).await;
+        let bearer = [("authorization", &*format!("Bearer {token}"))];
+        let shown = self
+            .cluster
+            .any()
+            .send(Method::GET, "/session", None, &bearer)
+            .await
+            .expect("an answer");
+        assert_eq!(shown.status, 200);
+        self.answers.push(("GET /session".to_owned(), shown.body));
+        self.canaries.push(Canary::unstored(
+            "an access token",
+            token.rsplit('.').next().expect("a signature"),
+        ));
+    }
+}

@@ -1,0 +1,83 @@
+//! Signing in with a client certificate.
+
+use reqwest::{Certificate, Client, Identity};
+use serde_json::json;
+
+use super::{LIMIT, assert_says};
+use crate::support::browser::{Browser, Step};
+use crate::support::certificates::{Authority, CA, CERT, KEY, Signed};
+use crate::support::cli::text;
+use crate::support::cluster::{ADMIN_TOKEN, Cluster};
+use crate::support::device::Device;
+use crate::support::{self, wait_for};
+
+#[test]
+fn a_client_certificate_of_the_providers_authority_signs_its_holder_in() {
+    support::runtime().block_on(async {
+        let mut cluster = Cluster::prepare(1);
+        let files = cluster.directory().to_owned();
+        cluster.set("PEAT_TLS_CERT", text(&files.join(CERT)));
+        cluster.set("PEAT_TLS_KEY", text(&files.join(KEY)));
+        cluster.set("PEAT_TLS_CLIENT_CERTIFICATES", "true");
+        cluster.start_all();
+        let url = cluster.nodes[0].url().replace("http:", "https:");
+        let server =
+            Certificate::from_pem(&std::fs::read(files.join(CA)).expect("the file")).expect("PEM");
+        let client = || Client::builder().no_proxy().tls_certs_only([server.clone()]);
+        let holding = |card: Signed| {
+            let card = Identity::from_pem((card.cert + &card.key).as_bytes()).expect("PEM");
+            Browser::with(client().identity(card))
+        };
+
+        let cards = Authority::new("cards");
+        let body = json!({
+            "idp_id": "cards", "kind": "certificate", "authorities_pem": cards.pem,
+            "name_from": "email", "revocation": "off",
+        });
+        let administrator = client().build().expect("a client");
+        wait_for("the provider", LIMIT, || async {
+            let request = administrator.post(format!("{url}/access/idps")).bearer_auth(ADMIN_TOKEN);
+            request.header("idempotency-key", "cards").json(&body).send().await?.error_for_status()
+        })
+        .await;
+
+        let [login, session] =
+            ["/login/cards", ""].map(|path| Step::get(&format!("{url}/session{path}")));
+        assert_says(&Browser::with(client()).send(&login).await, 401, "no client certificate");
+        let stranger = Authority::new("cards").sign_card("ann@example.com");
+        assert_says(&holding(stranger).send(&login).await, 401, "");
+        let mut ann = holding(cards.sign_card("ann@example.com"));
+        // A browser shows its certificate for any site's requests, so the certificate alone must grant nothing.
+        assert_says(&ann.send(&session).await, 401, "");
+        assert_says(&ann.send(&login).await, 303, "");
+        let who = ann.send(&session).await.json();
+        assert_eq!([&who["name"], &who["method"]], ["ann@example.com", "certificate"]);
+        let for_scripts =
+            Step { form: Some(String::new()), ..Step::get(&format!("{url}/session/token/cards")) };
+        assert_says(&ann.send(&for_scripts).await, 201, "token");
+
+        // The handshake also proves a device's certificate, to the providers of its organisation.
+        for (path, body) in [
+            ("", json!({"org_id": "acme", "display_name": "Acme"})),
+            ("/acme/formations", json!({"app_id": "field"})),
+            ("/acme/idps", body),
+            (
+                "/acme/policy-rules",
+                json!({"when": {"claim": "email", "present": true}, "tier": "Edge"}),
+            ),
+        ] {
+            let request = administrator.post(format!("{url}/orgs{path}")).bearer_auth(ADMIN_TOKEN);
+            request.json(&body).send().await.expect("an answer").error_for_status().expect(path);
+        }
+        let card = cards.sign_card("ann@example.com");
+        let card = Identity::from_pem((card.cert + &card.key).as_bytes()).expect("PEM");
+        let holder = client().identity(card).build().expect("a client");
+        for (sender, node, status) in
+            [(&administrator, "a", 401), (&holder, "b", 200), (&holder, "c", 409)]
+        {
+            let request = sender.post(format!("{url}/orgs/acme/formations/field/enroll"));
+            let answer = request.json(&Device::new(node).request("acme/field", None)).send().await;
+            assert_eq!(answer.expect("an answer").status(), status);
+        }
+    });
+}

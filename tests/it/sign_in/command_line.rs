@@ -1,0 +1,104 @@
+//! `idp`, `login` and `logout`.
+
+use std::os::unix::fs::PermissionsExt;
+use std::process::{Command, Stdio};
+
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt, BufReader};
+
+use super::{Site, assert_says};
+use crate::support::browser::Browser;
+use crate::support::cli::{Ended, finish, text};
+use crate::support::cluster::{Cluster, command};
+use crate::support::provider::CLIENT_SECRET;
+
+/// Returns a command of a person who has no token.
+pub(super) fn typed(cluster: &Cluster, line: &str) -> Command {
+    let mut command = command();
+    command.args(line.split(' ')).args(["-o", "json"]);
+    command.env("PEAT_URL", cluster.nodes[0].url()).env("XDG_STATE_HOME", cluster.directory());
+    command
+}
+
+/// Runs `login`, while `person` acts on the address or code with which the command's instruction ends.
+pub(super) async fn login(
+    cluster: &Cluster,
+    options: &str,
+    person: impl AsyncFnOnce(&str),
+) -> Ended {
+    let mut command = tokio::process::Command::from(typed(cluster, &format!("login {options}")));
+    command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    let mut process = command.spawn().expect("the command starts");
+    let mut lines = BufReader::new(process.stderr.as_mut().expect("a pipe")).lines();
+    let instruction = lines.next_line().await.expect("text").expect("an instruction");
+    assert!(!instruction.starts_with("peat-gateway:"), "{instruction}");
+    person(instruction.rsplit(' ').next().expect("a word")).await;
+    process.wait_with_output().await.expect("the command ends").into()
+}
+
+#[test]
+fn commands_use_the_session_of_login_until_logout() {
+    Site::run(1, async |site| {
+        let cluster = &site.cluster;
+        let run = |line: &str| finish(typed(cluster, line));
+        run("idp list").failed(5);
+        let in_browser = async |url: &str| {
+            assert_says(&Browser::new().visit(url, &[("login", "ann")]).await, 200, "terminal");
+        };
+        assert_eq!(
+            login(cluster, "--no-browser", in_browser).await.json()["name"],
+            "ann@example.com"
+        );
+        let file = cluster.directory().join("peat-gateway/sessions.json");
+        assert_eq!(file.metadata().expect("the file").permissions().mode() & 0o777, 0o600);
+        run(&format!("idp list --url http://localhost:{}", cluster.nodes[0].http_port)).failed(5);
+
+        let issuer = &site.provider.url;
+        run(&format!("idp create corp --org acme --issuer-url {issuer} --client-id gateway"))
+            .json();
+        run("idp check corp --org acme").failed(1);
+        let secret = cluster.directory().join("secret");
+        std::fs::write(&secret, format!("\u{feff}{CLIENT_SECRET}\r\n")).expect("a file");
+        run(&format!(
+            "idp update corp --org acme --set name_claim=sub --client-secret-file {}",
+            text(&secret)
+        ))
+        .json();
+        run("idp check corp --org acme").json();
+        assert!(
+            run("idp get corp --org acme").json()["changed_by"]
+                .to_string()
+                .contains("ann@example.com")
+        );
+
+        let stored: Value =
+            serde_json::from_slice(&std::fs::read(&file).expect("the file")).expect("JSON");
+        let token = stored[site.url(0, "/")].as_str().expect("the session's secret");
+        assert_eq!(run("logout").code, 0);
+        assert_says(&site.get_with(token, "/session", None).await, 401, "");
+        run("logout").failed(3);
+
+        let elsewhere = async |code: &str| site.provider.approve(code, "bob").await;
+        let bob = login(cluster, "--org acme --device-code", elsewhere).await.json();
+        assert_eq!([&bob["name"], &bob["provider"]], ["bob", "acme:corp"]);
+    });
+}
+
+#[test]
+fn settings_for_signing_in_that_cannot_work_are_refused_with_the_reason() {
+    for (flags, words) in [
+        ("--public-url https://localhost/gateway", "without a path"),
+        ("--tls-client-certificates", "PEAT_TLS_CERT"),
+        ("--oidc-admin-group admins", "PEAT_OIDC_ISSUER_URL"),
+        ("--oidc-client-id gateway --oidc-issuer-url localhost", "https://"),
+        (
+            "--oidc-client-id gateway --oidc-issuer-url https://localhost --oidc-ca none.pem",
+            "none.pem",
+        ),
+    ] {
+        let mut check = command();
+        check.args(["config", "check"]).args(flags.split(' '));
+        let said = finish(check).failed(78);
+        assert!(said.contains(words), "{flags}: {said}");
+    }
+}

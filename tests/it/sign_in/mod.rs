@@ -1,0 +1,118 @@
+//! People come in through identity providers: real nodes, a certified OpenID provider, and Keycloak.
+
+mod browsers;
+mod cards;
+mod command_line;
+#[cfg(feature = "saml")]
+mod keycloak;
+mod providers;
+mod tokens;
+
+use std::time::Duration;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::support::api::Answer;
+use crate::support::browser::{Browser, Step};
+use crate::support::cluster::Cluster;
+use crate::support::provider::{CLIENT_SECRET, Provider};
+use crate::support::{self, wait_for};
+
+/// How long anything may take on a busy machine.
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// A cluster with the organisations `acme` and `globex`, whose configuration names a provider.
+struct Site {
+    cluster: Cluster,
+    provider: Provider,
+}
+
+impl Site {
+    /// Runs a story on a site of its own.
+    fn run(nodes: usize, story: impl AsyncFnOnce(&mut Self)) {
+        let _alone = support::alone();
+        support::runtime().block_on(async {
+            let Some(provider) = Provider::start().await else { return };
+            let mut cluster = Cluster::prepare(nodes);
+            for (name, value) in [
+                ("PEAT_PUBLIC_URL", cluster.nodes[0].url().as_str()),
+                ("PEAT_OIDC_ISSUER_URL", &provider.url),
+                ("PEAT_OIDC_CLIENT_ID", "gateway"),
+                ("PEAT_OIDC_CLIENT_SECRET", CLIENT_SECRET),
+                ("PEAT_OIDC_ADMIN_GROUP", "admins"),
+                ("PEAT_IDP_ALLOW_PRIVATE", "true"),
+            ] {
+                cluster.set(name, value);
+            }
+            cluster.start_all();
+            cluster.wait_ready().await;
+            for org in ["acme", "globex"] {
+                cluster.any().create("/orgs", &json!({"org_id": org, "display_name": org})).await;
+            }
+            let mut site = Self { cluster, provider };
+            site.wait_for_administrators(&["admins"]).await;
+            story(&mut site).await;
+        });
+    }
+
+    /// Waits until the leader has stored what the configuration says.
+    async fn wait_for_administrators(&self, groups: &[&str]) {
+        wait_for("the configured binding", LIMIT, || async {
+            let bindings = self.cluster.any().read("/access/bindings").await;
+            let all = bindings.as_array().expect("a list").iter();
+            let bound = all
+                .filter(|one| one["role"] == "platform-admin")
+                .map(|one| &one["subject"]["name"]);
+            if bound.collect::<Vec<_>>() == groups { Ok(()) } else { Err(bindings) }
+        })
+        .await;
+    }
+
+    fn url(&self, node: usize, path: &str) -> String {
+        self.cluster.nodes[node].url() + path
+    }
+
+    /// Sends a request as the administrator.
+    async fn send(&self, method: Method, path: &str, body: Value) -> Answer {
+        self.cluster.api(0).send(method, path, Some(&body), &[]).await.expect("an answer")
+    }
+
+    /// Reads a path with a provider's token.
+    async fn get_with(&self, token: &str, path: &str, provider: Option<&str>) -> Answer {
+        let bearer = format!("Bearer {token}");
+        let mut headers = vec![("authorization", bearer.as_str())];
+        headers.extend(provider.map(|provider| ("x-peat-provider", provider)));
+        self.cluster.api(0).send(Method::GET, path, None, &headers).await.expect("an answer")
+    }
+
+    /// Tries to sign a person in, and returns the browser and the gateway's last answer.
+    async fn try_sign_in(&self, provider: &str, name: &str) -> (Browser, Answer) {
+        let mut browser = Browser::new();
+        let url = self.url(0, &format!("/session/login/{provider}"));
+        let answer = browser.visit(&url, &[("login", name)]).await;
+        (browser, answer)
+    }
+
+    async fn sign_in(&self, provider: &str, name: &str) -> Browser {
+        let (browser, answer) = self.try_sign_in(provider, name).await;
+        assert_says(&answer, 303, "");
+        browser
+    }
+
+    async fn open(&self, browser: &Browser, node: usize, path: &str) -> Answer {
+        browser.clone().send(&Step::get(&self.url(node, path))).await
+    }
+
+    async fn faults(&self, faults: Value) {
+        self.provider.control("faults", faults).await;
+    }
+}
+
+#[track_caller]
+fn assert_says(answer: &Answer, status: u16, words: &str) {
+    assert!(
+        answer.status == status && answer.body.contains(words),
+        "expected {status} with {words:?}: {answer:?}"
+    );
+}

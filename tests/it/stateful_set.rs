@@ -1,0 +1,229 @@
+//! Nodes as pods: processes that follow a StatefulSet, with this test in the role of the kubelet.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::support::api::Api;
+use crate::support::certificates::{self, Authority, CA, CERT, KEY};
+use crate::support::cli::{self, text};
+use crate::support::cluster::{ADMIN_TOKEN, Cluster, command};
+use crate::support::kubernetes_mock::{KubernetesMock, NAMESPACE, TOKEN};
+use crate::support::load::Load;
+use crate::support::{self, wait_for};
+
+/// How long one step may take on a busy machine.
+const LIMIT: Duration = Duration::from_secs(90);
+/// The object in which the leader records the cluster.
+const RECORD: &str = "configmaps/gw-cluster";
+
+/// The StatefulSet `gw`, whose five possible pods have the same settings.
+struct Set {
+    cluster: Cluster,
+    kubernetes: KubernetesMock,
+}
+
+impl Set {
+    async fn prepare() -> Self {
+        let (mut cluster, kubernetes) = (Cluster::prepare(5), KubernetesMock::start().await);
+        let account = cluster.directory().to_owned();
+        certificates::write(&account, "namespace", NAMESPACE);
+        certificates::write(&account, "token", TOKEN);
+        std::fs::copy(account.join(CA), account.join("ca.crt")).expect("an authority");
+        let peers: Vec<_> = cluster.nodes.iter().map(|node| node.peer_address()).collect();
+        cluster.set("PEAT_DISCOVER", &peers.join(","));
+        cluster.set("PEAT_STATEFUL_SET", "gw");
+        cluster.set("PEAT_KUBERNETES_URL", &kubernetes.url);
+        cluster.set("PEAT_KUBERNETES_ACCOUNT_DIR", text(&account));
+        cluster.set("PEAT_PROMOTE_AFTER_MS", "300");
+        for (ordinal, node) in cluster.nodes.iter_mut().enumerate() {
+            node.unset("PEAT_INITIAL_PEERS");
+            node.set("PEAT_NODE_NAME", &format!("gw-{ordinal}"));
+        }
+        Self { cluster, kubernetes }
+    }
+
+    fn scale(&self, replicas: usize) {
+        self.kubernetes.put("statefulsets/gw", json!({ "spec": { "replicas": replicas } }));
+    }
+
+    fn start(&mut self, pods: Range<usize>) {
+        self.cluster.nodes[pods].iter_mut().for_each(|node| node.start());
+    }
+
+    async fn stop(&mut self, pods: Range<usize>) {
+        self.cluster.nodes[pods.clone()].iter().for_each(|node| node.terminate());
+        for node in &mut self.cluster.nodes[pods] {
+            assert!(node.wait_exit(LIMIT).await.success(), "{}", node.log_tail());
+        }
+    }
+
+    fn lose_volume(&mut self, pod: usize) {
+        self.cluster.nodes[pod].kill();
+        std::fs::remove_dir_all(&self.cluster.nodes[pod].data).expect("the volume goes");
+    }
+
+    async fn wait_says(&self, pod: usize, path: &str, expected: &str) {
+        let api = self.cluster.api(pod);
+        wait_for(expected, LIMIT, || async {
+            let answer = api.get(path).await?;
+            if answer.body.contains(expected) { Ok(()) } else { Err(answer.body) }
+        })
+        .await;
+    }
+
+    /// Waits until the members are `count` voters that answer, and the leader alone among them has the label.
+    async fn wait_settled(&self, count: usize) -> Value {
+        let api = self.cluster.api(0);
+        wait_for(&format!("{count} voters and one label"), LIMIT, || async {
+            let status = api.get_json("/cluster").await?;
+            let is_settled = |node: &Value| {
+                let pod = self
+                    .kubernetes
+                    .get(&format!("pods/{}", node["name"].as_str().expect("a name")));
+                let has_label = pod["metadata"]["labels"]["peat-gateway/leader"] == "true";
+                let leads = node["node_id"] == status["leader"];
+                node["voter"] == true && node["reachable"] == true && has_label == leads
+            };
+            let nodes = status["nodes"].as_array().expect("nodes");
+            let settled = nodes.len() == count
+                && nodes.iter().all(is_settled)
+                && status["leader"].is_string()
+                && self.kubernetes.get(RECORD)["data"]["cluster-id"] == status["cluster_id"];
+            if settled { Ok(status) } else { Err(status.to_string()) }
+        })
+        .await
+    }
+}
+
+#[test]
+fn members_follow_the_stateful_set_and_nothing_acknowledged_is_lost() {
+    let _alone = support::alone();
+    support::runtime().block_on(async {
+        let mut set = Set::prepare().await;
+        set.scale(3);
+        set.start(0..2);
+        set.wait_says(0, "/readyz", "waits for gw-2").await;
+        set.start(2..3);
+        let founded = set.wait_settled(3).await;
+        let mut load = Load::start(&set.cluster.api(0), 1).await;
+
+        // The founder loses its volume while the API server refuses: the new node joins, and isn't ready without a vote.
+        certificates::write(set.cluster.directory(), "token", "expired");
+        set.lose_volume(0);
+        set.start(0..1);
+        set.wait_says(0, "/readyz", "has no vote yet").await;
+        certificates::write(set.cluster.directory(), "token", TOKEN);
+        set.wait_settled(3).await;
+
+        set.scale(5);
+        set.start(3..5);
+        set.wait_settled(5).await;
+
+        // The leader removes a pod that died. The other surplus pods are a majority, and leave before they stop.
+        set.cluster.nodes[4].kill();
+        set.scale(1);
+        set.wait_settled(4).await;
+        set.stop(1..4).await;
+        set.wait_settled(1).await;
+
+        // The volumes were kept, with the data of removed nodes.
+        set.scale(3);
+        set.start(1..3);
+        let grown = set.wait_settled(3).await;
+        assert_eq!(grown["cluster_id"], founded["cluster_id"]);
+        assert!(set.cluster.nodes[1].data.join("removed/db").is_dir());
+        load.stop_writing().await;
+
+        set.scale(0);
+        set.stop(0..3).await;
+        set.scale(3);
+        set.start(0..3);
+        assert_eq!(set.wait_settled(3).await["membership"], grown["membership"]);
+        assert!(load.acknowledged() > 0);
+        load.check(&set.cluster.api(2)).await;
+    });
+}
+
+#[test]
+fn pods_that_lost_every_volume_make_no_second_cluster_until_an_operator_says_so() {
+    let _alone = support::alone();
+    support::runtime().block_on(async {
+        let mut set = Set::prepare().await;
+        set.scale(1);
+        set.start(0..1);
+        let first = set.wait_settled(1).await;
+        certificates::write(set.cluster.directory(), "token", "expired");
+        set.wait_says(0, "/health", "could not get pods/gw-0").await;
+        set.wait_says(0, "/metrics", "peat_kubernetes_failing{duty=\"kubernetes_label\"} 1").await;
+        set.lose_volume(0);
+        set.start(0..1);
+        set.wait_says(0, "/readyz", "answers 401").await;
+        certificates::write(set.cluster.directory(), "token", TOKEN);
+        set.wait_says(0, "/readyz", first["cluster_id"].as_str().expect("an id")).await;
+        set.kubernetes.put(RECORD, json!({}));
+        assert_ne!(set.wait_settled(1).await["cluster_id"], first["cluster_id"]);
+    });
+}
+
+#[test]
+fn settings_that_contradict_a_stateful_set_are_refused() {
+    let line = "config check --stateful-set gw --expect 3 --trusted-proxy-names 127.0.0.0/8";
+    let said = cli::run(&line.split(' ').collect::<Vec<_>>()).failed(78);
+    for advice in
+        ["set PEAT_DISCOVER", "set PEAT_KUBERNETES_URL", "unset PEAT_EXPECT", "no host name"]
+    {
+        assert!(said.contains(advice), "{said}");
+    }
+}
+
+#[test]
+fn the_command_line_finds_the_node_of_its_container_by_the_nodes_own_variables() {
+    let _alone = support::alone();
+    support::runtime().block_on(async {
+        let mut cluster = Cluster::prepare(1);
+        let files = tempfile::tempdir().expect("a directory");
+        Authority::new("API").sign_for(&["gateway.test".to_owned()], 2100).write(files.path());
+        let (own, other) = (files.path().join(CERT), cluster.directory().join(CERT));
+        cluster.set("PEAT_TLS_CERT", text(&own));
+        cluster.set("PEAT_TLS_KEY", text(&files.path().join(KEY)));
+        let bind = format!("0.0.0.0:{}", cluster.nodes[0].http_port);
+        let run = |line: &str, certificate: &std::path::Path| {
+            let mut command = command();
+            command.args(line.split(' ')).env("PEAT_ADMIN_TOKEN", ADMIN_TOKEN);
+            command.env("PEAT_GATEWAY_BIND", &bind).env("PEAT_TLS_CERT", certificate);
+            cli::finish(command)
+        };
+        run("ready", &own).failed(1);
+        cluster.start_all();
+        wait_for("the health check", LIMIT, || async {
+            let ended = run("ready", &own);
+            if ended.code == 0 { Ok(()) } else { Err(ended) }
+        })
+        .await;
+        assert_eq!(run("cluster status -o json", &own).json()["nodes"][0]["name"], "node-1");
+        assert!(run("cluster status", &other).failed(6).contains("PEAT_TLS_CERT"));
+    });
+}
+
+#[test]
+fn a_proxy_is_trusted_by_its_name_and_its_neighbour_is_not() {
+    let _alone = support::alone();
+    support::runtime().block_on(async {
+        let mut cluster = Cluster::prepare(1);
+        cluster.set("PEAT_TRUSTED_PROXY_NAMES", "localhost");
+        cluster.start_all();
+        cluster.wait_ready().await;
+        for (proxy, status) in [([127, 0, 0, 1], 200), ([127, 0, 0, 2], 403)] {
+            let api = Api::from_address(vec![cluster.nodes[0].url()], proxy.into());
+            wait_for("the answer to a forwarded request", LIMIT, || async {
+                let answer =
+                    api.send(Method::GET, "/orgs", None, &[("x-forwarded-proto", "https")]).await?;
+                if answer.status == status { Ok(()) } else { Err(answer.body) }
+            })
+            .await;
+        }
+    });
+}

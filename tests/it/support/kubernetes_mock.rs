@@ -1,0 +1,72 @@
+//! A mock of the few objects that a node asks the Kubernetes API for. `.ci/kubernetes` runs against the real API.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::routing::get;
+use axum::{Json, Router};
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+use tokio_util::task::AbortOnDropHandle;
+
+/// The only token that the mock accepts.
+pub const TOKEN: &str = "token-of-the-service-account";
+/// The only namespace that the mock has.
+pub const NAMESPACE: &str = "peat";
+
+/// Objects by `kind/name`.
+type Objects = Arc<Mutex<BTreeMap<String, Value>>>;
+
+/// The mock on a free loopback port. Every object exists, and is empty at first.
+pub struct KubernetesMock {
+    /// What `PEAT_KUBERNETES_URL` is set to.
+    pub url: String,
+    objects: Objects,
+    _server: AbortOnDropHandle<()>,
+}
+
+impl KubernetesMock {
+    /// Starts the mock on a free loopback port.
+    pub async fn start() -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let url = format!("http://{}", listener.local_addr().expect("its address"));
+        let objects = Objects::default();
+        let path = |group: &str| format!("/{group}/namespaces/{NAMESPACE}/{{*object}}");
+        let routes = Router::new()
+            .route(&path("api/v1"), get(answer).patch(answer))
+            .route(&path("apis/apps/v1"), get(answer))
+            .with_state(objects.clone());
+        let server = async { axum::serve(listener, routes).await.expect("the mock serves") };
+        Self { url, objects, _server: AbortOnDropHandle::new(tokio::spawn(server)) }
+    }
+
+    /// Returns the object `kind/name`.
+    pub fn get(&self, object: &str) -> Value {
+        self.objects.lock().expect("no panic").get(object).cloned().unwrap_or_default()
+    }
+
+    /// Replaces the object `kind/name`.
+    pub fn put(&self, object: &str, value: Value) {
+        self.objects.lock().expect("no panic").insert(object.to_owned(), value);
+    }
+}
+
+async fn answer(
+    State(objects): State<Objects>,
+    Path(object): Path<String>,
+    headers: HeaderMap,
+    patch: String,
+) -> Result<Json<Value>, StatusCode> {
+    if headers.get("authorization").is_none_or(|given| *given != format!("Bearer {TOKEN}")) {
+        return Err(StatusCode::UNAUTHORIZED);
+    }
+    let mut objects = objects.lock().expect("no panic");
+    let object = objects.entry(object).or_insert_with(|| json!({}));
+    // A node patches one field of each object, so the patch is the whole object.
+    if !patch.is_empty() {
+        *object = serde_json::from_str(&patch).map_err(|_| StatusCode::BAD_REQUEST)?;
+    }
+    Ok(Json(object.clone()))
+}

@@ -1,0 +1,40 @@
+//! Consecutive loopback ports, for programs that are given one port and also bind the next ones.
+
+use std::net::{TcpListener, UdpSocket};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+
+/// The first port of the first range. All ranges lie below the single ports of [`super::ports`].
+const PORT_MIN: u16 = 10_000;
+/// Ports in one range. A gateway binds one for each formation, so no test may create more formations.
+const RANGE_PORTS: u16 = 64;
+/// Ranges that all tests can hold at once; a further claim panics.
+const RANGES: u16 = 125;
+
+/// Consecutive ports that no other test gets until this value is dropped.
+pub struct PortRange {
+    /// The lowest port of the range.
+    pub first: u16,
+    /// A socket whose name reserves the range among all processes.
+    _claim: UnixDatagram,
+}
+
+impl PortRange {
+    /// Claims a range whose ports are all free for TCP and UDP.
+    pub fn claim() -> Self {
+        (0..RANGES)
+            .find_map(|number| Self::claim_at(PORT_MIN + number * RANGE_PORTS))
+            .expect("a free range of loopback ports")
+    }
+
+    fn claim_at(first: u16) -> Option<Self> {
+        let name =
+            SocketAddr::from_abstract_name(format!("peat-gateway-test-range-{first}")).ok()?;
+        let claim = UnixDatagram::bind_addr(&name).ok()?;
+        (first..first + RANGE_PORTS).all(is_free).then_some(Self { first, _claim: claim })
+    }
+}
+
+fn is_free(port: u16) -> bool {
+    TcpListener::bind(("127.0.0.1", port)).is_ok() && UdpSocket::bind(("127.0.0.1", port)).is_ok()
+}

@@ -1,0 +1,87 @@
+//! Devices that enrol. Their keys and signatures are made before the clock starts: that is their own work, and here it
+//! would take the processors that the nodes need.
+
+use std::collections::HashMap;
+use std::io;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use ed25519_dalek::{Signer as _, SigningKey};
+use peat_gateway::service::enrollment::proof::{Purpose, statement};
+use sha2::{Digest as _, Sha256};
+
+use super::http2::{Http2, Method, Request};
+use super::issuer::Issuer;
+use super::keys::Keys;
+
+/// The organisation in which the devices enrol.
+pub(super) const ENROLLING_ORGANIZATION: &str = "enrolling";
+/// The open formation in which the devices enrol.
+pub(super) const ENROLLING_FORMATION: &str = "field";
+/// Enrolments for which devices are made, for each second of a load. Further devices are made when
+/// they enrol.
+const PREPARED_PER_SECOND: f64 = 8_000.0;
+
+/// Bodies of enrolments by the device's node id.
+#[derive(Default)]
+pub(super) struct Devices {
+    bodies: HashMap<String, String>,
+    issuer: Option<&'static Issuer>,
+}
+
+impl Devices {
+    /// Makes the devices of a load of so many clients.
+    pub(super) fn prepare(
+        keys: Keys,
+        issuer: Option<&'static Issuer>,
+        clients: usize,
+        duration: Duration,
+    ) -> Self {
+        let each = (PREPARED_PER_SECOND * duration.as_secs_f64() / clients as f64).ceil() as u64;
+        let mut bodies = HashMap::new();
+        for client in 0..clients {
+            for number in 0..each {
+                let mut node = String::new();
+                keys.write(&mut node, client, number);
+                let body = enrollment(&node, issuer);
+                bodies.insert(node, body);
+            }
+        }
+        Self { bodies, issuer }
+    }
+
+    /// Adds the enrolment of a device to the connection's output; returns its stream.
+    ///
+    /// # Errors
+    /// See [`Http2::send`].
+    pub(super) fn enroll(&self, connection: &mut Http2, node: &str) -> io::Result<u32> {
+        let made;
+        let body = match self.bodies.get(node) {
+            Some(body) => body,
+            None => {
+                made = enrollment(node, self.issuer);
+                &made
+            }
+        };
+        let path =
+            format!("/orgs/{ENROLLING_ORGANIZATION}/formations/{ENROLLING_FORMATION}/enroll");
+        let body = body.as_bytes();
+        connection.send(Request { method: Method::Post, path: &path, grpc: false, body })
+    }
+}
+
+/// The body of a device with a key of its own, signed now.
+fn enrollment(node: &str, issuer: Option<&Issuer>) -> String {
+    let device = SigningKey::from_bytes(&Sha256::digest(node.as_bytes()).into());
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
+    let (org, app) = (ENROLLING_ORGANIZATION, ENROLLING_FORMATION);
+    let signed = device.sign(statement(Purpose::Enroll, org, app, now, node).as_bytes());
+    let token = issuer
+        .map(|issuer| format!(r#""token":"{}","#, issuer.token(node, now)))
+        .unwrap_or_default();
+    format!(
+        r#"{{{token}"public_key":"{}","node_id":"{node}","timestamp_ms":{now},"signature":"{}"}}"#,
+        hex::encode(device.verifying_key().to_bytes()),
+        hex::encode(signed.to_bytes())
+    )
+}

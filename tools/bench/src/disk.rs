@@ -1,0 +1,64 @@
+//! How long the disk answers nobody.
+//!
+//! All nodes share one disk here, also with other programs, so a stall of that disk stops any cluster. Nodes with
+//! disks of their own would go on, because a quorum does. To detect stalls, the probe rewrites and syncs a small
+//! file beside the nodes' data again and again.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+
+/// The pause between two syncs.
+const PAUSE: Duration = Duration::from_millis(5);
+/// The size of the block that the probe writes before each sync.
+const BYTES: usize = 4096;
+
+/// Syncs a file again and again, until the result is taken or the probe is dropped.
+pub(super) struct DiskProbe {
+    wanted: Arc<()>,
+    thread: JoinHandle<std::io::Result<Vec<(Instant, Instant)>>>,
+}
+
+impl DiskProbe {
+    /// Begins, in a directory that exists. What was written before by anybody is on the disk then.
+    ///
+    /// # Errors
+    /// The file can't be written.
+    pub(super) fn start(directory: &Path) -> anyhow::Result<Self> {
+        let path = directory.join("probe");
+        let file = File::create(&path)
+            .and_then(|file| file.write_all_at(&[0; BYTES], 0).map(|()| file))
+            .with_context(|| format!("could not write {}", path.display()))?;
+        rustix::fs::sync();
+        let wanted = Arc::new(());
+        let probe = Arc::downgrade(&wanted);
+        let thread = std::thread::Builder::new().name("disk-probe".into()).spawn(move || {
+            let mut syncs = Vec::new();
+            while probe.strong_count() > 0 {
+                let begin = Instant::now();
+                file.write_all_at(&[1; BYTES], 0)?;
+                file.sync_data()?;
+                syncs.push((begin, Instant::now()));
+                std::thread::sleep(PAUSE);
+            }
+            Ok(syncs)
+        })?;
+        Ok(Self { wanted, thread })
+    }
+
+    /// Ends, and returns the longest sync that was under way between two moments.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub(super) fn longest(self, from: Instant, to: Instant) -> anyhow::Result<Duration> {
+        drop(self.wanted);
+        let syncs = self.thread.join().ok().context("the disk's probe panicked")??;
+        let seen = syncs.iter().filter(|(begin, end)| *end >= from && *begin <= to);
+        Ok(seen.map(|(begin, end)| *end - *begin).max().unwrap_or_default())
+    }
+}

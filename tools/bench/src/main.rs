@@ -1,0 +1,221 @@
+//! The benchmarks behind `peat-gateway bench`.
+//!
+//! ```text
+//!   rounds ─► three gateway nodes ─┬─► clients, by turns                ┐
+//!             three etcd nodes of  │                                    │
+//!             each version ────────┴─► kills · planned changes, alone ──┼─► report ─► table, JSON, plots
+//!             journal: leader's appends · JetStream's publishes ────────┤
+//!   once   ─► a large state: restarts, memory, writes ──────────────────┘
+//! ```
+//!
+//! * [`suite`]: the rows and their targets. * [`opponents`]: what is compared with.
+//! * [`servers`], [`cluster`], [`gateway`], [`etcd`]: processes. * [`machine`]: what the kernel says of them.
+//! * [`sides`]: which side is loaded when.
+//! * [`load`] over [`http2`] ([`hpack`]) or [`http`], in [`protocol`]: clients.
+//! * [`failover`], [`handover`], [`journal`] ([`jetstream`]), [`growth`], [`pipeline`]: other rows.
+//! * [`delivery`], [`enrollment`], [`field`]: suites of their own.
+//! * [`sample`], [`report`], [`table`], [`plots`] ([`svg`]): numbers.
+//!
+//! Everything runs on this machine: servers and load share its processors, so only the ratios of one
+//! run mean anything. Both sides get the same client, the same number of connections, the same value
+//! size, no TLS, and sync before they acknowledge. Only one side at a time has anything to do.
+
+mod cluster;
+mod delivery;
+mod devices;
+mod disk;
+mod enrollment;
+mod etcd;
+mod failover;
+mod field;
+mod gateway;
+mod growth;
+mod handover;
+mod hpack;
+mod http;
+mod http2;
+mod issuer;
+#[cfg_attr(not(feature = "nats"), path = "no_jetstream.rs")]
+mod jetstream;
+mod journal;
+mod keys;
+mod load;
+mod machine;
+mod opponents;
+mod pipeline;
+mod plots;
+mod protocol;
+mod report;
+mod run;
+mod sample;
+mod servers;
+mod sides;
+mod suite;
+mod svg;
+mod table;
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::{Parser, ValueEnum};
+use peat_gateway::cli::tool::{SinkServers, on_all_cores};
+use peat_gateway::cli::{Exit, Failure, parse_and_run};
+use serde_json::{Value, json};
+
+/// The load shares the processors with the servers, so its allocations must be cheap.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+fn main() -> ExitCode {
+    parse_and_run(std::env::args_os(), |arguments| {
+        on_all_cores(run::run(arguments))?
+            .map_err(|error| Failure::new(Exit::Failed, format!("{error:#}")))
+    })
+}
+
+/// Measure this gateway, beside etcd where it is installed
+#[derive(Parser, Clone, Debug)]
+#[command(bin_name = "peat-gateway bench", version)]
+struct BenchArguments {
+    /// The set of benchmarks to run
+    #[arg(long, value_enum, default_value_t)]
+    suite: Suite,
+    /// Rounds; the sides alternate, and each row shows median, minimum and maximum
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
+    rounds: u32,
+    /// Seconds of load per measurement
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
+    seconds: u64,
+    /// Times that each side's leader is killed, over all rounds
+    #[arg(long, default_value_t = 30)]
+    kills: u32,
+    /// Times that our leader is told to end under load, over all rounds
+    #[arg(long, default_value_t = 10)]
+    changes: u32,
+    /// Records of the large state; the targets of its rows assume a million
+    #[arg(long, default_value_t = 1_000_000)]
+    records: usize,
+    /// A fraction of a second and one round for each row, on a small state: whether it works, not how fast
+    #[arg(long)]
+    quick: bool,
+    /// Measure our side with one HTTP/1.1 connection per client too
+    #[arg(long)]
+    http1: bool,
+    /// Only rows whose name contains this text; may be given several times
+    #[arg(long, value_name = "TEXT")]
+    only: Vec<String>,
+    /// Write all rows to this file
+    #[arg(long, value_name = "FILE")]
+    json: Option<PathBuf>,
+    /// Write plots into this directory
+    #[arg(long, value_name = "DIR")]
+    plots: Option<PathBuf>,
+    /// Write core.json and the plots into this directory, and the table into its README.md
+    #[arg(long, value_name = "DIR")]
+    docs: Option<PathBuf>,
+    /// The commit that is measured, for the record
+    #[arg(long, value_name = "HASH")]
+    commit: Option<String>,
+    /// An etcd binary to compare with, instead of the binaries that .ci/bench installs; may be
+    /// given several times
+    #[arg(long, value_name = "PATH")]
+    etcd: Vec<PathBuf>,
+    /// The nats-server binary to compare with, instead of the one that .ci/bench installs
+    #[arg(long, value_name = "PATH")]
+    nats_server: Option<PathBuf>,
+    /// Measure only the gateway, without etcd and NATS
+    #[arg(long, conflicts_with_all = ["etcd", "nats_server"])]
+    alone: bool,
+    /// Where the servers keep their data; a temporary directory by default
+    #[arg(long, value_name = "DIR")]
+    data: Option<PathBuf>,
+    /// The servers of the suite `delivery`.
+    #[command(flatten)]
+    servers: SinkServers,
+    /// Directory with the libraries of Kafka Connect and its file source, to compare the Kafka sink with
+    #[arg(long, value_name = "DIR", requires = "kafka")]
+    kafka_connect: Option<PathBuf>,
+}
+
+/// A set of rows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+enum Suite {
+    /// Writes, reads, failover, journal, large state
+    #[default]
+    Core,
+    /// Enrolments, as the audit log grows and by a provider's token; of the other options only `rounds`, `seconds`, `json` and `data` count
+    Enrollment,
+    /// A mesh node that returns with many documents, and what a change costs after an hour; options as for `enrollment`
+    Mesh,
+    /// A backlog and live changes into each kind of sink; options as for `enrollment`, `only`, and the servers
+    Delivery,
+}
+
+/// The sizes and durations that the arguments ask for.
+#[derive(Clone, Copy, Debug)]
+struct Amounts {
+    rounds: usize,
+    load: Duration,
+    kills: usize,
+    changes: usize,
+    sizes: growth::Sizes,
+}
+
+/// Records of the smaller state in the row about growth.
+const FEW_RECORDS: usize = 10_000;
+/// How long nodes rest before their memory is read.
+const REST: Duration = Duration::from_secs(10);
+
+impl BenchArguments {
+    fn amounts(&self) -> Amounts {
+        if self.quick {
+            let sizes = growth::Sizes { few: 20, many: 200, rest: Duration::ZERO };
+            let load = Duration::from_millis(200);
+            return Amounts { rounds: 1, load, kills: 1, changes: 1, sizes };
+        }
+        let rounds = self.rounds as usize;
+        let few = FEW_RECORDS.min(self.records);
+        Amounts {
+            rounds,
+            load: Duration::from_secs(self.seconds),
+            kills: (self.kills as usize).div_ceil(rounds),
+            changes: (self.changes as usize).div_ceil(rounds),
+            sizes: growth::Sizes { few, many: self.records, rest: REST },
+        }
+    }
+
+    /// Returns the directory of the servers' data: `--data`, or a temporary one.
+    fn data_directory(&self) -> PathBuf {
+        let temporary = || std::env::temp_dir().join(format!("peat-bench-{}", std::process::id()));
+        self.data.clone().unwrap_or_else(temporary)
+    }
+
+    fn remove_temporary_data(&self) {
+        if self.data.is_none() {
+            std::fs::remove_dir_all(self.data_directory()).ok();
+        }
+    }
+
+    /// Runs a suite of its own in its data directory, and writes its rows where `json` says.
+    async fn run_suite(
+        &self,
+        name: &str,
+        measure: impl AsyncFnOnce(&Path) -> anyhow::Result<Vec<Value>>,
+    ) -> anyhow::Result<()> {
+        let rows = Box::pin(measure(&self.data_directory().join(name))).await;
+        self.remove_temporary_data();
+        let run =
+            json!({ "commit": self.commit, "machine": machine::Machine::this(), "rows": rows? });
+        let Some(file) = &self.json else { return Ok(()) };
+        std::fs::write(file, format!("{run:#}\n"))
+            .with_context(|| format!("could not write {}", file.display()))
+    }
+
+    /// Whether a row is asked for.
+    fn wants(&self, name: &str) -> bool {
+        let http1 = self.http1 || !name.starts_with(suite::HTTP1);
+        http1 && (self.only.is_empty() || self.only.iter().any(|text| name.contains(text.as_str())))
+    }
+}

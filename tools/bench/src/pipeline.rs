@@ -1,0 +1,270 @@
+//! Mesh → journal → file sink: what a change takes from a mesh node's write to a synced line.
+
+use std::collections::HashMap;
+use std::io::{Read, Seek, SeekFrom};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use peat_gateway_mesh::credentials::Credentials;
+use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig, Pacing};
+use serde_json::{Value, json};
+
+use super::cluster::Cluster;
+use super::http::Connection;
+use super::sample::{Measured, Sample};
+use super::servers::{free_ports, wait_until};
+
+/// Documents that are written into, round and round.
+const DOCUMENTS: usize = 500;
+/// Bytes of text in every change.
+const TEXT_BYTES: usize = 512;
+/// Changes written before the writer looks at what has arrived.
+const BURST: usize = 100;
+/// Pause between two looks at the sink's files.
+const LOOK_INTERVAL: Duration = Duration::from_millis(2);
+/// Changes that may be on their way; the writer waits beyond, as the mesh would.
+const UNDELIVERED_MAX: usize = 20_000;
+/// Changes of each document that a node brings when it comes back.
+const BACKLOG: usize = 50;
+/// How long the last changes may take to arrive.
+const DRAIN_LIMIT: Duration = Duration::from_secs(60);
+
+/// The measurements of the way from a mesh node to a file sink.
+pub(super) struct Samples {
+    /// A node that writes as fast as its changes arrive.
+    pub(super) stream: Sample,
+    /// A node that comes back with many changes.
+    pub(super) backlog: Sample,
+}
+
+/// Lets one mesh node without a limiter write for `load`, and then come back with a backlog of changes.
+pub(super) async fn measure(
+    nodes: &mut Cluster,
+    directory: &Path,
+    load: Duration,
+) -> anyhow::Result<Samples> {
+    let bind = SocketAddr::from(([127, 0, 0, 1], free_ports(1)?[0]));
+    let credentials = prepare(nodes, bind).await?;
+    let secret = credentials.formation_secret().clone();
+    let mut config = NodeConfig::new("unit", "field", secret);
+    config.bind = bind;
+    config.pacing = Pacing::Unlimited;
+    config.batched = true;
+    let mut node = MeshNode::start(config).await.context("could not start the mesh node")?;
+    connected(nodes, &node).await?;
+
+    let mut way = Way::new(directory.join("sinks"));
+    while way.began.elapsed() < load {
+        if way.written.len() < UNDELIVERED_MAX {
+            way.write(&node, "messages", BURST)?;
+        }
+        way.look()?;
+        tokio::time::sleep(LOOK_INTERVAL).await;
+    }
+    let stream = way.drained().await?;
+
+    node.set_online(false).await?;
+    way.write(&node, "backlog", DOCUMENTS * BACKLOG)?;
+    node.set_online(true).await?;
+    connected(nodes, &node).await?;
+    way.begin_now();
+    let backlog = way.drained().await?;
+    node.stop().await;
+    Ok(Samples { stream, backlog })
+}
+
+/// Waits until the gateway has a link to the mesh node.
+///
+/// # Errors
+/// The mesh node has no link in time, or a gateway node has ended.
+pub(super) async fn connected(nodes: &mut Cluster, node: &MeshNode) -> anyhow::Result<()> {
+    wait_until(&mut nodes.servers, "the gateway to reach the mesh node", || async {
+        (!node.connected_peers().is_empty()).then_some(())
+    })
+    .await
+}
+
+/// Changes on their way from a mesh node to the sink.
+pub(super) struct Way {
+    tail: Tail,
+    text: String,
+    steps: usize,
+    began: Instant,
+    /// When the newest change arrived.
+    last: Instant,
+    /// By hash, with the time from which each counts.
+    written: HashMap<String, Instant>,
+    latencies: Vec<Duration>,
+}
+
+impl Way {
+    /// Of what is written from now on into the file sinks of this directory.
+    pub(super) fn new(sinks: PathBuf) -> Self {
+        let now = Instant::now();
+        Self {
+            tail: Tail::new(sinks),
+            text: "x".repeat(TEXT_BYTES),
+            steps: 0,
+            began: now,
+            last: now,
+            written: HashMap::new(),
+            latencies: Vec::new(),
+        }
+    }
+
+    /// Writes as many changes, into one document after the other.
+    fn write(&mut self, node: &MeshNode, collection: &str, changes: usize) -> anyhow::Result<()> {
+        self.write_into(node, collection, changes, DOCUMENTS)
+    }
+
+    /// Writes as many new documents.
+    ///
+    /// # Errors
+    /// The node refuses one.
+    pub(super) fn write_new(
+        &mut self,
+        node: &MeshNode,
+        collection: &str,
+        documents: usize,
+    ) -> anyhow::Result<()> {
+        self.write_into(node, collection, documents, usize::MAX)
+    }
+
+    fn write_into(
+        &mut self,
+        node: &MeshNode,
+        collection: &str,
+        changes: usize,
+        documents: usize,
+    ) -> anyhow::Result<()> {
+        for _ in 0..changes {
+            let key = format!("{collection}:{}", self.steps % documents);
+            let Value::Object(fields) = json!({ "step": self.steps, "text": self.text }) else {
+                bail!("an object was written above");
+            };
+            let now = Instant::now();
+            for hash in node.write(&Change::Put { key, fields })? {
+                self.written.insert(hash.to_string(), now);
+            }
+            self.steps += 1;
+        }
+        Ok(())
+    }
+
+    /// Whether something is still to arrive, and arrives.
+    ///
+    /// # Errors
+    /// The sink's files can't be read.
+    pub(super) fn goes_on(&mut self) -> anyhow::Result<bool> {
+        self.look()?;
+        Ok(!self.written.is_empty() && self.last.elapsed() < DRAIN_LIMIT)
+    }
+
+    /// Has what was written count from now on.
+    pub(super) fn begin_now(&mut self) {
+        self.began = Instant::now();
+        self.last = self.began;
+        self.written.values_mut().for_each(|since| *since = self.began);
+    }
+
+    /// Notes what has arrived.
+    fn look(&mut self) -> anyhow::Result<()> {
+        for line in self.tail.lines()? {
+            let event: Value = serde_json::from_slice(&line).context("a line is no JSON")?;
+            let hash = event["change_hash"].as_str().unwrap_or_default();
+            if let Some(since) = self.written.remove(hash) {
+                self.last = Instant::now();
+                self.latencies.push(self.last.duration_since(since));
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for the rest; returns what was measured since the beginning.
+    ///
+    /// # Errors
+    /// The sink's files can't be read.
+    pub(super) async fn drained(&mut self) -> anyhow::Result<Sample> {
+        while self.goes_on()? {
+            tokio::time::sleep(LOOK_INTERVAL).await;
+        }
+        let latencies = std::mem::take(&mut self.latencies);
+        let measured = Measured {
+            requests: latencies.len() as u64,
+            latencies,
+            failed: std::mem::take(&mut self.written).len() as u64,
+            seconds: self.last.duration_since(self.began).as_secs_f64(),
+        };
+        Ok(measured.sample())
+    }
+}
+
+/// Makes an organisation with a formation that dials `bind`, and a file sink; returns the formation's
+/// credentials.
+///
+/// # Errors
+/// The gateway refuses one of them.
+pub(super) async fn prepare(nodes: &mut Cluster, bind: SocketAddr) -> anyhow::Result<Credentials> {
+    let formation = json!({ "app_id": "field", "static_peers": [format!("unit@{bind}")] });
+    let sink = json!({ "sink_type": { "File": { "name": "bench" } } });
+    let quotas = json!({ "max_documents_per_formation": 1_000_000 });
+    for (path, body) in [
+        ("/orgs", json!({ "org_id": "mesh", "display_name": "Mesh", "quotas": quotas })),
+        ("/orgs/mesh/formations", formation),
+        ("/orgs/mesh/sinks", sink),
+    ] {
+        nodes.create(path, &body.to_string()).await?;
+    }
+    let mut connection = Connection::open(&nodes.hosts[0]).await?;
+    let status = connection.send("GET", "/orgs/mesh/formations/field/credentials", "").await?;
+    let answer: Value = serde_json::from_slice(connection.body()).unwrap_or_default();
+    let Some(text) = answer["credentials"].as_str().filter(|_| status == 200) else {
+        bail!("reading the formation's credentials gave {status}");
+    };
+    let bytes = STANDARD.decode(text).context("the credentials are not base64")?;
+    Credentials::decode(&bytes).context("the credentials can't be read")
+}
+
+/// Reads whole new lines of all files below a directory.
+struct Tail {
+    root: PathBuf,
+    read: HashMap<PathBuf, u64>,
+}
+
+impl Tail {
+    fn new(root: PathBuf) -> Self {
+        Self { root, read: HashMap::new() }
+    }
+
+    fn lines(&mut self) -> anyhow::Result<Vec<Vec<u8>>> {
+        let mut lines = Vec::new();
+        let mut open = vec![self.root.clone()];
+        while let Some(next) = open.pop() {
+            // The directory appears with the first event.
+            let Ok(entries) = std::fs::read_dir(&next) else { continue };
+            for entry in entries.flatten() {
+                let path = entry.path();
+                if path.is_dir() {
+                    open.push(path);
+                    continue;
+                }
+                let from = self.read.entry(path.clone()).or_default();
+                let mut file = std::fs::File::open(&path)?;
+                file.seek(SeekFrom::Start(*from))?;
+                let mut bytes = Vec::new();
+                file.read_to_end(&mut bytes)?;
+                for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+                    if let Some(whole) = line.strip_suffix(b"\n") {
+                        *from += line.len() as u64;
+                        lines.push(whole.to_vec());
+                    }
+                }
+            }
+        }
+        Ok(lines)
+    }
+}

@@ -1,0 +1,319 @@
+//! The order of things: rounds, sides, rows.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+
+use super::jetstream::JetStream;
+use super::journal::Journal;
+use super::machine::Machine;
+use super::opponents::Opponents;
+use super::report::{OURS, Report, Run};
+use super::sample::Sample;
+use super::sides::{self, Side};
+use super::suite::{self, Throughput};
+use super::{
+    Amounts, BenchArguments, Suite, enrollment, failover, field, growth, handover, pipeline, plots,
+    table,
+};
+
+/// How long clients write before a leader is told to end, in times of one load: by default about as long as its node
+/// takes to leave.
+const UNDISTURBED_LOADS: u32 = 3;
+
+/// Runs the benchmarks, prints the table, writes what was asked for.
+///
+/// # Errors
+/// A measurement failed; the others are done and written all the same.
+pub(super) async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
+    match arguments.suite {
+        Suite::Core => {}
+        Suite::Enrollment => return enrollment::run(&arguments).await,
+        Suite::Delivery => return super::delivery::run(&arguments).await,
+        Suite::Mesh => return field::run(&arguments).await,
+    }
+    let data = arguments.data_directory();
+    std::fs::create_dir_all(&data)?;
+    let opponents = if arguments.alone {
+        Opponents::nobody()
+    } else {
+        Opponents::find(&arguments.etcd, arguments.nats_server.as_deref())
+    };
+    for (_, name) in &opponents.missing {
+        eprintln!("{name} is not installed (.ci/bench installs it): its rows can't be met");
+    }
+    let report = Report::new(opponents.missing.clone());
+    let amounts = arguments.amounts();
+    let mut bench = Bench { arguments, amounts, opponents, data, report, failures: Vec::new() };
+    for round in 0..bench.amounts.rounds {
+        bench.round(round).await;
+    }
+    bench.large_state().await;
+    bench.arguments.remove_temporary_data();
+    bench.finish()
+}
+
+struct Bench {
+    arguments: BenchArguments,
+    amounts: Amounts,
+    opponents: Opponents,
+    data: PathBuf,
+    report: Report,
+    failures: Vec<String>,
+}
+
+impl Bench {
+    /// Every side once in every row. The side that begins alternates.
+    async fn round(&mut self, round: usize) {
+        if self.wants_cluster() {
+            let mut sides = self.start_sides(round).await;
+            let rows: Vec<_> = self.throughput().collect();
+            for (number, row) in rows.into_iter().enumerate() {
+                self.say(round, row.name);
+                self.throughput_row(row, &mut sides, round, number).await;
+            }
+            let first = round % sides.len().max(1);
+            sides.rotate_left(first);
+            // Rows that end nodes come last. Each side begins after the nodes of the side before have ended.
+            for side in sides {
+                let name = side.name.clone();
+                self.say(round, &name);
+                let measured = self.alone(side, round).await;
+                self.note_failure(&name, measured);
+            }
+        }
+        let wanted: Vec<_> =
+            suite::JOURNAL.into_iter().filter(|row| self.arguments.wants(row.0)).collect();
+        if !wanted.is_empty() {
+            self.say(round, "journal");
+            let measured = self.journal(&wanted, round).await;
+            self.note_failure("journal", measured);
+        }
+    }
+
+    async fn start_sides(&mut self, round: usize) -> Vec<Side> {
+        self.say(round, "starting the nodes of all sides");
+        let registers = self.throughput().map(|row| row.clients).max().unwrap_or(0).max(64);
+        let mut sides = Vec::new();
+        let opponents = self.opponents.etcd.clone();
+        for opponent in std::iter::once(None).chain(opponents.iter().map(Some)) {
+            match Side::start(opponent, &self.data, registers).await {
+                Ok(side) => sides.push(side),
+                Err(error) => self.note_failure(sides::name(opponent), Err(error)),
+            }
+        }
+        sides
+    }
+
+    /// Measures a row on every side. A side that fails is out of this round.
+    async fn throughput_row(
+        &mut self,
+        row: &'static Throughput,
+        sides: &mut Vec<Side>,
+        round: usize,
+        number: usize,
+    ) {
+        let count = sides.len();
+        let mut failed = Vec::new();
+        for turn in 0..count {
+            let place = (round + number + turn) % count;
+            if row.http1 && sides[place].name != OURS {
+                continue;
+            }
+            sides::rest(&sides.iter().map(|side| &side.cluster.servers).collect::<Vec<_>>()).await;
+            let side = &mut sides[place];
+            match side.measure(row, self.amounts.load).await {
+                Ok(sample) => self.report.add(row.name, &side.name, round, sample),
+                Err(error) => {
+                    failed.push(side.name.clone());
+                    self.note_failure(&side.name, Err(error));
+                }
+            }
+        }
+        sides.retain(|side| !failed.contains(&side.name));
+    }
+
+    fn wants_cluster(&self) -> bool {
+        let others = [suite::FAILOVER, suite::HANDOVER, suite::MESH, suite::MESH_BACKLOG];
+        self.throughput().next().is_some() || others.iter().any(|name| self.arguments.wants(name))
+    }
+
+    fn throughput(&self) -> impl Iterator<Item = &'static Throughput> + use<'_> {
+        suite::THROUGHPUT.iter().filter(|row| self.arguments.wants(row.name))
+    }
+
+    /// Measures the rows that sides can't take turns in: rows in which nodes end, and rows without an
+    /// opponent.
+    async fn alone(&mut self, side: Side, round: usize) -> anyhow::Result<()> {
+        let Side { name, directory, mut cluster } = side;
+        let wants_mesh =
+            [suite::MESH, suite::MESH_BACKLOG].iter().any(|name| self.arguments.wants(name));
+        if name == OURS && wants_mesh {
+            let samples = pipeline::measure(&mut cluster, &directory, self.amounts.load).await?;
+            self.report.add(suite::MESH, &name, round, samples.stream);
+            self.report.add(suite::MESH_BACKLOG, &name, round, samples.backlog);
+        }
+        if name == OURS && self.arguments.wants(suite::HANDOVER) {
+            self.handover(&mut cluster, &directory, round).await?;
+        }
+        if self.arguments.wants(suite::FAILOVER) {
+            for gap in failover::measure(&mut cluster, self.amounts.kills).await? {
+                self.report.add(suite::FAILOVER, &name, round, Sample::of(gap));
+            }
+        }
+        Ok(())
+    }
+
+    async fn handover(
+        &mut self,
+        cluster: &mut super::cluster::Cluster,
+        directory: &Path,
+        round: usize,
+    ) -> anyhow::Result<()> {
+        let undisturbed = self.amounts.load * UNDISTURBED_LOADS;
+        let result =
+            handover::measure(cluster, directory, self.amounts.changes, undisturbed).await?;
+        for (place, gap) in result.gaps_ms.iter().enumerate() {
+            let failed = if place == 0 { result.failed } else { 0 };
+            self.report.add(suite::HANDOVER, OURS, round, Sample { failed, ..Sample::of(*gap) });
+        }
+        let slowest = result.slowest_ms.iter().copied().fold(0.0, f64::max);
+        let note = format!(
+            "round {}: {} requests, {} failed, the slowest took {slowest:.0} ms; the longest time without an \
+             acknowledged write was {:.0} ms in {} s before the signal, {:.0} ms until the node was gone{}",
+            round + 1,
+            result.requests,
+            result.failed,
+            result.undisturbed_ms,
+            undisturbed.as_secs_f64(),
+            result.leaving_ms,
+            result.disturbances(),
+        );
+        self.report.note(suite::HANDOVER, note);
+        Ok(())
+    }
+
+    /// Our journal and JetStream, by turns.
+    async fn journal(
+        &mut self,
+        rows: &[(&'static str, usize)],
+        round: usize,
+    ) -> anyhow::Result<()> {
+        let load = self.amounts.load;
+        let mut ours = Journal::start(&self.data.join("journal")).await?;
+        let mut theirs = match &self.opponents.nats {
+            Some(program) => {
+                let nodes = JetStream::start(&program.binary, &self.data.join("jetstream")).await?;
+                Some((program.name.clone(), nodes))
+            }
+            None => None,
+        };
+        for (number, (row, in_flight)) in rows.iter().enumerate() {
+            for turn in 0..2 {
+                let mut servers = vec![ours.servers()];
+                servers.extend(theirs.iter().map(|(_, nodes)| nodes.servers()));
+                sides::rest(&servers).await;
+                if (round + number + turn).is_multiple_of(2) {
+                    let sample = ours.measure(*in_flight, load).await?;
+                    self.report.add(row, OURS, round, sample);
+                } else if let Some((name, nodes)) = &mut theirs {
+                    let sample = nodes.measure(*in_flight, load).await?;
+                    self.report.add(row, name, round, sample);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The rows about a large state.
+    async fn large_state(&mut self) {
+        let rows = [suite::RESTART, suite::RESTART_KILLED, suite::MEMORY, suite::GROWTH];
+        if !rows.iter().any(|name| self.arguments.wants(name)) {
+            return;
+        }
+        let Amounts { sizes, rounds, load, .. } = self.amounts;
+        eprintln!("a state of {} records", sizes.many);
+        let directory = self.data.join("large");
+        let measured = growth::measure(&directory, sizes, rounds, load).await;
+        match measured {
+            Err(error) => self.note_failure("large state", Err(error)),
+            Ok(growth) => self.add_growth(growth),
+        }
+    }
+
+    fn add_growth(&mut self, growth: growth::Growth) {
+        let sizes = self.amounts.sizes;
+        for (row, values) in [
+            (suite::RESTART, growth.ready_after_stop),
+            (suite::RESTART_KILLED, growth.ready_after_kill),
+            (suite::MEMORY, vec![growth.memory_mib]),
+        ] {
+            for (round, value) in values.into_iter().enumerate() {
+                self.report.add(row, OURS, round, Sample::of(value));
+            }
+        }
+        let smaller = format!("{} records", sizes.few);
+        for (side, samples) in [(OURS, growth.writes_many), (&smaller, growth.writes_few)] {
+            for (round, sample) in samples.into_iter().enumerate() {
+                self.report.add(suite::GROWTH, side, round, sample);
+            }
+        }
+        for note in growth.notes {
+            self.report.note(suite::MEMORY, note);
+        }
+        if sizes.many < 1_000_000 {
+            for row in [suite::RESTART, suite::RESTART_KILLED, suite::MEMORY, suite::GROWTH] {
+                let note = format!("with {} records instead of 1 M", sizes.many);
+                self.report.note(row, note);
+            }
+        }
+    }
+
+    fn say(&self, round: usize, what: &str) {
+        eprintln!("round {} of {}: {what}", round + 1, self.amounts.rounds);
+    }
+
+    fn note_failure(&mut self, what: &str, measured: anyhow::Result<()>) {
+        if let Err(error) = measured {
+            eprintln!("{what} failed: {error:#}");
+            self.failures.push(format!("{what}: {error:#}"));
+        }
+    }
+
+    fn finish(self) -> anyhow::Result<()> {
+        let Self { arguments, amounts, opponents, report, failures, .. } = self;
+        let run = Run {
+            commit: arguments.commit.clone(),
+            machine: Machine::this(),
+            opponents: opponents.names(),
+            rounds: amounts.rounds as u32,
+            seconds: amounts.load.as_secs_f64(),
+            quick: arguments.quick,
+            rows: report.outcomes(&suite::ROWS, |name| arguments.wants(name)),
+            failures: failures.clone(),
+        };
+        table::print(&run);
+        if let Some(file) = &arguments.json {
+            write_json(file, &run)?;
+        }
+        if let Some(directory) = &arguments.plots {
+            plots::write(directory, &run)?;
+        }
+        if let Some(directory) = &arguments.docs {
+            plots::write(directory, &run)?;
+            write_json(&directory.join("core.json"), &run)?;
+            table::write_readme(&directory.join("README.md"), &run)?;
+        }
+        if !failures.is_empty() {
+            anyhow::bail!("{} measurements failed:\n{}", failures.len(), failures.join("\n"));
+        }
+        Ok(())
+    }
+}
+
+fn write_json(file: &Path, run: &Run) -> anyhow::Result<()> {
+    let text = serde_json::to_string_pretty(run)? + "\n";
+    std::fs::write(file, text).with_context(|| format!("could not write {}", file.display()))?;
+    eprintln!("wrote {}", file.display());
+    Ok(())
+}

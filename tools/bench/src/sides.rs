@@ -1,0 +1,120 @@
+//! The sides of the rows with clients, all running, loaded by turns.
+//!
+//! ```text
+//!   row 1   peat-gateway   etcd 3.4.23    etcd 3.7.3
+//!   row 2   etcd 3.4.23    etcd 3.7.3     peat-gateway
+//!   row 3   …
+//! ```
+//!
+//! A machine's speed changes within minutes, so what is compared is measured within seconds. The sides that wait cost
+//! their heartbeats only, because each turn begins after all sides have finished their background work.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+
+use super::cluster::Cluster;
+use super::keys::Keys;
+use super::load::{self, Load};
+use super::machine;
+use super::opponents::Program;
+use super::report::OURS;
+use super::sample::{Cpu, Sample};
+use super::servers::Servers;
+use super::suite::Throughput;
+use super::{etcd, gateway};
+
+/// Part of one processor that servers at rest take at most, all together.
+const REST_PROCESSOR: f64 = 0.15;
+/// How long processor use is watched to tell whether servers are at rest.
+const REST_WINDOW: Duration = Duration::from_millis(400);
+/// How long servers may take to come to rest; then they are measured all the same.
+const REST_LIMIT: Duration = Duration::from_secs(10);
+
+/// Three nodes that are compared with others.
+pub(super) struct Side {
+    pub(super) name: String,
+    pub(super) directory: PathBuf,
+    pub(super) cluster: Cluster,
+}
+
+impl Side {
+    /// Starts an opponent, or ours, with a register for each client.
+    ///
+    /// # Errors
+    /// The side's nodes don't start.
+    pub(super) async fn start(
+        opponent: Option<&Program>,
+        data: &Path,
+        registers: usize,
+    ) -> anyhow::Result<Self> {
+        let name = name(opponent).to_owned();
+        let directory = data.join(name.replace(' ', "-"));
+        let cluster = match opponent {
+            Some(program) => etcd::start(&program.binary, &directory, registers).await?,
+            None => gateway::start(&directory, registers).await?,
+        };
+        Ok(Self { name, directory, cluster })
+    }
+
+    /// Measures one row of closed-loop clients, with what a request costs of the processors.
+    ///
+    /// # Errors
+    /// A node fails.
+    pub(super) async fn measure(
+        &mut self,
+        row: &Throughput,
+        load: Duration,
+    ) -> anyhow::Result<Sample> {
+        let cluster = &mut self.cluster;
+        let own = std::process::id();
+        let before = (cluster.servers.cpu_seconds(), machine::cpu_seconds(own));
+        let measured = load::run(Load {
+            protocol: cluster.protocol,
+            hosts: cluster.hosts.clone(),
+            clients: row.clients,
+            workload: row.workload,
+            keys: Keys::Own,
+            duration: load,
+            http1: row.http1,
+        })
+        .await
+        .with_context(|| row.name)?;
+        let after = (cluster.servers.cpu_seconds(), machine::cpu_seconds(own));
+        cluster.servers.check()?;
+        let requests = measured.requests.max(1) as f64;
+        let each = |seconds: f64| seconds * 1e6 / requests;
+        let cpu = Cpu { servers_us: each(after.0 - before.0), load_us: each(after.1 - before.1) };
+        let sample = Sample { cpu: Some(cpu), ..measured.sample() };
+        eprintln!(
+            "  {}: {:.0}/s, p99 {:.1} ms, {} failed; processor time of a request: servers {:.0} µs, load {:.1} µs",
+            self.name,
+            sample.value,
+            sample.latency(99.0).unwrap_or(f64::NAN),
+            sample.failed,
+            cpu.servers_us,
+            cpu.load_us,
+        );
+        Ok(sample)
+    }
+}
+
+/// The name of a side in all tables.
+pub(super) fn name(opponent: Option<&Program>) -> &str {
+    opponent.map_or(OURS, |program| program.name.as_str())
+}
+
+/// Waits until servers have finished background work, such as flushing memory to files.
+pub(super) async fn rest(servers: &[&Servers]) {
+    let spent = || servers.iter().map(|servers| servers.cpu_seconds()).sum::<f64>();
+    let start = Instant::now();
+    loop {
+        let before = spent();
+        tokio::time::sleep(REST_WINDOW).await;
+        let rests = spent() - before <= REST_PROCESSOR * REST_WINDOW.as_secs_f64();
+        if rests || start.elapsed() > REST_LIMIT {
+            return;
+        }
+    }
+}
