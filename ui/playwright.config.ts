@@ -1,0 +1,38 @@
+import { resolve } from 'node:path';
+import { defineConfig } from '@playwright/test';
+
+// Tests wait for conditions. The limits are generous, so that a slow machine only takes longer.
+export default defineConfig({
+  testDir: 'tests',
+  testMatch: '*.spec.ts',
+  snapshotPathTemplate: 'tests/pictures/{arg}{ext}',
+  // Each worker has its own cluster. One uses the processors while the other waits for an election.
+  workers: 2,
+  fullyParallel: true,
+  maxFailures: 5,
+  timeout: 300_000,
+  expect: { timeout: 60_000 },
+  reporter: 'list',
+  use: {
+    launchOptions: {
+      executablePath: process.env.UI_TEST_CHROMIUM ?? '/usr/bin/chromium-headless-shell',
+      args: [
+        '--disable-gpu',
+        '--disable-smooth-scrolling',
+        '--disable-lcd-text',
+        '--font-render-hinting=none',
+        '--disable-skia-runtime-opts',
+      ],
+      env: {
+        ...process.env,
+        FONTCONFIG_FILE: resolve('tests/support/fonts.conf'),
+        LC_ALL: 'C.UTF-8',
+        LANGUAGE: 'en_US',
+      },
+    },
+    viewport: { width: 1280, height: 800 },
+    timezoneId: 'Europe/Berlin',
+    actionTimeout: 60_000,
+    screenshot: 'only-on-failure',
+  },
+});

@@ -1,0 +1,58 @@
+<script lang="ts">
+  import {
+    PROVIDER_KINDS,
+    changeProvider,
+    checkProvider,
+    createProvider,
+    deleteProvider,
+    toggleProvider,
+  } from '$lib/access/providers';
+  import { read } from '$lib/api/cache';
+  import Code from '$lib/components/Code.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import State from '$lib/components/State.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import { inWords } from '$lib/text/names';
+
+  let { org_id }: { org_id?: string } = $props();
+</script>
+
+<Part title="Identity providers" offers={[createProvider(org_id)]}>
+  <Table
+    label="Identity providers"
+    source={org_id ? read('/orgs/{org_id}/idps', { org_id }) : read('/access/idps', {})}
+    key={({ idp_id }) => idp_id}
+    columns={['Provider', 'State', 'Kind', 'Used for', 'Changed by']}
+    empty="No provider yet. With OpenID Connect, SAML or client certificates, people sign in and devices enrol under their own names."
+  >
+    {#snippet cells(provider)}
+      <td>
+        <Name text={provider.display_name} />
+        <span class="quiet">({provider.provider})</span>
+      </td>
+      <td>
+        <State tone={provider.enabled ? 'well' : 'off'} text={provider.enabled ? 'enabled' : 'disabled'} />
+      </td>
+      <td>{PROVIDER_KINDS[provider.kind] ?? provider.kind}</td>
+      <td>{provider.used_for.join(', ')}</td>
+      <td>{provider.from_configuration ? "the nodes' configuration" : provider.changed_by}</td>
+    {/snippet}
+    {#snippet details(provider)}
+      {#each Object.entries(provider.urls) as [name, url] (name)}
+        {#if url}
+          <Code label="URL for {inWords(name)}" text={url} />
+        {/if}
+      {/each}
+      <div class="row">
+        <ActButton act={checkProvider(provider)} />
+        {#if !provider.from_configuration}
+          <ActButton act={changeProvider(provider)} /><ActButton act={toggleProvider(provider)} /><ActButton
+            act={deleteProvider(provider)}
+          />
+        {/if}
+      </div>
+    {/snippet}
+  </Table>
+</Part>

@@ -1,0 +1,36 @@
+<script lang="ts">
+  import { endSession } from '$lib/access/acts';
+  import { read } from '$lib/api/cache';
+  import type { QueryOf } from '$lib/api/routes';
+  import { session } from '$lib/api/session.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import { inWords } from '$lib/text/names';
+
+  let { query }: { query: QueryOf<'/access/sessions'> } = $props();
+</script>
+
+<Table
+  label="Sessions"
+  source={read('/access/sessions', {}, query)}
+  key={({ session_id }) => session_id}
+  columns={['Who', 'By', 'From', 'Signed in', 'Last used', '']}
+  empty="No session is stored."
+>
+  {#snippet cells(row)}
+    <td><Name text={row.name} /></td>
+    <td>{row.provider ?? inWords(row.method)}</td>
+    <td>{row.source}</td>
+    <td><Time at={row.created_at} only="clock" /></td>
+    <td><Time at={row.last_used_at} only="age" /></td>
+    <td>
+      {#if row.session_id === session.current?.session_id}
+        <span class="quiet">this browser</span>
+      {:else}
+        <ActButton act={endSession(row.session_id)} inRow />
+      {/if}
+    </td>
+  {/snippet}
+</Table>

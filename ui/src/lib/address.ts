@@ -1,0 +1,32 @@
+// A page's address is `/_` and the API path of what the page shows. Filters and open rows are in the query.
+
+import { goto } from '$app/navigation';
+import { page } from '$app/state';
+
+/** Builds a page's address from a template, encoding each value. */
+export function to(parts: TemplateStringsArray, ...values: (string | number)[]): string {
+  return '/_' + String.raw(parts, ...values.map(encodeURIComponent));
+}
+
+export function param(name: string): string {
+  return page.url.searchParams.get(name) ?? '';
+}
+
+/** Returns the named query parameters, to be passed on to the API. */
+export function pickParams<Name extends string>(...names: Name[]) {
+  return Object.fromEntries(names.map((name) => [name, param(name).trim()])) as Record<Name, string>;
+}
+
+export function numberParam(name: string): number | undefined {
+  return Number(param(name)) || undefined;
+}
+
+/** Changes the query in place. An empty value removes its parameter. */
+export function setParams(values: Record<string, string | number>) {
+  const url = new URL(location.href);
+  for (const [name, value] of Object.entries(values)) {
+    if (value === '') url.searchParams.delete(name);
+    else url.searchParams.set(name, String(value));
+  }
+  return goto(url, { replaceState: true, keepFocus: true, noScroll: true });
+}

@@ -1,0 +1,141 @@
+// What is on screen, by URL. Reading a resource in a component subscribes to it; the stream says when to ask again.
+
+import { createSubscriber } from 'svelte/reactivity';
+import { type Reply, getReply } from '$lib/api/client';
+import { connection } from '$lib/api/connection.svelte';
+import { Problem } from '$lib/api/problem';
+import { type AnswerOf, type PathOf, type QueryOf, type Route, urlOf } from '$lib/api/routes';
+
+/** A resource is asked for at most once in this time for each page of it that is loaded. */
+const REFRESH_GAP_MS = 1000;
+/** Beyond this many pages of 100 rows, a list asks for a narrower filter. */
+const PAGES_MAX = 100;
+/** Beyond this many resources, the oldest that are not on screen are forgotten. */
+const RESOURCES_MAX = 300;
+
+const resources = new Map<string, Resource<unknown>>();
+
+export class Resource<T> {
+  #reply?: Reply<T>;
+  #problem?: Problem;
+  #pages = 1;
+  #askedAt = 0;
+  #timer?: ReturnType<typeof setTimeout>;
+  #loading: Promise<void> = Promise.resolve();
+  #queued = false;
+  #notify?: () => void;
+  #subscribe = createSubscriber((notify) => {
+    this.#notify = notify;
+    resources.set(this.url, this);
+    void this.refresh();
+    return () => (this.#notify = undefined);
+  });
+
+  constructor(readonly url: string) {}
+
+  get data() {
+    this.#subscribe();
+    return this.#reply?.value;
+  }
+
+  get problem() {
+    this.#subscribe();
+    return this.#problem;
+  }
+
+  get hasMore() {
+    this.#subscribe();
+    return !!this.#reply?.next;
+  }
+
+  get full() {
+    this.#subscribe();
+    return this.#pages >= PAGES_MAX;
+  }
+
+  get shown() {
+    return !!this.#notify;
+  }
+
+  /** Takes an answer, unless a newer one is shown already. */
+  accept(reply: Reply<T>) {
+    if (reply.index >= (this.#reply?.index ?? 0)) this.#reply = reply;
+    this.#problem = undefined;
+    this.#notify?.();
+  }
+
+  /** Asks again soon. */
+  invalidate() {
+    this.#timer ??= setTimeout(
+      () => {
+        this.#timer = undefined;
+        if (this.shown && !connection.paused) void this.refresh();
+      },
+      this.#askedAt + REFRESH_GAP_MS * this.#pages - Date.now(),
+    );
+  }
+
+  /** Asks again as soon as the request under way has ended. */
+  refresh(): Promise<void> {
+    if (this.#queued) return this.#loading;
+    this.#queued = true;
+    return this.#enqueue(async () => {
+      this.#queued = false;
+      this.#askedAt = Date.now();
+      return this.#extend(await getReply<T>(this.url, true), this.#pages - 1);
+    });
+  }
+
+  more(): Promise<void> {
+    this.#pages++;
+    return this.#enqueue(async () => this.#reply && this.#extend(this.#reply, 1));
+  }
+
+  async #extend(reply: Reply<T>, pages: number): Promise<Reply<T>> {
+    for (; pages > 0 && reply.next; pages--) {
+      const following = await getReply<T>(reply.next, true);
+      reply = { ...following, value: [reply.value, following.value].flat() as T };
+    }
+    return reply;
+  }
+
+  #enqueue(load: () => Promise<Reply<T> | undefined>) {
+    this.#loading = this.#loading.then(load).then(
+      (reply) => reply && this.accept(reply),
+      (error) => {
+        this.#problem = Problem.from(error);
+        // Old data outlasts an outage, but not a deletion or a lost permission.
+        if (this.#problem.transient || this.#problem.status === 429) this.invalidate();
+        else this.#reply = undefined;
+        this.#notify?.();
+      },
+    );
+    return this.#loading;
+  }
+}
+
+/** Returns the live resource of a route. */
+export function read<R extends Route<'get'>>(route: R, path: PathOf<R>, query?: QueryOf<R>) {
+  const url = urlOf(route, path, query);
+  if (!resources.has(url)) {
+    const unused = resources.size >= RESOURCES_MAX && [...resources.values()].find(({ shown }) => !shown);
+    if (unused) resources.delete(unused.url);
+    resources.set(url, new Resource(url));
+  }
+  return resources.get(url) as Resource<AnswerOf<R>>;
+}
+
+/** Asks again, soon, for everything on screen whose path is affected. */
+export function invalidateWhere(affected: (path: string) => boolean = () => true) {
+  for (const resource of resources.values())
+    if (resource.shown && affected(resource.url.split('?')[0])) resource.invalidate();
+}
+
+/** Shows the effect of this tab's own write without waiting for the stream. */
+export async function refreshShown() {
+  await Promise.all(
+    [...resources.values()]
+      .filter(({ shown }) => shown)
+      .map((resource) => resource.refresh().then(() => connection.writes++)),
+  );
+}

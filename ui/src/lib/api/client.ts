@@ -1,0 +1,160 @@
+// Each request may meet another node, and any node may die. Reads demand the newest index that was seen;
+// writes are repeated with one idempotency key until their answer is known.
+
+import { connection } from '$lib/api/connection.svelte';
+import { Problem } from '$lib/api/problem';
+import {
+  type AnswerOf,
+  type BodyOf,
+  type Method,
+  type PathOf,
+  type QueryOf,
+  type Route,
+  urlOf,
+} from '$lib/api/routes';
+import { parseJson } from '$lib/text/json';
+
+const RETRY_DELAY_MS_MIN = 200;
+const RETRY_DELAY_MS_MAX = 5000;
+const WRITE_PATIENCE_MS = 60_000;
+const READ_TRIES_MAX = 4;
+const ANSWER_TIMEOUT_MS = 35_000;
+
+export interface Reply<T> {
+  value: T;
+  index: number;
+  next?: string;
+}
+
+export function delay(ms: number) {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
+export function retryDelayMs(tries: number): number {
+  return Math.min(RETRY_DELAY_MS_MIN * 2 ** (tries - 1), RETRY_DELAY_MS_MAX);
+}
+
+async function attempt<T>(
+  url: string,
+  init: RequestInit,
+): Promise<Reply<T> | { problem: Problem; waitMs: number }> {
+  const headers = new Headers(init.headers);
+  headers.set('x-peat-ui', '1');
+  // Without a majority a node can't catch up. The cache then drops answers older than what it has.
+  if (connection.index && !connection.staleSince) headers.set('x-peat-min-index', String(connection.index));
+  try {
+    const response = await fetch(url, { ...init, headers, signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS) });
+    if (!response.ok)
+      return {
+        problem: await Problem.ofResponse(response),
+        waitMs: Number(response.headers.get('retry-after')) * 1000 || 0,
+      };
+    const text = await response.text();
+    const index = Number(response.headers.get('x-peat-index'));
+    connection.saw(index);
+    connection.lostSince = undefined;
+    return {
+      value: text ? parseJson(text) : undefined,
+      index,
+      next: response.headers.get('link')?.match(/<([^>]+)>; rel="next"/)?.[1],
+    };
+  } catch {
+    return {
+      problem: new Problem(0, 'unreachable', 'The gateway does not answer. Check your network.'),
+      waitMs: 0,
+    };
+  }
+}
+
+/** Says whether a refusal is worth one more try: after a new sign-in, or at a node of a newer build. */
+async function recovers(problem: Problem, url: string, tries: number): Promise<boolean> {
+  if (problem.status === 401 && connection.signInAgain && !url.startsWith('/session')) {
+    await connection.signInAgain();
+    return true;
+  }
+  return problem.needsUpgrade && tries < READ_TRIES_MAX;
+}
+
+/** Reads a URL. Where no majority confirms the read, takes what the node has and notes since when. */
+export async function getReply<T>(url: string, background = false): Promise<Reply<T>> {
+  const began = connection.now;
+  let unconfirmed = false;
+  for (let tries = 1; ; tries++) {
+    const target = new URL(url, location.origin);
+    if (unconfirmed || connection.staleSince) target.searchParams.set('consistency', 'stale');
+    const result = await attempt<T>(target.pathname + target.search, {
+      headers: background ? { 'x-peat-background': '1' } : {},
+    });
+    if ('value' in result) {
+      if (unconfirmed) connection.staleSince ??= connection.now;
+      return result;
+    }
+    const { problem } = result;
+    if (await recovers(problem, url, tries)) continue;
+    if (problem.code === 'unreachable') connection.lostSince ??= began;
+    if (!problem.transient || tries >= READ_TRIES_MAX) throw problem;
+    unconfirmed ||= problem.code === 'unavailable';
+    await delay(retryDelayMs(tries));
+  }
+}
+
+/** Reads once, past the cache: for secrets, and for what a person asks for explicitly. */
+export async function readOnce<R extends Route<'get'>>(route: R, path: PathOf<R>, query?: QueryOf<R>) {
+  return (await getReply<AnswerOf<R>>(urlOf(route, path, query))).value;
+}
+
+interface WriteOptions<Content, Parameters> {
+  body?: Content;
+  query?: Parameters;
+  /** The write is refused if the object has another revision by now. */
+  revision?: number;
+  /** Stands in the audit log. */
+  reason?: string;
+  bearer?: string;
+}
+
+/** Sends a write, which takes effect at most once. After a minute without a definite answer, says so. */
+export async function send<M extends Method, R extends Route<M>>(
+  method: M,
+  route: R,
+  path: PathOf<R>,
+  { body, query, revision, reason, bearer }: WriteOptions<BodyOf<R, M>, QueryOf<R, M>> = {},
+): Promise<AnswerOf<R, M>> {
+  const url = urlOf(route, path, query);
+  // `randomUUID` is missing on plain HTTP.
+  const headers = new Headers({ 'idempotency-key': crypto.getRandomValues(new Uint32Array(4)).join('-') });
+  if (body) headers.set('content-type', 'application/json');
+  if (revision !== undefined) headers.set('if-match', `"${revision}"`);
+  if (reason) headers.set('x-peat-reason', encodeURIComponent(reason));
+  if (bearer) headers.set('authorization', `Bearer ${bearer}`);
+
+  let deadline = Date.now() + WRITE_PATIENCE_MS;
+  let mayHaveHappened = false;
+  for (let tries = 1; ; tries++) {
+    const result = await attempt<AnswerOf<R, M>>(url, {
+      method: method.toUpperCase(),
+      headers,
+      body: JSON.stringify(body),
+    });
+    if ('value' in result) return result.value;
+    const { problem, waitMs } = result;
+    if (await recovers(problem, url, tries)) {
+      deadline = Date.now() + WRITE_PATIENCE_MS;
+      continue;
+    }
+    if (!problem.transient) throw problem;
+    mayHaveHappened ||= problem.status !== 503 || problem.code === 'unreachable';
+    const pauseMs = Math.max(waitMs, retryDelayMs(tries));
+    if (Date.now() + pauseMs > deadline) {
+      throw mayHaveHappened
+        ? new Problem(
+            504,
+            'unknown_outcome',
+            'It is not known whether this was done. Look at the audit log before you try again.',
+            problem.requestId,
+          )
+        : problem;
+    }
+    await delay(pauseMs);
+  }
+}

@@ -1,0 +1,45 @@
+// Rates are differences of replicated counters, so every node shows the same ones.
+
+import type { RowOf } from '$lib/api/routes';
+import { sumOf } from '$lib/text/units';
+
+export type FlowPoint = RowOf<'/flow'>['points'][number];
+export type Sample = { at: number; value: number };
+export type Measure = (now: FlowPoint, before: FlowPoint) => number;
+
+export const STEP_MS = 5000;
+export const WINDOW_MS = 15 * 60_000;
+
+/** Appends a point if a step has passed, and forgets what has left the window. */
+export function withPoint(points: FlowPoint[], point: FlowPoint): FlowPoint[] {
+  const last = points.at(-1);
+  if (last && (point.at - last.at < STEP_MS * 0.9 || point.head < last.head)) return points;
+  return [...points.filter(({ at }) => at >= point.at - WINDOW_MS), point];
+}
+
+const perSecond = (count: number, now: FlowPoint, before: FlowPoint) =>
+  (Math.max(0, count) * 1000) / (now.at - before.at);
+
+export const changeRate: Measure = (now, before) => perSecond(now.head - before.head, now, before);
+
+/** Measures how fast one sink, or all, get through the journal. New dead letters are not deliveries. */
+export function deliveryRate(sinkId?: string): Measure {
+  const delivered = ({ sinks }: FlowPoint, id: string) => sinks[id].acknowledged - sinks[id].dead_letters;
+  return (now, before) =>
+    sumOf(
+      Object.keys(now.sinks).filter((id) => id in before.sinks && id === (sinkId ?? id)),
+      (id) => perSecond(delivered(now, id) - delivered(before, id), now, before),
+    );
+}
+
+/** Sums a measure over the histories of several organisations, at the times of the longest history. */
+export function seriesOf(histories: FlowPoint[][], measure: Measure): Sample[] {
+  const longest = histories.reduce((best, points) => (points.length > best.length ? points : best), []);
+  return longest.slice(1).map(({ at }) => ({
+    at,
+    value: sumOf(histories, (points) => {
+      const index = points.findLastIndex((point) => point.at <= at);
+      return index > 0 ? measure(points[index], points[index - 1]) : 0;
+    }),
+  }));
+}

@@ -1,0 +1,103 @@
+// The credential is an HttpOnly cookie. This module only knows who is signed in, and what they may do.
+
+import { read } from '$lib/api/cache';
+import { getReply, send } from '$lib/api/client';
+import { connection } from '$lib/api/connection.svelte';
+import { Problem } from '$lib/api/problem';
+import type { AnswerOf } from '$lib/api/routes';
+
+export type Scope = { org_id?: string | null; app_id?: string | null };
+
+/** Clicks and keys count as use of the session, which the gateway is told at most this often. */
+const USE_INTERVAL_MS = 60_000;
+
+class Session {
+  current = $state.raw<AnswerOf<'/session'>>();
+  problem = $state.raw<Problem>();
+  /** Whether the session ended under an open page, whose requests now wait for a new sign-in. */
+  ended = $state(false);
+  #waiting: (() => void)[] = [];
+  #usedAt = 0;
+  #tabs = new BroadcastChannel('peat.session');
+
+  async start() {
+    connection.signInAgain = () => {
+      this.ended = true;
+      return new Promise((resolve) => this.#waiting.push(resolve));
+    };
+    this.#tabs.onmessage = ({ data }) => (data === 'out' ? this.#forget() : this.load());
+    await this.stay();
+  }
+
+  async load(background = true) {
+    try {
+      const { value } = await getReply<AnswerOf<'/session'>>('/session', background);
+      // What one person typed must not be sent in another's name.
+      if (this.current && (this.current.name !== value.name || this.current.provider !== value.provider))
+        return this.#forget();
+      connection.skewMs = value.now - Date.now();
+      this.current = value;
+      this.problem = undefined;
+      this.ended = false;
+      this.#waiting.splice(0).forEach((resume) => resume());
+    } catch (error) {
+      this.problem = Problem.from(error);
+    }
+  }
+
+  /** Restarts the idle time, and tells the other tabs. */
+  async stay() {
+    this.#usedAt = Date.now();
+    await this.load(false);
+    if (!this.problem) this.#tabs.postMessage('in');
+  }
+
+  noteUse() {
+    if (this.current?.session_id && Date.now() - this.#usedAt > USE_INTERVAL_MS) void this.stay();
+  }
+
+  async signIn(token: string) {
+    await send('post', '/session', {}, { bearer: token });
+    await this.stay();
+    if (this.problem) throw this.problem;
+  }
+
+  async signOut(everywhere: boolean) {
+    // A repeated request finds the session gone, which is what was asked for.
+    await send('delete', '/session', {}, { body: { everywhere } }).catch((problem: Problem) => {
+      if (problem.status !== 401) throw problem;
+    });
+    this.#tabs.postMessage('out');
+    this.#forget();
+  }
+
+  /** Predicts the gateway's decision, in order to disable what it would refuse. */
+  may(permission: string, { org_id, app_id }: Scope = {}): boolean {
+    return this.#grants(permission).some(
+      (grant) => (!grant.org_id || grant.org_id === org_id) && (!grant.app_id || grant.app_id === app_id),
+    );
+  }
+
+  maySomewhere(permission: string): boolean {
+    return this.#grants(permission).length > 0;
+  }
+
+  #grants(permission: string) {
+    return this.current?.grants.filter(({ permissions }) => permissions.includes(permission)) ?? [];
+  }
+
+  #forget() {
+    sessionStorage.clear();
+    location.reload();
+  }
+}
+
+export const session = new Session();
+
+/** Names the permission that is missing, and the roles that have it. */
+export function whyDenied(permission: string): string {
+  const roles = read('/access/roles', {})
+    .data?.filter(({ permissions }) => permissions.includes(permission))
+    .map(({ role }) => role);
+  return `This needs the permission ${permission}.${roles?.length ? ` Roles that have it: ${roles.join(', ')}.` : ''}`;
+}

@@ -1,0 +1,123 @@
+// One stream for the whole browser says what has changed. The tab that holds a Web Lock passes it on to the others.
+
+import { compareUi } from '$lib/api/build';
+import { invalidateWhere, read } from '$lib/api/cache';
+import { connection } from '$lib/api/connection.svelte';
+import { flow } from '$lib/api/flow.svelte';
+import { session } from '$lib/api/session.svelte';
+import { type StreamMessage, followStream, whileVisible } from '$lib/api/stream';
+import { hasMajority } from '$lib/cluster/members';
+
+const HELLO_TIMEOUT_MS = 3000;
+const POLL_INTERVAL_MS = 5000;
+const UI_CHECK_INTERVAL_MS = 5 * 60_000;
+/** What is not replicated state, so that the stream can't announce its changes. */
+const POLLED = /^\/(jobs|cluster\/(vitals|backups|keys))$|\/(status|attempts|forwarding)$/;
+
+let clusterId: string | undefined;
+let connected = false;
+let flowIndex = 0;
+
+function receive({ event, id, data }: StreamMessage) {
+  if (event === 'silent') {
+    connection.polling = true;
+    return;
+  }
+  const body = JSON.parse(data);
+  const index = Number(id ?? 0);
+  connected = true;
+  connection.polling = false;
+  connection.lostSince = undefined;
+  connection.saw(index);
+  if (event === 'hello') {
+    // A restored cluster counts anew, so every index and answer in memory is void.
+    if (clusterId && body.cluster && body.cluster !== clusterId) location.reload();
+    clusterId = body.cluster ?? clusterId;
+    connection.skewMs = body.now_ms - Date.now();
+    void compareUi();
+    invalidateWhere();
+  } else if (event === 'reset') {
+    void session.load();
+    invalidateWhere();
+  } else if (event === 'changed') {
+    const changes: { path: string; below?: boolean }[] = body;
+    invalidateWhere((shown) =>
+      changes.some(({ path, below }) => shown === path || (below && shown.startsWith(`${path}/`))),
+    );
+  } else if (event === 'flow' && index >= flowIndex) {
+    flowIndex = index;
+    flow.record(body);
+  } else if (event === 'cluster') {
+    if (body.cluster_id && !hasMajority(body)) connection.staleSince ??= connection.now;
+    if (!connection.paused) read('/cluster', {}).accept({ value: body, index: connection.index });
+  }
+}
+
+async function lead(stop: AbortSignal, channel?: BroadcastChannel) {
+  let heardAt = Date.now();
+  const publish = (message: StreamMessage) => {
+    channel?.postMessage(message);
+    receive(message);
+  };
+  // Only those who may read sinks or the cluster get a message every second or two.
+  const expectsMessages = () =>
+    !connected || session.maySomewhere('sink:read') || session.may('cluster:read');
+  const timer = setInterval(() => {
+    if (expectsMessages() && Date.now() - heardAt >= HELLO_TIMEOUT_MS) publish({ event: 'silent', data: '' });
+  }, 1000);
+  await followStream('/watch', stop, (message) => {
+    heardAt = Date.now();
+    publish(message);
+  });
+  clearInterval(timer);
+}
+
+let probing = false;
+
+/** A confirmed read proves that the majority is back. */
+async function probeMajority() {
+  if (probing) return;
+  probing = true;
+  const response = await fetch('/orgs?limit=1', {
+    headers: { 'x-peat-background': '1' },
+    signal: AbortSignal.timeout(2 * POLL_INTERVAL_MS),
+  }).catch(() => undefined);
+  probing = false;
+  if (!response || response.status >= 500) return;
+  connection.staleSince = undefined;
+  invalidateWhere();
+}
+
+/** Keeps everything on screen current, until the returned function is called. */
+export function startWatching(): () => void {
+  const stop = new AbortController();
+  const channel = new BroadcastChannel('peat.watch');
+  channel.onmessage = ({ data }) => receive(data);
+  // Plain HTTP of another machine has no locks.
+  if (navigator.locks) void navigator.locks.request('peat.watch', () => lead(stop.signal, channel));
+  else whileVisible(stop.signal, lead);
+
+  void flow.load();
+  void compareUi();
+  const timers = [
+    setInterval(compareUi, UI_CHECK_INTERVAL_MS),
+    setInterval(() => {
+      if (!connection.paused) connection.now = Date.now() + connection.skewMs;
+      if (connection.staleSince) void probeMajority();
+    }, 1000),
+    setInterval(() => {
+      invalidateWhere((path) => connection.polling || POLLED.test(path));
+      if (connection.polling) void flow.load();
+    }, POLL_INTERVAL_MS),
+  ];
+  return () => {
+    stop.abort();
+    channel.onmessage = null;
+    timers.forEach(clearInterval);
+  };
+}
+
+export function togglePause() {
+  connection.paused = !connection.paused;
+  invalidateWhere();
+}

@@ -1,0 +1,115 @@
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import { flow } from '$lib/api/flow.svelte';
+  import Verdict from '$lib/audit/Verdict.svelte';
+  import type { AuditEntry } from '$lib/audit/chain';
+  import { type AuditQuery, actionPhrase, readAudit } from '$lib/audit/log';
+  import Id from '$lib/components/Id.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import State from '$lib/components/State.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import { inWords, shortId } from '$lib/text/names';
+  import { amount, duration } from '$lib/text/units';
+
+  let {
+    org_id,
+    query,
+    filters,
+    refusedDevices = false,
+  }: { org_id?: string; query: AuditQuery; filters?: string[]; refusedDevices?: boolean } = $props();
+  const source = $derived(
+    org_id && refusedDevices
+      ? read('/orgs/{org_id}/audit/refused-devices', { org_id }, query)
+      : readAudit(org_id, query),
+  );
+
+  /** Shows a sink by its name. The kind of the target is in the action already. */
+  function targetName({ target, action }: AuditEntry): string {
+    if (action === 'refused') return target;
+    return target
+      .replace(
+        /^(sink\/[^/]+\/)(\w+)/,
+        (_, prefix, id) => prefix + (flow.sinks.find(({ sink_id }) => sink_id === id)?.name ?? id),
+      )
+      .replace(/^[\w-]+\//, '')
+      .replace(/^\S*[0-9a-f]{24}: /, '')
+      .replace(/\w{26,}/g, shortId);
+  }
+</script>
+
+<Verdict {org_id} entries={source.data} filtered={refusedDevices || Object.values(query).some(Boolean)} />
+<Table
+  label="Audit log"
+  {source}
+  {filters}
+  key={({ number }) => number}
+  columns={['What', 'To', 'Time', 'Result', 'Entry']}
+  numeric={['Entry']}
+  empty={refusedDevices ? 'No device was refused.' : 'Nothing is recorded yet.'}
+>
+  {#snippet cells(entry)}
+    <td class="what">
+      <strong><Name text={entry.actor.principal} /></strong>
+      {actionPhrase(entry.action)}{entry.count > 1 ? ` ${amount(entry.count)} times` : ''}
+    </td>
+    <td><Name text={targetName(entry)} /></td>
+    <td><Time at={entry.timestamp_ms} only="clock" /></td>
+    <td>
+      <State
+        tone={entry.result === 'done' ? 'well' : 'warn'}
+        text={entry.result === 'done' ? 'done' : `refused: ${entry.result}`}
+      />
+    </td>
+    <td>{amount(entry.number)}</td>
+  {/snippet}
+  {#snippet details({ details: facts, actor, target, timestamp_ms, index, hash, previous })}
+    <div class="columns">
+      <dl>
+        <dt>Target</dt>
+        <dd><Name text={target} /></dd>
+        {#each facts ?? [] as { name, value, before }, position (position)}
+          <dt>{inWords(name)}</dt>
+          <dd>
+            {#if typeof before === 'string'}<span class="quiet"><Name text={before || 'none'} /> →</span>{/if}
+            <Name text={value || 'none'} />
+            {#if name.endsWith('_ms') && Number(value)}<span class="quiet">
+                ({duration(Number(value))})
+              </span>{/if}
+          </dd>
+        {/each}
+      </dl>
+      <dl>
+        <dt>When</dt>
+        <dd><Time at={timestamp_ms} /></dd>
+        {#if actor.source}
+          <dt>From</dt>
+          <dd>
+            {actor.source}{actor.method ? `, by ${inWords(actor.method)}` : ''}
+          </dd>
+        {/if}
+        {#if actor.request_id}
+          <dt>Request</dt>
+          <dd><Id value={actor.request_id} /></dd>
+        {/if}
+        <dt>Log index</dt>
+        <dd>{amount(index)}</dd>
+        <dt>Hash</dt>
+        <dd><Id value={hash} /> after <Id value={previous} /></dd>
+      </dl>
+    </div>
+  {/snippet}
+</Table>
+
+<style>
+  .what {
+    min-width: 280px;
+  }
+  strong {
+    font-weight: 500;
+  }
+
+  dt::first-letter {
+    text-transform: uppercase;
+  }
+</style>

@@ -1,0 +1,105 @@
+<script lang="ts">
+  import { numberParam, param, pickParams, to } from '$lib/address';
+  import AuditLog from '$lib/audit/AuditLog.svelte';
+  import { forwardChain, signChain, stopForwarding, verifyChain } from '$lib/audit/acts';
+  import { actionPhrase, exportUrl, readChain, readForwarding, readMatches } from '$lib/audit/log';
+  import Jobs from '$lib/cluster/Jobs.svelte';
+  import Filter from '$lib/components/Filter.svelte';
+  import Notice from '$lib/components/Notice.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import type { Choice } from '$lib/forms/fields';
+  import { destinationSummary } from '$lib/sinks/destination';
+  import { amount, matches } from '$lib/text/units';
+
+  let { org_id }: { org_id?: string } = $props();
+  const query = $derived({
+    ...pickParams('actor', 'action', 'text', 'result', 'request_id', 'target'),
+    from: numberParam('from'),
+    until: numberParam('until'),
+  });
+  const total = $derived(Object.values(query).some(Boolean) ? readMatches(org_id, query).data : undefined);
+  const chain = $derived(readChain(org_id).data);
+  const forwarding = $derived(readForwarding(org_id).data?.forwarding);
+  const actions = $derived(
+    chain?.actions
+      .map(({ action }): Choice => [action, actionPhrase(action)])
+      .sort((one, other) => one[1].localeCompare(other[1])) ?? [],
+  );
+  let open = $state(['from', 'until', 'request_id', 'target'].some(param));
+</script>
+
+<div class="row">
+  <h2 class="grow">Audit log</h2>
+  {#if org_id}<a class="button" href={to`/orgs/${org_id}/audit/refused-devices`}>Refused devices</a>{/if}
+  <a class="button" href={exportUrl(org_id, query, 'csv')} download>Export CSV</a>
+  <a class="button" href={exportUrl(org_id, query, 'jsonl')} download>Export JSON</a>
+  {#if chain}<ActButton act={verifyChain(org_id, chain.last)} />{/if}
+</div>
+<Jobs kind="verify" title="Check of the whole log" {org_id} />
+{#if forwarding?.failure}<Notice tone="warn">Forwarding fails: {forwarding.failure}</Notice>{/if}
+{#if chain}
+  <div class="panel columns">
+    <p>
+      <span class="quiet">
+        {#if chain.signed_through}
+          Signed through entry {amount(chain.signed_through)}, <Time at={chain.signed_at} only="age" />.
+        {:else}
+          No checkpoint is signed yet.
+        {/if}
+      </span>
+      <ActButton act={signChain(org_id)} inRow />
+    </p>
+    <p>
+      <span class="quiet">
+        {forwarding
+          ? `Forwarded through entry ${amount(forwarding.forwarded_through)} to ${destinationSummary(forwarding.sink_type)}.`
+          : 'No copy is kept elsewhere.'}
+      </span>
+      <ActButton act={forwardChain(org_id, forwarding)} inRow />
+      {#if forwarding}
+        <ActButton act={stopForwarding(org_id)} inRow />
+      {/if}
+    </p>
+  </div>
+{/if}
+<div class="row filters">
+  <Filter name="actor" label="Who" /><Filter
+    name="action"
+    label="Did"
+    choices={[['', 'anything'], ...actions]}
+  /><Filter name="text" label="Mentions" /><Filter
+    name="result"
+    label="Result"
+    choices={[['', 'any'], 'done', 'refused']}
+  />
+  <button aria-expanded={open} onclick={() => (open = !open)}>More filters</button>
+  <p class="total quiet">{total && matches(total.count, total.exact)}</p>
+</div>
+{#if open}
+  <div class="row filters">
+    <Filter name="from" label="From" time /><Filter name="until" label="Until" time /><Filter
+      name="target"
+      label="Target"
+    /><Filter name="request_id" label="Request id" />
+  </div>
+{/if}
+<AuditLog {org_id} {query} filters={Object.keys(query)} />
+{#if chain && chain.first > 1}
+  <Notice tone="off">Entries up to {amount(chain.first - 1)} are gone by retention.</Notice>
+{/if}
+
+<style>
+  /* The room is kept while there is no total, so that the filters do not move as one types. */
+  .total {
+    min-width: 96px;
+    margin-left: auto;
+    line-height: var(--target);
+    text-align: right;
+  }
+  .panel {
+    row-gap: 0;
+    margin-top: -8px;
+    padding-block: 8px;
+  }
+</style>

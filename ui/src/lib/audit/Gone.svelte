@@ -1,0 +1,32 @@
+<!-- @component Stands in for an object that does not exist, and says who deleted it. -->
+<script lang="ts">
+  import { to } from '$lib/address';
+  import { session } from '$lib/api/session.svelte';
+  import AuditLog from '$lib/audit/AuditLog.svelte';
+  import { readAudit } from '$lib/audit/log';
+  import Empty from '$lib/components/Empty.svelte';
+  import Heading from '$lib/components/Heading.svelte';
+  import Notice from '$lib/components/Notice.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import { inWords } from '$lib/text/names';
+
+  let { kind, org_id, id }: { kind: 'organization' | 'formation' | 'sink'; org_id: string; id?: string } =
+    $props();
+  const query = $derived({
+    target: [kind, org_id, id].filter(Boolean).join('/'),
+    action: `delete_${kind}`,
+    result: 'done',
+  });
+  const entry = $derived(session.may('audit:read', { org_id }) && readAudit(org_id, query).data?.[0]);
+</script>
+
+<Heading title={id ?? org_id} />
+{#if entry}
+  <Notice tone="off">
+    {entry.actor.principal} deleted this {inWords(kind)} at <Time at={entry.timestamp_ms} />.
+  </Notice><AuditLog {org_id} {query} />
+{:else}
+  <Empty text="There is no such {inWords(kind)}, or you may not see it.">
+    <a href={to`/orgs`}>Show the organisations</a>
+  </Empty>
+{/if}

@@ -1,0 +1,64 @@
+<!-- @component What this browser has checked of the entries on screen. -->
+<script lang="ts">
+  import { onMount } from 'svelte';
+  import { type AuditEntry, chainFault } from '$lib/audit/chain';
+  import { type Testimony, forgetChain, witnessChain } from '$lib/audit/witness';
+  import Notice from '$lib/components/Notice.svelte';
+  import State from '$lib/components/State.svelte';
+  import { clockTime } from '$lib/text/time';
+  import { counted } from '$lib/text/units';
+
+  let { org_id, entries, filtered }: { org_id?: string; entries?: AuditEntry[]; filtered: boolean } =
+    $props();
+  let checked = $state<{ count: number; fault?: string }>();
+  let testimony = $state<Testimony>();
+
+  $effect(() => {
+    if (!crypto.subtle || !entries) return;
+    let current = true;
+    const count = entries.length;
+    void chainFault(entries, filtered).then((fault) => {
+      if (current) checked = { count, fault };
+    });
+    return () => (current = false);
+  });
+
+  // Where the comparison fails, the page makes no claim about the last visit.
+  const witness = async () => (testimony = await witnessChain(org_id).catch(() => undefined));
+  onMount(() => void witness());
+</script>
+
+{#if testimony?.same === false}
+  <Notice tone="bad" role="alert">
+    <strong>This is not the log that this browser saw at {clockTime(testimony.seenAt)}.</strong>
+    Entry {testimony.number} is gone or has another hash. Unless the cluster was restored or replaced, the log was
+    rewritten.
+    {#snippet actions()}
+      <button
+        onclick={() => {
+          forgetChain(org_id);
+          void witness();
+        }}
+      >
+        Trust this log
+      </button>
+    {/snippet}
+  </Notice>
+{/if}
+{#if checked?.fault}
+  <Notice tone="bad" role="alert">
+    <strong>{checked.fault}</strong>
+    Export the log and compare it with a forwarded copy.
+  </Notice>
+{:else if !crypto.subtle}
+  <State tone="off" text="Not checked: browsers compute hashes over HTTPS only." />
+{:else if checked?.count}
+  <State
+    tone="well"
+    text="{counted(checked.count, 'entry', 'entries')} {filtered
+      ? 'unaltered'
+      : 'unbroken'}, checked in this browser{testimony?.same
+      ? `; the same chain as at ${clockTime(testimony.seenAt)}`
+      : ''}"
+  />
+{/if}

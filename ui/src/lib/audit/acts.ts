@@ -1,0 +1,101 @@
+import { send } from '$lib/api/client';
+import type { AnswerOf } from '$lib/api/routes';
+import type { Act } from '$lib/forms/acts.svelte';
+import { type FieldSpec, REASON, reasonOption, toValues } from '$lib/forms/fields';
+import {
+  KIND_FIELD,
+  credentialFields,
+  credentialsOf,
+  destinationOf,
+  destinationValues,
+  settingFields,
+  signingSecret,
+} from '$lib/sinks/destination';
+import { commandLine } from '$lib/text/shell';
+import { amount } from '$lib/text/units';
+
+type Forwarding = AnswerOf<'/cluster/audit/forwarding'>['forwarding'];
+
+export function verifyChain(org_id: string | undefined, entries: number): Act {
+  return {
+    label: `Check all ${amount(entries)}`,
+    async run() {
+      await send('post', '/jobs', {}, { body: { kind: 'verify', org_id } });
+    },
+  };
+}
+
+export function signChain(org_id?: string): Act {
+  return {
+    label: 'Sign now',
+    async run() {
+      await (org_id
+        ? send('post', '/orgs/{org_id}/audit/checkpoints', { org_id })
+        : send('post', '/cluster/audit/checkpoints', {}));
+      return { message: 'A checkpoint is signed.' };
+    },
+  };
+}
+
+export function forwardChain(org_id: string | undefined, stored: Forwarding): Act {
+  const options: FieldSpec[] = [
+    { name: 'checkpoints_only', label: 'Signed checkpoints only', kind: 'check' },
+  ];
+  if (!org_id) options.push({ name: 'all_chains', label: "Every organisation's log too", kind: 'check' });
+  return {
+    label: 'Forward…',
+    permission: 'audit:forward',
+    scope: { org_id },
+    dialog: {
+      title: 'Forward the audit log',
+      submit: 'Save',
+      text: "A copy out of the gateway's reach shows any later rewrite.",
+      values: stored
+        ? {
+            ...destinationValues(stored.sink_type),
+            ...toValues({ checkpoints_only: stored.checkpoints_only, all_chains: stored.all_chains }),
+          }
+        : { kind: 'Webhook' },
+      fields: (form) => [
+        // The tables of a Postgres sink hold documents, so an audit log can't go there.
+        { ...KIND_FIELD, choices: KIND_FIELD.choices?.filter(([kind]) => kind !== 'Postgres') },
+        ...settingFields(form.text('kind')),
+        ...options,
+        ...credentialFields(form.text('kind')),
+      ],
+    },
+    async run(form) {
+      const body = {
+        sink_type: destinationOf(form),
+        credentials: credentialsOf(form),
+        checkpoints_only: form.flag('checkpoints_only'),
+        all_chains: form.flag('all_chains'),
+      };
+      const saved = await (org_id
+        ? send('put', '/orgs/{org_id}/audit/forwarding', { org_id }, { body })
+        : send('put', '/cluster/audit/forwarding', {}, { body }));
+      return { message: 'Saved.', secret: signingSecret(saved.signing_secret) };
+    },
+  };
+}
+
+export function stopForwarding(org_id?: string): Act {
+  return {
+    label: 'Stop…',
+    permission: 'audit:forward',
+    scope: { org_id },
+    dialog: {
+      title: 'Stop forwarding the audit log',
+      submit: 'Stop',
+      text: 'What was forwarded stays at the destination.',
+      fields: [REASON],
+      command: (form) => commandLine('audit forward delete', [], { org: org_id, ...reasonOption(form) }),
+    },
+    async run(form) {
+      const options = { reason: form.text('reason') };
+      await (org_id
+        ? send('delete', '/orgs/{org_id}/audit/forwarding', { org_id }, options)
+        : send('delete', '/cluster/audit/forwarding', {}, options));
+    },
+  };
+}

@@ -1,0 +1,76 @@
+// An organisation's log and the cluster's have the same routes. Without an organisation, the cluster's is meant.
+
+import { read } from '$lib/api/cache';
+import { readOnce } from '$lib/api/client';
+import { type QueryOf, urlOf } from '$lib/api/routes';
+import { inWords } from '$lib/text/names';
+
+export type AuditQuery = NonNullable<QueryOf<'/orgs/{org_id}/audit'>>;
+
+const IRREGULAR: Record<string, string> = {
+  begin: 'began',
+  deny: 'denied',
+  seek: 'moved',
+  read: 'read',
+  redrive: 'redrove',
+  transfer: 'transferred',
+  update: 'changed',
+  put: 'set',
+  set: 'set',
+  withdraw: 'withdrew',
+};
+const PHRASES: Record<string, string> = {
+  refused: 'was refused',
+  approve: 'approved a request',
+  checkpoint: 'signed a checkpoint',
+  sign_in: 'signed in',
+  sign_out: 'signed out',
+  export_audit: 'exported the log',
+};
+
+/** Turns an action such as `revoke_certificate` into "revoked a certificate". */
+export function actionPhrase(action: string): string {
+  const [verb, ...rest] = inWords(action).replace('api', 'API').split(' ');
+  const thing = rest.join(' ');
+  if (action in PHRASES || !thing) return PHRASES[action] ?? action;
+  const article = /(s|ship|ing)$/.test(thing)
+    ? ''
+    : /^(cluster|journal|version)$/.test(thing)
+      ? 'the '
+      : /^[aeiou]/i.test(thing)
+        ? 'an '
+        : 'a ';
+  return `${IRREGULAR[verb] ?? verb.replace(/e?$/, 'ed')} ${article}${thing}`;
+}
+
+export function readAudit(org_id: string | undefined, query: AuditQuery) {
+  return org_id ? read('/orgs/{org_id}/audit', { org_id }, query) : read('/cluster/audit', {}, query);
+}
+
+export function readMatches(org_id: string | undefined, query: AuditQuery) {
+  return org_id
+    ? read('/orgs/{org_id}/audit/count', { org_id }, query)
+    : read('/cluster/audit/count', {}, query);
+}
+
+export function readChain(org_id?: string) {
+  return org_id ? read('/orgs/{org_id}/audit/status', { org_id }) : read('/cluster/audit/status', {});
+}
+
+export function readForwarding(org_id?: string) {
+  return org_id ? read('/orgs/{org_id}/audit/forwarding', { org_id }) : read('/cluster/audit/forwarding', {});
+}
+
+export function fetchEntry(org_id: string | undefined, number: number) {
+  return org_id
+    ? readOnce('/orgs/{org_id}/audit/entries/{number}', { org_id, number })
+    : readOnce('/cluster/audit/entries/{number}', { number });
+}
+
+export function exportUrl(org_id: string | undefined, query: AuditQuery, format: string): string {
+  return urlOf(
+    org_id ? '/orgs/{org_id}/audit/export' : '/cluster/audit/export',
+    { org_id },
+    { ...query, format },
+  );
+}

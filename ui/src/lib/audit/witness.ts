@@ -1,0 +1,47 @@
+// Each browser remembers the newest hash that it saw of a log. A log that was rewritten has another hash there.
+
+import { readOnce } from '$lib/api/client';
+import { connection } from '$lib/api/connection.svelte';
+import { entryHash } from '$lib/audit/chain';
+import { fetchEntry } from '$lib/audit/log';
+
+interface Memory {
+  number: number;
+  hash: string;
+  at: number;
+}
+
+export interface Testimony {
+  seenAt: number;
+  number: number;
+  same: boolean;
+}
+
+const keyOf = (org_id?: string) => `peat.witness ${org_id ?? ''}`;
+
+export function forgetChain(org_id?: string) {
+  localStorage.removeItem(keyOf(org_id));
+}
+
+/** Compares the log with the last visit's. A contradicted memory is kept until a person drops it. */
+export async function witnessChain(org_id?: string): Promise<Testimony | undefined> {
+  const memory: Memory | null = JSON.parse(localStorage.getItem(keyOf(org_id)) ?? 'null');
+  const { first, last, head } = await (org_id
+    ? readOnce('/orgs/{org_id}/audit/status', { org_id })
+    : readOnce('/cluster/audit/status', {}));
+  // Without a majority, a node may lack the newest entries through no fault of the log.
+  if (connection.staleSince) return undefined;
+  const testimony =
+    memory && memory.number >= first
+      ? {
+          seenAt: memory.at,
+          number: memory.number,
+          same:
+            memory.number <= last &&
+            (await entryHash(await fetchEntry(org_id, memory.number))) === memory.hash,
+        }
+      : undefined;
+  if (last && testimony?.same !== false)
+    localStorage.setItem(keyOf(org_id), JSON.stringify({ number: last, hash: head, at: connection.now }));
+  return testimony;
+}

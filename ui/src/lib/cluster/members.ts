@@ -1,0 +1,52 @@
+import type { Schemas } from '$lib/api/routes';
+import type { Tone } from '$lib/components/tone';
+import { inWords } from '$lib/text/names';
+import { counted } from '$lib/text/units';
+
+export type ClusterStatus = Schemas['ClusterView'];
+export type Member = Schemas['NodeView'];
+
+function votes({ nodes }: ClusterStatus) {
+  const voters = nodes.filter(({ voter }) => voter);
+  return {
+    all: voters.length,
+    up: voters.filter(({ reachable }) => reachable).length,
+    needed: Math.floor(voters.length / 2) + 1,
+  };
+}
+
+/** A slow voter may miss one status request, so the majority counts as lost only if it misses the heartbeats too. */
+export function hasMajority(cluster: ClusterStatus): boolean {
+  const { up, needed } = votes(cluster);
+  return (
+    up >= needed ||
+    cluster.nodes.some(
+      ({ role, lag, last_contact_ms }) =>
+        role === 'down' && lag !== null && (last_contact_ms ?? Infinity) < 1000,
+    )
+  );
+}
+
+export function majoritySummary(cluster: ClusterStatus): string {
+  const { all, up, needed } = votes(cluster);
+  return `${up} of ${counted(all, 'voter')} up, ${needed} needed`;
+}
+
+export function membersByName({ nodes }: ClusterStatus): Member[] {
+  return nodes.toSorted((one, other) => one.name.localeCompare(other.name, 'en', { numeric: true }));
+}
+
+export function memberTone({ reachable, alarms, role }: Member): Tone {
+  return !reachable || alarms.length ? 'bad' : role === 'candidate' ? 'warn' : 'well';
+}
+
+const VERDICTS: Record<string, string> = {
+  may_stop: 'may be stopped',
+  hand_on_first: 'hand on the lead before stopping',
+  must_stay: 'must keep running',
+};
+
+/** Nodes of an older build give no verdict. */
+export function stopVerdict({ stop }: Member): string {
+  return stop ? (VERDICTS[stop.verdict] ?? inWords(stop.verdict)) : 'not known';
+}

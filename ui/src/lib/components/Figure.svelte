@@ -1,0 +1,50 @@
+<!-- @component One number, with a bar where it has a limit. -->
+<script lang="ts">
+  import State from '$lib/components/State.svelte';
+  import { amount } from '$lib/text/units';
+
+  let {
+    label,
+    used,
+    allowed,
+    note,
+    format = amount,
+  }: {
+    label: string;
+    used?: number;
+    allowed?: number;
+    note?: string;
+    format?: (value: number) => string;
+  } = $props();
+  const share = $derived(allowed && used ? Math.min(1, used / allowed) : 0);
+</script>
+
+<div class="panel">
+  <small>{label}</small>
+  <p>
+    <strong title={String(used ?? '')}>{used === undefined ? '–' : format(used)}</strong>
+    <small>{allowed === undefined ? note : `of ${format(allowed)}`}</small>
+  </p>
+  {#if allowed !== undefined}<div class="bar"><div style:width="{share * 100}%"></div></div>{/if}
+  {#if share >= 0.9}<small><State tone="warn" text={share < 1 ? 'nearly full' : 'full'} /></small>{/if}
+</div>
+
+<style>
+  strong {
+    font-size: 1.25rem;
+    font-variant-numeric: tabular-nums;
+  }
+  p small {
+    display: inline-block;
+  }
+  .bar {
+    margin-block: 6px 4px;
+    overflow: hidden;
+    outline: 1px solid transparent;
+    border-radius: 2px;
+    background: var(--line);
+  }
+  .bar div {
+    border-top: 4px solid var(--accent);
+  }
+</style>

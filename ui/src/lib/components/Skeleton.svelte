@@ -1,0 +1,15 @@
+<div aria-busy="true"><span class="unseen">Loading</span></div>
+
+<style>
+  /* Most answers come within 200 ms; a frame that showed sooner would flicker. */
+  div {
+    height: 104px;
+    background: repeating-linear-gradient(var(--raised) 0 24px, transparent 24px 36px);
+    animation: wait 200ms step-end;
+  }
+  @keyframes wait {
+    from {
+      opacity: 0;
+    }
+  }
+</style>

@@ -1,0 +1,57 @@
+<!-- @component Links to the parts of a page. Parts that the person may not read are left out. -->
+<script lang="ts">
+  import { page } from '$app/state';
+  import { session } from '$lib/api/session.svelte';
+
+  let {
+    label,
+    tabs,
+    current,
+  }: { label: string; tabs: [text: string, href: string, permission?: string][]; current?: string } =
+    $props();
+  const shown = $derived(
+    tabs.filter(
+      ([, , permission]) =>
+        !permission ||
+        (page.params.org_id ? session.may(permission, page.params) : session.maySomewhere(permission)),
+    ),
+  );
+  const active = $derived(
+    current ?? shown.findLast(([, href]) => page.url.pathname.startsWith(href.split('?')[0]))?.[1],
+  );
+</script>
+
+<nav aria-label={label} data-sveltekit-noscroll data-sveltekit-keepfocus>
+  {#each shown as [text, href] (href)}
+    <a {href} aria-current={href === active ? 'page' : undefined}>
+      {text}
+    </a>
+  {/each}
+</nav>
+
+<style>
+  nav {
+    display: flex;
+    flex-wrap: wrap;
+    column-gap: 20px;
+    margin-top: -8px;
+    border-bottom: var(--border);
+  }
+  a {
+    align-content: center;
+    min-height: max(36px, var(--target));
+    margin-bottom: -1px;
+    padding-bottom: 2px;
+    color: var(--quiet);
+    font-weight: 500;
+    text-decoration: none;
+  }
+  a:hover {
+    color: var(--text);
+  }
+  a[aria-current] {
+    padding-bottom: 0;
+    border-bottom: 2px solid var(--accent);
+    color: var(--text);
+  }
+</style>

@@ -1,0 +1,60 @@
+<!-- @component The decision on one waiting device. After an approval, the next one opens. -->
+<script lang="ts">
+  import { page } from '$app/state';
+  import { setParams } from '$lib/address';
+  import Code from '$lib/components/Code.svelte';
+  import State from '$lib/components/State.svelte';
+  import { type Applicant, applicantKey, approveDevice, denyDevices } from '$lib/devices/inbox';
+  import { RIGHTS_FIELDS } from '$lib/devices/rights';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import Field from '$lib/forms/Field.svelte';
+  import Fields from '$lib/forms/Fields.svelte';
+  import { Entered, type Values } from '$lib/forms/fields';
+  import { compareKey, withMarks } from '$lib/text/names';
+
+  let { applicant, following }: { applicant: Applicant; following?: Applicant } = $props();
+  let shown = $state('');
+  let values = $state<Values>({});
+  const comparison = $derived(shown.trim() ? compareKey(applicant.public_key, shown) : undefined);
+
+  async function approve() {
+    if (comparison?.tone === 'bad')
+      throw new Error('Not approved: the key that the device shows is another one.');
+    const message = `Approved ${withMarks(applicant.node_id)}.`;
+    const open = following ? applicantKey(following) : '';
+    await approveDevice(applicant, new Entered(values));
+    if (page.route.id === '/inbox') await setParams({ open });
+    return { message };
+  }
+</script>
+
+<div class="columns">
+  <div class="stack">
+    <Code label="It asked with this key" text={applicant.public_key.replace(/.{8}(?!$)/g, '$& ')} />
+    <Field
+      field={{
+        name: 'shown',
+        label: 'The device shows its key',
+        placeholder: 'Paste, type or scan it to compare',
+      }}
+      bind:value={shown}
+    />
+    <p role="status">
+      {#if comparison}<State {...comparison} />{/if}
+    </p>
+  </div>
+  <div class="stack">
+    <Fields fields={RIGHTS_FIELDS} bind:values />
+    <div class="row">
+      <small class="grow">It asked for the tier {applicant.tier.toLowerCase()}.</small>
+      <div class="row">
+        <ActButton act={denyDevices([applicant], 'Deny…')} />
+        <ActButton
+          act={{ label: 'Approve', permission: 'enrollment:decide', scope: applicant, run: approve }}
+          primary
+          key="a"
+        />
+      </div>
+    </div>
+  </div>
+</div>

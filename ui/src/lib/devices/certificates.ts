@@ -1,0 +1,128 @@
+import { send } from '$lib/api/client';
+import type { InFormation, Schemas } from '$lib/api/routes';
+import type { Tone } from '$lib/components/tone';
+import { RIGHTS_FIELDS, rightsOf } from '$lib/devices/rights';
+import { formationPage } from '$lib/formations/acts';
+import type { Act } from '$lib/forms/acts.svelte';
+import { REASON } from '$lib/forms/fields';
+import { withApproval } from '$lib/organizations/approvals';
+import { asSentence, nameWarnings, withMarks } from '$lib/text/names';
+import { commandLine } from '$lib/text/shell';
+import { counted } from '$lib/text/units';
+
+type Certificate = Schemas['CertificateView'];
+
+export function devicePage(formation: InFormation, nodeId: string): string {
+  return `${formationPage(formation)}/certificates/${encodeURIComponent(nodeId)}`;
+}
+
+/** Devices renew after two thirds of a certificate's time; after three quarters, one is late. */
+export function renewalIsOverdue({ revoked, issued_at, valid_until }: Certificate, now: number): boolean {
+  return !revoked && !!valid_until && now < valid_until && now - issued_at > 0.75 * (valid_until - issued_at);
+}
+
+export function certificateState(certificate: Certificate, now: number): { tone: Tone; text: string } {
+  if (certificate.revoked) return { tone: 'bad', text: 'revoked' };
+  if ((certificate.valid_until ?? Infinity) <= now) return { tone: 'off', text: 'expired' };
+  return renewalIsOverdue(certificate, now)
+    ? { tone: 'warn', text: 'not renewed' }
+    : { tone: 'well', text: 'valid' };
+}
+
+export function issueCertificate(formation: InFormation): Act {
+  return {
+    label: 'Issue…',
+    permission: 'certificate:issue',
+    scope: formation,
+    dialog: {
+      title: 'Issue a certificate',
+      submit: 'Issue',
+      fields: (form) => [
+        {
+          name: 'node_id',
+          label: 'Device name',
+          required: true,
+          hint: nameWarnings(form.text('node_id'), []).map(asSentence).join(' '),
+        },
+        { name: 'public_key', label: 'Public key', hint: 'Ed25519, 64 hexadecimal digits.', required: true },
+        ...RIGHTS_FIELDS,
+      ],
+    },
+    async run(form) {
+      const { node_id } = await send('post', '/orgs/{org_id}/formations/{app_id}/certificates', formation, {
+        body: {
+          ...rightsOf(form),
+          node_id: form.text('node_id'),
+          public_key: form.text('public_key').replace(/[\s:]/g, '').toLowerCase(),
+        },
+      });
+      return { address: devicePage(formation, node_id) };
+    },
+  };
+}
+
+export function registerCertificate(formation: InFormation): Act {
+  return {
+    label: 'Register…',
+    permission: 'certificate:issue',
+    scope: formation,
+    dialog: {
+      title: 'Register a certificate',
+      submit: 'Register',
+      text: 'For a certificate that was signed in the field, by a device that may enrol others.',
+      fields: [{ name: 'certificate', label: 'Certificate, in hexadecimal', kind: 'lines', required: true }],
+    },
+    async run(form) {
+      const { node_id } = await send(
+        'post',
+        '/orgs/{org_id}/formations/{app_id}/delegated-certificates',
+        formation,
+        { body: { certificate: form.text('certificate').replace(/\s/g, '') } },
+      );
+      return { address: devicePage(formation, node_id) };
+    },
+  };
+}
+
+export function revokeCertificate(
+  { org_id, app_id }: InFormation,
+  { node_id, public_key }: Pick<Certificate, 'node_id' | 'public_key'>,
+  eject = false,
+): Act {
+  const verb = eject ? 'Eject' : 'Revoke';
+  const reach =
+    "The gateway closes the device's links and never certifies its key again. This does not reach mesh nodes that hold its certificate already, until they restart, nor nodes that ask for none: the device still has the formation's secret.";
+  return {
+    label: `${verb}…`,
+    permission: 'certificate:revoke',
+    scope: { org_id, app_id },
+    danger: true,
+    dialog: {
+      title: `${verb} ${node_id}`,
+      submit: verb,
+      typed: node_id,
+      text: eject ? `Every certificate that this device has signed is revoked with its own. ${reach}` : reach,
+      fields: [{ ...REASON, required: true }],
+      command: (form) =>
+        commandLine('certificate revoke', [node_id], {
+          org: org_id,
+          formation: app_id,
+          reason: form.text('reason'),
+          eject,
+          'public-key': public_key,
+        }),
+    },
+    run: (form) =>
+      withApproval(org_id, { kind: 'eject_node', app_id, node_id }, async () => {
+        const { others } = await send(
+          'post',
+          '/orgs/{org_id}/formations/{app_id}/certificates/{node_id}/revoke',
+          { org_id, app_id, node_id },
+          { body: { reason: form.text('reason'), eject, public_key } },
+        );
+        return {
+          message: `${withMarks(node_id)} is revoked${others ? `, with ${counted(others, 'other')}` : ''}.`,
+        };
+      }),
+  };
+}

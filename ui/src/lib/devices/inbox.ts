@@ -1,0 +1,136 @@
+import { read } from '$lib/api/cache';
+import { send } from '$lib/api/client';
+import type { BodyOf, RowOf } from '$lib/api/routes';
+import { session } from '$lib/api/session.svelte';
+import { RIGHTS_FIELDS, rightsOf, rightsOptions } from '$lib/devices/rights';
+import { formationName } from '$lib/formations/acts';
+import type { Act } from '$lib/forms/acts.svelte';
+import { Entered, REASON } from '$lib/forms/fields';
+import { nameWarnings, readsAs, withMarks } from '$lib/text/names';
+import { commandLine } from '$lib/text/shell';
+
+export type Applicant = RowOf<'/enrollments'>;
+type Decision = BodyOf<'/enrollments/decisions'>['decisions'][number]['decision'];
+
+/** The gateway takes this many decisions in one request. */
+const DECISIONS_MAX = 100;
+const DECIDE = 'enrollment:decide';
+
+export function applicantKey(applicant: Applicant): string {
+  return `${formationName(applicant)}/${applicant.public_key}`;
+}
+
+/** Checks a name against the other applicants, and against certified names that begin alike. */
+export function applicantWarnings(applicant: Applicant, all: Applicant[]): string[] {
+  const { org_id, app_id, node_id, public_key } = applicant;
+  // The names of a fleet share the part before their number, so that one request serves many rows.
+  const name = readsAs(node_id).split(/[\d_-]/)[0];
+  const certified = session.may('certificate:read', applicant)
+    ? read('/certificates', {}, { org_id, app_id, name, limit: 1000 }).data
+    : [];
+  const others = [...(certified?.filter(({ revoked }) => !revoked) ?? []), ...all].filter(
+    (other) => other.public_key !== public_key && formationName(other) === formationName(applicant),
+  );
+  return nameWarnings(
+    node_id,
+    others.map((other) => other.node_id),
+  );
+}
+
+function named(applicants: Applicant[]): string {
+  return applicants.length === 1 ? withMarks(applicants[0].node_id) : `${applicants.length} devices`;
+}
+
+async function decide(applicants: Applicant[], decisionFor: (applicant: Applicant) => Decision) {
+  const failures: string[] = [];
+  for (let first = 0; first < applicants.length; first += DECISIONS_MAX) {
+    const batch = applicants.slice(first, first + DECISIONS_MAX);
+    const decisions = batch.map((applicant) => ({
+      org_id: applicant.org_id,
+      app_id: applicant.app_id,
+      public_key: applicant.public_key,
+      decision: decisionFor(applicant),
+    }));
+    const results = await send('post', '/enrollments/decisions', {}, { body: { decisions } });
+    failures.push(
+      ...results.flatMap(({ status, detail }, index) =>
+        status < 300 ? [] : `${named([batch[index]])}: ${detail}`,
+      ),
+    );
+  }
+  if (failures.length)
+    throw new Error(`${failures.length} of ${applicants.length} failed. ${failures.join('; ')}`);
+}
+
+export async function approveDevice(applicant: Applicant, form: Entered) {
+  await send('post', '/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/approve', applicant, {
+    body: { ...rightsOf(form), node_id: applicant.node_id },
+  });
+}
+
+export function approveDevices(applicants: Applicant[]): Act {
+  return {
+    label: `Approve ${applicants.length}…`,
+    permission: DECIDE,
+    scope: applicants[0],
+    dialog: {
+      title: `Approve ${named(applicants)}`,
+      submit: 'Approve',
+      text: applicants.map(({ node_id }) => withMarks(node_id)).join(', '),
+      fields: RIGHTS_FIELDS,
+      command: (form) =>
+        applicants
+          .map(({ org_id, app_id, public_key, node_id }) =>
+            commandLine('enrollment approve', [public_key, node_id], {
+              org: org_id,
+              formation: app_id,
+              ...rightsOptions(form),
+            }),
+          )
+          .join('\n'),
+    },
+    async run(form) {
+      await decide(applicants, ({ node_id }) => ({ approve: { ...rightsOf(form), node_id } }));
+      return { message: `Approved ${named(applicants)}.` };
+    },
+  };
+}
+
+export function denyDevices(applicants: Applicant[], label = `Deny ${applicants.length}…`): Act {
+  return {
+    label,
+    permission: DECIDE,
+    scope: applicants[0],
+    dialog: {
+      title: `Deny ${named(applicants)}`,
+      submit: 'Deny',
+      fields: [{ ...REASON, hint: 'The device is told. A denial can be taken back.' }],
+      command: (form) =>
+        applicants
+          .map(({ org_id, app_id, public_key }) =>
+            commandLine('enrollment deny', [public_key], {
+              org: org_id,
+              formation: app_id,
+              reason: form.text('reason'),
+            }),
+          )
+          .join('\n'),
+    },
+    async run(form) {
+      await decide(applicants, () => ({ deny: { reason: form.optional('reason') } }));
+      return { message: `Denied ${named(applicants)}.` };
+    },
+  };
+}
+
+export function reopenRequest(applicant: Applicant): Act {
+  return {
+    label: 'Take the denial back',
+    permission: DECIDE,
+    scope: applicant,
+    async run() {
+      await send('post', '/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/reopen', applicant);
+      return { message: `${named([applicant])} waits again.` };
+    },
+  };
+}

@@ -1,0 +1,56 @@
+// What a certificate allows. Tokens, approvals, admission rules and certificates ask for it in the same way.
+
+import type { Schemas } from '$lib/api/routes';
+import { Entered, type FieldSpec, type Values, toValues } from '$lib/forms/fields';
+import { periodOption } from '$lib/text/shell';
+import { sumOf } from '$lib/text/units';
+
+/** Each permission's bit, its words on a page, and its name on the command line. */
+const PERMITS = [
+  [1, 'relay', 'relay'],
+  [2, 'use emergency rights', 'emergency'],
+  [4, 'enrol others', 'enroll'],
+  [8, 'administer', 'admin'],
+] as const;
+const TIERS: Schemas['TierName'][] = ['Endpoint', 'Edge', 'Infrastructure', 'Authority'];
+
+export const RIGHTS_FIELDS: FieldSpec[] = [
+  { name: 'tier', label: 'Tier', choices: TIERS.map((tier) => [tier, tier.toLowerCase()]), half: true },
+  {
+    name: 'certificate_validity_ms',
+    label: 'Certificate valid for',
+    placeholder: "the formation's default",
+    half: true,
+  },
+  ...PERMITS.map(([bit, name]): FieldSpec => ({
+    name: `permit_${bit}`,
+    label: `May ${name}`,
+    kind: 'check',
+    half: true,
+  })),
+];
+
+export function rightsOf(form: Entered) {
+  return {
+    tier: form.optional<Schemas['TierName']>('tier') ?? TIERS[0],
+    permissions: sumOf([...PERMITS], ([bit]) => (form.flag(`permit_${bit}`) ? bit : 0)),
+    certificate_validity_ms: form.milliseconds('certificate_validity_ms'),
+  };
+}
+
+export function rightsOptions(form: Entered) {
+  return {
+    tier: form.text('tier').toLowerCase(),
+    permit: PERMITS.filter(([bit]) => form.flag(`permit_${bit}`)).map(([, , option]) => option),
+    'valid-for': periodOption(form.text('certificate_validity_ms')),
+  };
+}
+
+export function permitValues(permissions: number): Values {
+  return toValues(Object.fromEntries(PERMITS.map(([bit]) => [`permit_${bit}`, !!(permissions & bit)])));
+}
+
+export function rightsSummary({ tier, permissions }: { tier?: string | null; permissions: number }): string {
+  const permits = PERMITS.filter(([bit]) => permissions & bit).map(([, name]) => name);
+  return `${tier?.toLowerCase()}${permits.length ? `; may ${permits.join(', ')}` : ''}`;
+}

@@ -1,0 +1,94 @@
+import { send } from '$lib/api/client';
+import { connection } from '$lib/api/connection.svelte';
+import type { InFormation, Schemas } from '$lib/api/routes';
+import { obtainSecret } from '$lib/api/secrets';
+import type { Tone } from '$lib/components/tone';
+import { RIGHTS_FIELDS, rightsOf } from '$lib/devices/rights';
+import type { Act } from '$lib/forms/acts.svelte';
+import { commandLine } from '$lib/text/shell';
+
+type Token = Schemas['TokenView'];
+
+export function tokenState(
+  { revoked, expires_at, uses, max_uses }: Token,
+  now: number,
+): { tone: Tone; text: string } {
+  const ended = revoked
+    ? 'revoked'
+    : (expires_at ?? Infinity) <= now
+      ? 'expired'
+      : uses >= (max_uses ?? Infinity) && 'used up';
+  return ended ? { tone: 'off', text: ended } : { tone: 'well', text: 'valid' };
+}
+
+export function createToken({ org_id, app_id }: InFormation): Act {
+  return {
+    label: 'New token',
+    permission: 'token:create',
+    scope: { org_id, app_id },
+    dialog: {
+      title: `New token for ${app_id}`,
+      submit: 'Make',
+      values: { label: `${app_id} devices`, max_uses: '1', expires_at: '7 d' },
+      fields: [
+        { name: 'label', label: 'Label', required: true },
+        { name: 'max_uses', label: 'Devices', hint: 'Empty is any number.', half: true },
+        { name: 'expires_at', label: 'Ends after', hint: 'Empty is never.', half: true },
+        ...RIGHTS_FIELDS.map((field) => ({ ...field, advanced: true })),
+      ],
+    },
+    async run(form) {
+      const lifeMs = form.milliseconds('expires_at');
+      const body = {
+        ...rightsOf(form),
+        app_id,
+        label: form.text('label'),
+        max_uses: form.integer('max_uses'),
+        expires_at: lifeMs && Date.now() + connection.skewMs + lifeMs,
+      };
+      const { value, text } = await obtainSecret(
+        () => send('post', '/orgs/{org_id}/tokens', { org_id }, { body }),
+        ({ token }) => token,
+        (lost) => send('post', '/orgs/{org_id}/tokens/{token_id}/revoke', lost),
+      );
+      const file = `${app_id}.token`;
+      return {
+        secret: {
+          title: `Token for ${app_id}`,
+          text,
+          value,
+          file,
+          command: commandLine('enrollment request "$(hostname)"', [], {
+            url: location.origin,
+            org: org_id,
+            formation: app_id,
+            'key-file': 'device.key',
+            'token-file': file,
+          }),
+        },
+      };
+    },
+  };
+}
+
+/** A token is revoked first, and can be deleted from the list afterwards. */
+export function retireToken(token: Token): Act {
+  const [label, verb] = token.revoked ? ['Delete', 'delete'] : ['Revoke', 'revoke'];
+  return {
+    label: `${label}…`,
+    permission: `token:${verb}`,
+    scope: token,
+    dialog: {
+      title: `${label} the token “${token.label}”`,
+      submit: label,
+      text: 'It admits nobody any more. Devices that it has admitted stay.',
+      command: () => commandLine(`token ${verb}`, [token.token_id], { org: token.org_id }),
+    },
+    async run() {
+      await (token.revoked
+        ? send('delete', '/orgs/{org_id}/tokens/{token_id}', token)
+        : send('post', '/orgs/{org_id}/tokens/{token_id}/revoke', token));
+      return { message: `The token is ${verb}d.` };
+    },
+  };
+}

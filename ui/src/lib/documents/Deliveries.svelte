@@ -1,0 +1,57 @@
+<!-- @component Whether each sink has passed a document's newest change, judged by its dead letters and its lag. -->
+<script lang="ts">
+  import { to } from '$lib/address';
+  import { read } from '$lib/api/cache';
+  import { connection } from '$lib/api/connection.svelte';
+  import type { InFormation } from '$lib/api/routes';
+  import Name from '$lib/components/Name.svelte';
+  import State from '$lib/components/State.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import type { Tone } from '$lib/components/tone';
+  import { type Sink, sinkName, sinkState } from '$lib/sinks/states';
+
+  let { org_id, app_id, document_id, changedAt }: InFormation & { document_id: string; changedAt: number } =
+    $props();
+
+  function delivery(sink: Sink): { tone: Tone; text: string } {
+    const { app_ids = [], collections = [], key_prefixes = [] } = sink.filter;
+    const passes = (list: string[], fits: (item: string) => boolean) => !list.length || list.some(fits);
+    if (!(
+      passes(app_ids, (id) => id === app_id) &&
+      passes(collections, (name) => document_id.split(':')[0] === name) &&
+      passes(key_prefixes, (prefix) => document_id.startsWith(prefix))
+    ))
+      return { tone: 'off', text: 'left out by its filter' };
+    const letters = read('/orgs/{org_id}/sinks/{sink_id}/dead-letters', sink, {
+      app_id,
+      document_id,
+      limit: 1,
+    }).data;
+    const status = read('/orgs/{org_id}/sinks/{sink_id}/status', sink).data;
+    if (!letters || !status) return { tone: 'off', text: 'not known yet' };
+    if (letters.length) return { tone: 'warn', text: `held back: ${letters[0].answer}` };
+    if (
+      status.catching_up ||
+      (status.behind_events && connection.now - (status.behind_seconds + 1) * 1000 <= changedAt)
+    )
+      return { tone: 'off', text: `may be outstanding; the sink ${sinkState(status.state).phrase}` };
+    return { tone: 'well', text: 'nothing outstanding' };
+  }
+</script>
+
+<Table
+  label="Deliveries"
+  source={read('/orgs/{org_id}/sinks', { org_id })}
+  key={({ sink_id }) => sink_id}
+  columns={['Sink', 'This document']}
+  empty="The organisation has no sink."
+>
+  {#snippet cells(sink)}
+    <td>
+      <a href={to`/orgs/${org_id}/sinks/${sink.sink_id}?document_id=${document_id}`}>
+        <Name text={sinkName(sink)} />
+      </a>
+    </td>
+    <td><State {...delivery(sink)} /></td>
+  {/snippet}
+</Table>

@@ -1,0 +1,49 @@
+import { connection } from '$lib/api/connection.svelte';
+import { Problem } from '$lib/api/problem';
+import { type Schemas, urlOf } from '$lib/api/routes';
+import { type StreamMessage, followStream, whileVisible } from '$lib/api/stream';
+import { parseJson } from '$lib/text/json';
+
+type JournalEvent = Schemas['EventView'];
+
+/** Of the events that match, the newest this many are kept. */
+const EVENTS_MAX = 1000;
+const DRAW_INTERVAL_MS = 500;
+
+/** The end of an organisation's journal, newest first. */
+export class JournalTail {
+  events = $state.raw<JournalEvent[]>();
+  problem = $state.raw<Problem>();
+  /** Events up to this sequence were gone by retention. */
+  trimmedThrough = $state(0);
+
+  /** Follows the journal from behind `after`, until the returned function is called. */
+  follow(org_id: string, after: number | undefined, matches: (event: JournalEvent) => boolean): () => void {
+    const stop = new AbortController();
+    let kept: JournalEvent[] = [];
+    this.trimmedThrough = 0;
+    const receive = ({ event, id, data }: StreamMessage) => {
+      after = Number(id ?? after);
+      this.problem = undefined;
+      if (event === 'trimmed') this.trimmedThrough = after;
+      const parsed = event === 'event' && parseJson(data);
+      if (parsed && matches(parsed)) kept.push(parsed);
+    };
+    whileVisible(stop.signal, (hidden) =>
+      followStream(
+        urlOf('/orgs/{org_id}/journal/stream', { org_id }, { after, consistency: 'stale' }),
+        hidden,
+        receive,
+        (problem) => (this.problem = problem),
+      ),
+    );
+    const timer = setInterval(() => {
+      kept = kept.slice(-EVENTS_MAX);
+      if (!connection.paused || !this.events) this.events = kept.toReversed();
+    }, DRAW_INTERVAL_MS);
+    return () => {
+      stop.abort();
+      clearInterval(timer);
+    };
+  }
+}

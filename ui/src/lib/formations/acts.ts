@@ -1,0 +1,190 @@
+import { to } from '$lib/address';
+import { readOnce, send } from '$lib/api/client';
+import type { InFormation, InOrganization, Schemas } from '$lib/api/routes';
+import { createToken } from '$lib/devices/tokens';
+import type { Act } from '$lib/forms/acts.svelte';
+import { Entered, type FieldSpec, REASON, reasonOption, toValues } from '$lib/forms/fields';
+import { changedFields } from '$lib/forms/merge';
+import { ID_HINT, whatGoes } from '$lib/organizations/acts';
+import { withApproval } from '$lib/organizations/approvals';
+import { commandLine } from '$lib/text/shell';
+import { TIME_UNITS, exactQuantity } from '$lib/text/units';
+
+export type Formation = Schemas['FormationView'];
+
+export const POLICIES: Record<Schemas['Policy'], string> = {
+  Controlled: 'controlled: devices need a token',
+  Strict: 'strict: an operator approves each device',
+  Open: 'open: any device may enrol',
+};
+export const MESH_ACCESS: Record<Schemas['Access'], string> = {
+  automatic: 'certified devices, once there is one',
+  certified: 'certified devices only',
+  secret: "anybody with the formation's secret",
+};
+
+const ROUTE = '/orgs/{org_id}/formations/{app_id}';
+const SETTINGS: FieldSpec[] = [
+  {
+    name: 'static_peers',
+    label: 'Mesh nodes to dial',
+    hint: 'host:port or name@host:port, separated by commas.',
+  },
+  {
+    name: 'certificate_validity_ms',
+    label: 'Certificates are valid for',
+    hint: 'Such as 30 d; 0 is for ever.',
+  },
+  { name: 'mesh_access', label: 'Take changes from', choices: Object.entries(MESH_ACCESS) },
+  { name: 'shares_secret', label: "Enrolled devices get the formation's secret", kind: 'check' },
+];
+const POLICY: FieldSpec = { name: 'enrollment_policy', label: 'Policy', choices: Object.entries(POLICIES) };
+
+export function formationName({ org_id, app_id }: InFormation): string {
+  return `${org_id}/${app_id}`;
+}
+
+export function formationPage({ org_id, app_id }: InFormation): string {
+  return to`/orgs/${org_id}/formations/${app_id}`;
+}
+
+function bodyOf(form: Entered) {
+  return {
+    enrollment_policy: form.text<Schemas['Policy']>('enrollment_policy'),
+    static_peers: form.list('static_peers'),
+    enrollment: {
+      certificate_validity_ms: form.milliseconds('certificate_validity_ms'),
+      mesh_access: form.optional<Schemas['Access']>('mesh_access'),
+      shares_secret: form.flag('shares_secret'),
+    },
+  };
+}
+
+export function createFormation({ org_id }: InOrganization): Act {
+  const genesis: FieldSpec = {
+    name: 'genesis',
+    label: 'Genesis of an existing mesh',
+    hint: 'In base64. Left empty, a new mesh is made.',
+    secret: true,
+  };
+  return {
+    label: 'New formation',
+    permission: 'formation:create',
+    scope: { org_id },
+    dialog: {
+      title: `New formation in ${org_id}`,
+      submit: 'Create',
+      values: { shares_secret: 'true' },
+      fields: [
+        { name: 'app_id', label: 'Id', hint: ID_HINT, required: true },
+        POLICY,
+        ...[...SETTINGS, genesis].map((field) => ({ ...field, advanced: true })),
+      ],
+    },
+    async run(form) {
+      const formation = await send(
+        'post',
+        '/orgs/{org_id}/formations',
+        { org_id },
+        { body: { ...bodyOf(form), app_id: form.text('app_id'), genesis: form.optional('genesis') } },
+      );
+      return formation.enrollment_policy === 'Controlled'
+        ? { address: `${formationPage(formation)}/tokens`, next: createToken(formation) }
+        : { address: formationPage(formation) };
+    },
+  };
+}
+
+export function changeFormation(formation: Formation): Act {
+  const { enrollment, enrollment_policy, static_peers, revision } = formation;
+  return {
+    label: 'Change…',
+    permission: 'formation:update',
+    scope: formation,
+    dialog: {
+      title: `Change ${formation.app_id}`,
+      submit: 'Save',
+      fields: [POLICY, ...SETTINGS],
+      changedBy: formation.changed_by,
+      values: toValues({
+        ...enrollment,
+        enrollment_policy,
+        static_peers,
+        certificate_validity_ms: exactQuantity(enrollment.certificate_validity_ms, TIME_UNITS),
+      }),
+    },
+    async run(form, base) {
+      await send('patch', ROUTE, formation, { body: changedFields(bodyOf, form, base), revision });
+      return { message: 'Saved.' };
+    },
+  };
+}
+
+export function toggleFormation(formation: Formation): Act {
+  const active = formation.status === 'active';
+  return {
+    label: active ? 'Suspend' : 'Resume',
+    permission: 'formation:update',
+    scope: formation,
+    async run() {
+      const changed = await send(
+        'post',
+        active ? '/orgs/{org_id}/formations/{app_id}/suspend' : '/orgs/{org_id}/formations/{app_id}/resume',
+        formation,
+        { revision: formation.revision },
+      );
+      return { message: `${changed.app_id} is ${changed.status}.`, undo: toggleFormation(changed) };
+    },
+  };
+}
+
+export function showCredentials({ org_id, app_id }: InFormation): Act {
+  return {
+    label: 'Credentials…',
+    permission: 'formation:export-credentials',
+    scope: { org_id, app_id },
+    dialog: {
+      title: `Show the credentials of ${app_id}`,
+      submit: 'Show',
+      text: 'Whoever has them can join the mesh. The audit log notes that you saw them.',
+      command: () => commandLine('formation credentials', [app_id], { org: org_id }),
+    },
+    run: () =>
+      withApproval(org_id, { kind: 'export_credentials', app_id }, async () => {
+        const { credentials } = await readOnce('/orgs/{org_id}/formations/{app_id}/credentials', {
+          org_id,
+          app_id,
+        });
+        return {
+          secret: {
+            title: `Credentials of ${app_id}`,
+            text: 'Mesh nodes take them as they are.',
+            value: credentials,
+            file: `${app_id}.credentials`,
+          },
+        };
+      }),
+  };
+}
+
+export function deleteFormation(formation: Formation): Act {
+  const { org_id, app_id, revision } = formation;
+  return {
+    label: 'Delete…',
+    permission: 'formation:delete',
+    scope: formation,
+    danger: true,
+    dialog: {
+      title: `Delete ${app_id}`,
+      submit: 'Delete',
+      typed: app_id,
+      fields: [REASON],
+      preview: () => send('delete', ROUTE, formation, { query: { dry_run: true } }).then(whatGoes),
+      command: (form) => commandLine('formation delete', [app_id], { org: org_id, ...reasonOption(form) }),
+    },
+    async run(form) {
+      await send('delete', ROUTE, formation, { revision, reason: form.text('reason') });
+      return { message: `${app_id} is deleted.`, address: to`/orgs/${org_id}` };
+    },
+  };
+}

@@ -1,0 +1,183 @@
+<!-- @component The dialog of an act: keeps a draft, merges what others change meanwhile, and shows refusals at their field. -->
+<script lang="ts">
+  import { tick, untrack } from 'svelte';
+  import { refreshShown } from '$lib/api/cache';
+  import { connection } from '$lib/api/connection.svelte';
+  import { Problem } from '$lib/api/problem';
+  import { session } from '$lib/api/session.svelte';
+  import Code from '$lib/components/Code.svelte';
+  import Dialog from '$lib/components/Dialog.svelte';
+  import Failure from '$lib/components/Failure.svelte';
+  import Notice from '$lib/components/Notice.svelte';
+  import SessionEnd from '$lib/components/SessionEnd.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import Fields from '$lib/forms/Fields.svelte';
+  import { type Act, type ActDialog, type Finding, acts } from '$lib/forms/acts.svelte';
+  import { Entered, type FieldSpec, type Values } from '$lib/forms/fields';
+  import { mergeValues } from '$lib/forms/merge';
+  import { withMarks } from '$lib/text/names';
+
+  const PASSWORD_IN_URL = /:\/\/[^/]*:.*@/;
+
+  let { act, dialog }: { act: Act; dialog: ActDialog } = $props();
+
+  const opened = untrack(() => dialog);
+  const draftKey = `peat.draft ${session.current?.name} ${location.pathname} ${opened.title}`;
+  const draft: { base: Values; values: Values } | null = JSON.parse(
+    sessionStorage.getItem(draftKey) ?? 'null',
+  );
+  const preview = opened.preview?.();
+
+  let base = $state.raw(draft?.base ?? opened.values ?? {});
+  let values = $state<Values>({ ...(draft?.base ?? opened.values), ...draft?.values });
+  let changed = $state<string[]>([]);
+  let changedAt = $state<number>();
+  let conflicts = $state<string[]>([]);
+  let busy = $state(false);
+  let problem = $state.raw<Problem>();
+  let finding = $state.raw<Finding>();
+
+  const form = $derived(new Entered(values));
+  const own = $derived(typeof dialog.fields === 'function' ? dialog.fields(form) : (dialog.fields ?? []));
+  const fields = $derived<FieldSpec[]>(
+    dialog.typed ? [...own, { name: 'typed', label: `Type ${withMarks(dialog.typed)} to confirm` }] : own,
+  );
+  const labelOf = (name: string) => own.find((field) => field.name === name)?.label;
+
+  $effect(() => {
+    // The act's own write also changes the stored values, and is nobody else's change.
+    if (busy) return;
+    const theirs = dialog.values ?? {};
+    untrack(() => {
+      const merged = mergeValues(base, theirs, values);
+      if (!merged.changed.length) return;
+      base = theirs;
+      values = merged.values;
+      changed = merged.changed.filter(labelOf);
+      // A change between a draft and the opening of this form has no known time.
+      changedAt = theirs === opened.values ? undefined : connection.now;
+      conflicts = [...new Set([...conflicts, ...merged.conflicts.filter(labelOf)])];
+    });
+  });
+
+  function keepDraft() {
+    finding = undefined;
+    const kept = own
+      .filter(({ name, secret }) => !secret && !PASSWORD_IN_URL.test(form.text(name)))
+      .map(({ name }) => [name, values[name]]);
+    sessionStorage.setItem(draftKey, JSON.stringify({ base, values: Object.fromEntries(kept) }));
+  }
+
+  function close() {
+    sessionStorage.removeItem(draftKey);
+    acts.open = undefined;
+  }
+
+  function resolve(name: string, value: string) {
+    values[name] = value;
+    conflicts = conflicts.filter((other) => other !== name);
+  }
+
+  function validate() {
+    const missing = own.find(({ name, required }) => required && !form.text(name));
+    if (missing) throw Problem.ofField(missing.name, `${missing.label} is needed.`);
+    if (conflicts.length) throw Problem.ofField(conflicts[0], 'Choose whose value stays.');
+    if (dialog.typed && form.text('typed') !== withMarks(dialog.typed))
+      throw Problem.ofField('typed', `Type ${withMarks(dialog.typed)} exactly.`);
+  }
+
+  async function attempt(work: () => Promise<unknown>) {
+    if (busy) return;
+    busy = true;
+    problem = undefined;
+    try {
+      validate();
+      await work();
+    } catch (error) {
+      problem = Problem.from(error);
+      if (problem.status === 412) await refreshShown();
+      await tick();
+      document.querySelector<HTMLElement>('dialog [aria-invalid=true]')?.focus();
+    }
+    busy = false;
+  }
+
+  async function submit() {
+    const outcome = await act.run(form, new Entered(base));
+    close();
+    await acts.finish(outcome);
+  }
+</script>
+
+<Dialog title={dialog.title} onclose={busy ? undefined : () => (acts.open = undefined)}>
+  <form
+    class="stack"
+    oninput={keepDraft}
+    onchange={keepDraft}
+    onsubmit={(event) => {
+      event.preventDefault();
+      void attempt(submit);
+    }}
+  >
+    {#if dialog.text}<p>{dialog.text}</p>{/if}
+    {#if preview}
+      {#await preview}
+        <Notice tone="off">Counting what this affects…</Notice>
+      {:then text}
+        <Notice tone={act.danger ? 'warn' : 'off'}>
+          {text}
+        </Notice>
+      {:catch error}
+        <Failure problem={Problem.from(error)} />
+      {/await}
+    {/if}
+    {#if draft}<small>Your unsaved text is back. Cancel discards it.</small>{/if}
+    <Fields {fields} bind:values {problem} />
+    {#if changed.length && dialog.changedBy !== undefined}
+      <Notice tone="off" role="status">
+        {dialog.changedBy ?? 'Somebody'} changed {changed.map(labelOf).join(', ')}
+        <Time at={changedAt} only="age" absent="while you were editing" />.
+      </Notice>
+    {/if}
+    {#each conflicts as name (name)}
+      <Notice tone="warn">
+        You both changed {labelOf(name)}. Theirs is “{base[name]}”.
+        {#snippet actions()}
+          <button type="button" onclick={() => resolve(name, base[name])}>Take theirs</button>
+          <button type="button" onclick={() => resolve(name, values[name])}>Keep mine</button>
+        {/snippet}
+      </Notice>
+    {/each}
+    {#if dialog.command}<Code label="The same as a command" text={dialog.command(form)} />{/if}
+    <footer class="stack">
+      <SessionEnd />
+      {#if finding}<Notice tone={finding.ok ? 'well' : 'warn'} role="status">{finding.text}</Notice>{/if}
+      {#if problem}<Failure {problem} />{/if}
+      <div class="row">
+        {#if dialog.trial}
+          <button
+            type="button"
+            aria-disabled={busy}
+            onclick={() => attempt(async () => (finding = await dialog.trial?.run(form)))}
+          >
+            {dialog.trial.label}
+          </button>
+        {/if}
+        <span class="grow quiet" role="status">{busy ? 'Working…' : ''}</span>
+        <button type="button" disabled={busy} onclick={close}>Cancel</button>
+        <button class={['primary', { danger: act.danger }]} aria-disabled={busy}>{dialog.submit}</button>
+      </div>
+    </footer>
+  </form>
+</Dialog>
+
+<style>
+  footer {
+    position: sticky;
+    bottom: -20px;
+    margin: 4px -20px -20px;
+    padding: 12px 20px;
+    border-top: var(--border);
+    background: var(--ground);
+  }
+</style>

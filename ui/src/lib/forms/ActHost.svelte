@@ -1,0 +1,70 @@
+<!-- @component Shows what acts put above the page: a dialog, a secret, the result. -->
+<script lang="ts">
+  import Code from '$lib/components/Code.svelte';
+  import Dialog from '$lib/components/Dialog.svelte';
+  import Failure from '$lib/components/Failure.svelte';
+  import Icon from '$lib/components/Icon.svelte';
+  import { saveFile } from '$lib/download';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import ActForm from '$lib/forms/ActForm.svelte';
+  import { acts } from '$lib/forms/acts.svelte';
+
+  const TOAST_MS = 8000;
+  const act = $derived(acts.open?.());
+
+  $effect(() => {
+    // A failure or an offer to undo stays until it is dismissed.
+    if (!acts.toast || acts.toast.problem || acts.toast.undo) return;
+    const timer = setTimeout(() => (acts.toast = undefined), TOAST_MS);
+    return () => clearTimeout(timer);
+  });
+</script>
+
+{#key acts.open}{#if act?.dialog}<ActForm {act} dialog={act.dialog} />{/if}{/key}
+
+{#if acts.secret}
+  {const { title, text, value, file, command } = $derived(acts.secret)}
+  <Dialog {title}>
+    <p>{text}</p>
+    <Code label="Secret" text={value} />
+    {#if command}<Code label="On the device, with the secret saved as {file}" text={command} />{/if}
+    <div class="row">
+      <button onclick={() => saveFile(file, `${value}\n`)}>Save as file</button>
+      <span class="grow"></span>
+      <button class="primary" onclick={() => (acts.secret = undefined)}>I have it</button>
+    </div>
+  </Dialog>
+{/if}
+
+<div role="status">
+  {#if acts.toast}
+    {const { message, undo, problem } = $derived(acts.toast)}
+    <div class="toast panel">
+      <div class="grow">
+        {#if problem}<Failure {problem} />{:else}{message}{/if}
+      </div>
+      {#if undo}<ActButton act={{ ...undo, label: 'Undo' }} inRow />{/if}
+      <button class="plain" aria-label="Dismiss" onclick={() => (acts.toast = undefined)}>
+        <Icon name="close" />
+      </button>
+    </div>
+  {/if}
+</div>
+
+<style>
+  .toast {
+    position: fixed;
+    right: 16px;
+    bottom: 16px;
+    z-index: 3;
+    display: flex;
+    align-items: center;
+    gap: 12px;
+    max-width: min(520px, 100vw - 32px);
+    border-color: var(--edge);
+    background: var(--raised);
+    @media (width < 760px) {
+      bottom: 68px;
+    }
+  }
+</style>

@@ -1,0 +1,47 @@
+<script lang="ts">
+  import { Problem } from '$lib/api/problem';
+  import Field from '$lib/forms/Field.svelte';
+  import type { FieldSpec, Values } from '$lib/forms/fields';
+
+  let {
+    fields,
+    values = $bindable(),
+    problem,
+  }: { fields: FieldSpec[]; values: Values; problem?: Problem } = $props();
+  // A refusal points at its field, or begins with the field's name.
+  const errorOf = ({ name }: FieldSpec) =>
+    problem?.fields.find(({ pointer }) => pointer.replace(/\/\d+$/, '').endsWith(`/${name}`))?.detail ??
+    (problem?.message.startsWith(`${name} `) ? problem.message : undefined);
+  const advanced = $derived(fields.filter((field) => field.advanced));
+  let open = $state(false);
+  $effect(() => {
+    if (advanced.some(errorOf)) open = true;
+  });
+</script>
+
+{#snippet group(members: FieldSpec[])}
+  <div>
+    {#each members as field (field.name)}
+      <Field {field} bind:value={values[field.name]} error={errorOf(field)} />
+    {/each}
+  </div>
+{/snippet}
+
+{#if fields.length}{@render group(fields.filter((field) => !field.advanced))}{/if}
+{#if advanced.length}
+  <details bind:open>
+    <summary>More settings</summary>
+    {@render group(advanced)}
+  </details>
+{/if}
+
+<style>
+  div {
+    display: flex;
+    flex-wrap: wrap;
+    gap: 12px;
+  }
+  details div {
+    margin-top: 8px;
+  }
+</style>

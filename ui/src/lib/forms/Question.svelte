@@ -1,0 +1,59 @@
+<!-- @component A form that asks the gateway something and changes nothing. After a write, it asks again. -->
+<script lang="ts" generics="Answer">
+  import { type Snippet, untrack } from 'svelte';
+  import { connection } from '$lib/api/connection.svelte';
+  import { Problem } from '$lib/api/problem';
+  import Failure from '$lib/components/Failure.svelte';
+  import Fields from '$lib/forms/Fields.svelte';
+  import { Entered, type FieldSpec, type Values } from '$lib/forms/fields';
+
+  let {
+    fields,
+    values = $bindable(),
+    ask,
+    children,
+  }: {
+    fields: FieldSpec[];
+    values: Values;
+    ask: (form: Entered) => Promise<Answer>;
+    children: Snippet<[Answer]>;
+  } = $props();
+  let answer = $state.raw<Answer>();
+  let problem = $state.raw<Problem>();
+
+  async function submit() {
+    const asked = JSON.stringify(values);
+    problem = undefined;
+    try {
+      const result = await ask(new Entered(values));
+      if (asked === JSON.stringify(values)) answer = result;
+    } catch (error) {
+      answer = undefined;
+      problem = Problem.from(error);
+    }
+  }
+
+  $effect(() => {
+    if (connection.writes) untrack(() => answer && submit());
+  });
+</script>
+
+<form
+  class="panel stack"
+  oninput={() => (answer = undefined)}
+  onsubmit={(event) => {
+    event.preventDefault();
+    void submit();
+  }}
+>
+  <Fields {fields} bind:values {problem} />
+  <p><button class="primary">Check</button></p>
+</form>
+{#if problem}<Failure {problem} />{:else if answer}{@render children(answer)}{/if}
+
+<style>
+  form {
+    max-width: 720px;
+    padding-block: 16px;
+  }
+</style>

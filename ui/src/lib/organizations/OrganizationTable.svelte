@@ -1,0 +1,50 @@
+<script lang="ts">
+  import { to } from '$lib/address';
+  import { Resource } from '$lib/api/cache';
+  import { flow } from '$lib/api/flow.svelte';
+  import { changeRate } from '$lib/api/series';
+  import Name from '$lib/components/Name.svelte';
+  import State from '$lib/components/State.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import type { Organization } from '$lib/organizations/acts';
+  import { eventsBehind, isTroubled } from '$lib/sinks/states';
+  import { commandLine } from '$lib/text/shell';
+  import { amount, sumOf } from '$lib/text/units';
+
+  let list: { source?: Resource<Organization[]>; rows?: Organization[] } = $props();
+</script>
+
+<Table
+  label="Organisations"
+  {...list}
+  key={({ org_id }) => org_id}
+  columns={['Organisation', 'Sinks', 'Changes/s', 'Behind', 'Dead letters']}
+  numeric={['Changes/s', 'Behind', 'Dead letters']}
+  empty="No organisation yet. An organisation owns formations and sinks."
+  command={commandLine('org create', ['acme'])}
+>
+  {#snippet cells({ org_id, display_name })}
+    {const sinks = $derived(flow.sinks.filter((sink) => sink.org_id === org_id))}
+    {const troubled = $derived(sinks.filter(isTroubled).length)}
+    {const running = $derived(sinks.filter(({ state }) => state === 'running').length)}
+    <td>
+      <a href={to`/orgs/${org_id}`}><Name text={org_id} /></a>
+      {#if display_name !== org_id}<span class="quiet">&ensp;<Name text={display_name} /></span>{/if}
+    </td>
+    <td>
+      {#if sinks.length}
+        <State
+          tone={troubled ? 'warn' : running ? 'well' : 'off'}
+          text={troubled
+            ? `${troubled} of ${sinks.length} in trouble`
+            : `${running} of ${sinks.length} running`}
+        />
+      {:else}
+        –
+      {/if}
+    </td>
+    <td>{amount(flow.series(changeRate, org_id).at(-1)?.value ?? 0)}</td>
+    <td>{amount(eventsBehind({ org_id }))}</td>
+    <td>{amount(sumOf(sinks, (sink) => sink.dead_letters))}</td>
+  {/snippet}
+</Table>

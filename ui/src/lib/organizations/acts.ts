@@ -1,0 +1,124 @@
+import { to } from '$lib/address';
+import { send } from '$lib/api/client';
+import type { Schemas } from '$lib/api/routes';
+import type { Act } from '$lib/forms/acts.svelte';
+import { Entered, REASON, reasonOption, toValues } from '$lib/forms/fields';
+import { changedFields } from '$lib/forms/merge';
+import { withApproval } from '$lib/organizations/approvals';
+import { inWords } from '$lib/text/names';
+import { commandLine } from '$lib/text/shell';
+import { BYTE_UNITS, counted, exactQuantity } from '$lib/text/units';
+
+export type Organization = Schemas['OrganizationView'];
+
+const COUNTED_QUOTAS = Object.entries({
+  max_formations: 'Formations',
+  max_cdc_sinks: 'Sinks',
+  max_peers_per_formation: 'Devices in a formation',
+  max_documents_per_formation: 'Documents in a formation',
+  max_enrollments_per_hour: 'Enrolments an hour',
+});
+
+export const ID_HINT = "Letters, digits, _ and -. It can't be changed later.";
+
+/** Puts the counts of a deletion's dry run into a sentence. */
+export function whatGoes(counts: Record<string, number>): string {
+  const parts = Object.entries(counts)
+    .filter(([, count]) => count)
+    .map(([name, count]) => counted(count, inWords(name).replace(/s$/, '')));
+  return parts.length
+    ? `This deletes ${new Intl.ListFormat('en-GB').format(parts)}, for good.`
+    : "Nothing else goes with it. This can't be undone.";
+}
+
+export function createOrganization(): Act {
+  return {
+    label: 'New organisation',
+    permission: 'organization:create',
+    dialog: {
+      title: 'New organisation',
+      submit: 'Create',
+      fields: [
+        { name: 'org_id', label: 'Id', hint: ID_HINT, required: true },
+        { name: 'display_name', label: 'Name', hint: 'Shown to people. Left empty, it is the id.' },
+      ],
+    },
+    async run(form) {
+      const org_id = form.text('org_id');
+      await send(
+        'post',
+        '/orgs',
+        {},
+        { body: { org_id, display_name: form.optional('display_name') ?? org_id } },
+      );
+      return { address: to`/orgs/${org_id}` };
+    },
+  };
+}
+
+export function changeOrganization(organization: Organization): Act {
+  const { display_name, quotas, revision, changed_by } = organization;
+  const quotasOf = (form: Entered) => ({
+    ...Object.fromEntries(COUNTED_QUOTAS.map(([name]) => [name, form.integer(name)])),
+    max_journal_bytes: form.bytes('max_journal_bytes'),
+  });
+  return {
+    label: 'Change…',
+    permission: 'organization:update',
+    scope: organization,
+    dialog: {
+      title: `Change ${organization.org_id}`,
+      submit: 'Save',
+      changedBy: changed_by,
+      values: toValues({
+        display_name,
+        ...quotas,
+        max_journal_bytes: exactQuantity(quotas.max_journal_bytes, BYTE_UNITS),
+      }),
+      fields: [
+        { name: 'display_name', label: 'Name', required: true },
+        ...[...COUNTED_QUOTAS, ['max_journal_bytes', 'Undelivered journal']].map(([name, label]) => ({
+          name,
+          label: `${label}, at most`,
+          half: true,
+          required: true,
+        })),
+      ],
+    },
+    async run(form, base) {
+      const body = changedFields(
+        (entered) => ({
+          display_name: entered.text('display_name'),
+          quotas: changedFields(quotasOf, entered, base),
+        }),
+        form,
+        base,
+      );
+      await send('patch', '/orgs/{org_id}', organization, { body, revision });
+      return { message: 'Saved.' };
+    },
+  };
+}
+
+export function deleteOrganization({ org_id, revision }: Organization): Act {
+  return {
+    label: 'Delete…',
+    permission: 'organization:delete',
+    scope: { org_id },
+    danger: true,
+    dialog: {
+      title: `Delete ${org_id}`,
+      submit: 'Delete',
+      typed: org_id,
+      fields: [REASON],
+      preview: () =>
+        send('delete', '/orgs/{org_id}', { org_id }, { query: { dry_run: true } }).then(whatGoes),
+      command: (form) => commandLine('org delete', [org_id], reasonOption(form)),
+    },
+    run: (form) =>
+      withApproval(org_id, { kind: 'delete_organization' }, async () => {
+        await send('delete', '/orgs/{org_id}', { org_id }, { revision, reason: form.text('reason') });
+        return { message: `${org_id} is deleted.`, address: to`/orgs` };
+      }),
+  };
+}

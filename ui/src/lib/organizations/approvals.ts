@@ -1,0 +1,109 @@
+// Under the two-person rule, the gravest acts need another person's approval first.
+
+import { to } from '$lib/address';
+import { send } from '$lib/api/client';
+import { Problem } from '$lib/api/problem';
+import type { BodyOf, RowOf } from '$lib/api/routes';
+import { session } from '$lib/api/session.svelte';
+import type { Act, Outcome } from '$lib/forms/acts.svelte';
+import { REASON } from '$lib/forms/fields';
+import { inWords } from '$lib/text/names';
+import { commandLine } from '$lib/text/shell';
+
+type Approval = RowOf<'/orgs/{org_id}/approvals'>;
+type GuardedAct = BodyOf<'/orgs/{org_id}/approvals'>['act'];
+
+export function guardedActName({ kind, ...target }: GuardedAct): string {
+  return `${inWords(kind)} ${Object.values(target).filter(Boolean).join('/')}`.trim();
+}
+
+/** Runs an act. If the rule holds it back, goes on to the request for approval. */
+export async function withApproval(
+  org_id: string,
+  act: GuardedAct,
+  run: () => Promise<Outcome>,
+): Promise<Outcome> {
+  try {
+    return await run();
+  } catch (error) {
+    if (Problem.from(error).code !== 'approval_required') throw error;
+    return { next: requestApproval(org_id, act) };
+  }
+}
+
+function requestApproval(org_id: string, act: GuardedAct): Act {
+  return {
+    label: 'Ask for approval',
+    dialog: {
+      title: 'A second person must approve',
+      submit: 'Ask for approval',
+      text: `Nothing was done: ${org_id} has the two-person rule. Once somebody else has approved “${guardedActName(act)}”, do it again.`,
+      fields: [{ ...REASON, required: true }],
+      command: (form) =>
+        commandLine('approval request', [act.kind.replaceAll('_', '-')], {
+          org: org_id,
+          formation: 'app_id' in act && act.app_id,
+          node: 'node_id' in act && act.node_id,
+          reason: form.text('reason'),
+        }),
+    },
+    async run(form) {
+      await send(
+        'post',
+        '/orgs/{org_id}/approvals',
+        { org_id },
+        { body: { act, reason: form.text('reason') } },
+      );
+      return { address: to`/orgs/${org_id}/approvals` };
+    },
+  };
+}
+
+export function isOwnRequest({ requested_by }: Approval): boolean {
+  return requested_by === session.current?.principal;
+}
+
+export function grantApproval(org_id: string, { approval_id, act, requested_by }: Approval): Act {
+  return {
+    label: 'Approve…',
+    dialog: {
+      title: `Approve: ${guardedActName(act)}`,
+      submit: 'Approve',
+      text: `${requested_by} can then do this once.`,
+      command: () => commandLine('approval approve', [approval_id], { org: org_id }),
+    },
+    async run() {
+      await send('post', '/orgs/{org_id}/approvals/{approval_id}/approve', { org_id, approval_id });
+    },
+  };
+}
+
+export function withdrawApproval(org_id: string, approval: Approval): Act {
+  const { approval_id } = approval;
+  return {
+    label: isOwnRequest(approval) ? 'Withdraw' : 'Deny',
+    async run() {
+      await send('delete', '/orgs/{org_id}/approvals/{approval_id}', { org_id, approval_id });
+    },
+  };
+}
+
+export function switchTwoPersonRule(org_id: string, enabled: boolean): Act {
+  const label = enabled ? 'Switch on' : 'Switch off';
+  return {
+    label: `${label}…`,
+    permission: 'access:change',
+    scope: { org_id },
+    dialog: {
+      title: `${label} the two-person rule`,
+      submit: label,
+      text: 'Switching the rule off needs a second person too.',
+      command: () => commandLine('approval rule', [enabled ? 'on' : 'off'], { org: org_id }),
+    },
+    run: () =>
+      withApproval(org_id, { kind: 'lift_rule' }, async () => {
+        await send('put', '/orgs/{org_id}/two-person-rule', { org_id }, { body: { enabled } });
+        return {};
+      }),
+  };
+}

@@ -1,0 +1,221 @@
+<!-- @component The way of a change: from the meshes through the leader to the sinks. On a phone, three lists. -->
+<script lang="ts">
+  import { to } from '$lib/address';
+  import { read } from '$lib/api/cache';
+  import { flow } from '$lib/api/flow.svelte';
+  import type { InOrganization } from '$lib/api/routes';
+  import { session } from '$lib/api/session.svelte';
+  import { hasMajority, majoritySummary, memberTone, membersByName, stopVerdict } from '$lib/cluster/members';
+  import Name from '$lib/components/Name.svelte';
+  import State from '$lib/components/State.svelte';
+  import type { Tone } from '$lib/components/tone';
+  import { formationPage } from '$lib/formations/acts';
+  import { chosenOrganization } from '$lib/shell/destinations';
+  import { isTroubled, sinkName, sinkState } from '$lib/sinks/states';
+  import { amount, counted } from '$lib/text/units';
+
+  interface Box {
+    name: string;
+    href: string;
+    tone: Tone;
+    state: string;
+    note: string;
+    leads?: boolean;
+  }
+
+  /** A column shows at most this many meshes or sinks; its heading leads to the rest. */
+  const BOXES_MAX = 5;
+
+  let { organizations }: { organizations: InOrganization[] } = $props();
+  const chosen = $derived(chosenOrganization());
+  const cluster = $derived(session.may('cluster:read') ? read('/cluster', {}).data : undefined);
+
+  const usages = $derived(
+    organizations
+      .slice(0, BOXES_MAX)
+      .map(({ org_id }) => ({ org_id, usage: read('/orgs/{org_id}/usage', { org_id }) })),
+  );
+  const loading = $derived(usages.some(({ usage }) => !usage.data && !usage.problem));
+  const meshes = $derived(
+    usages
+      .flatMap(({ org_id, usage }) => usage.data?.by_formation.map((use) => ({ ...use, org_id })) ?? [])
+      .sort((one, other) => other.connected - one.connected)
+      .map((use): Box => ({
+        name: use.app_id,
+        href: formationPage(use),
+        tone: use.connected ? 'well' : 'off',
+        state: `${amount(use.connected)} connected`,
+        note: `${use.org_id} · ${counted(use.documents.used, 'document')}`,
+      })),
+  );
+  const nodes = $derived(
+    cluster
+      ? membersByName(cluster).map((node): Box => ({
+          name: node.name,
+          href: to`/cluster/members/${node.node_id}`,
+          tone: memberTone(node),
+          state: node.role,
+          note: stopVerdict(node) + (node.reachable && node.lag ? ` · ${amount(node.lag)} behind` : ''),
+          leads: node.node_id === cluster.leader && hasMajority(cluster),
+        }))
+      : [
+          {
+            name: 'Gateway',
+            href: to`/help`,
+            tone: 'off',
+            state: '',
+            note: 'Its nodes are not shown to you',
+            leads: true,
+          } satisfies Box,
+        ],
+  );
+  const sinks = $derived(
+    flow.sinks
+      .toSorted((one, other) => Number(isTroubled(other)) - Number(isTroubled(one)))
+      .map((sink): Box => ({
+        name: sinkName(sink),
+        href: to`/orgs/${sink.org_id}/sinks/${sink.sink_id}`,
+        tone: sinkState(sink.state).tone,
+        state: sink.state,
+        note: `${sink.org_id} · ${sink.kind} · ${sink.dead_letters ? counted(sink.dead_letters, 'dead letter') : `${amount(sink.behind)} behind`}`,
+      })),
+  );
+
+  const rows = $derived(Math.max(nodes.length, Math.min(BOXES_MAX, Math.max(meshes.length, sinks.length))));
+  const middle = (index: number, count: number) => (rows - count) / 2 + index + 0.5;
+  const leader = $derived(nodes.findIndex(({ leads }) => leads));
+  const further = (boxes: Box[]) => (boxes.length > BOXES_MAX ? `${BOXES_MAX} of ${boxes.length}` : '');
+</script>
+
+{#snippet column(title: string, href: string | false, note: string, boxes: Box[])}
+  <div class="column">
+    <h2>
+      {#if href}<a {href}>{title}</a>{:else}{title}{/if}
+      <small>{note}</small>
+    </h2>
+    <ul>
+      {#each boxes as box (box.href)}
+        <li>
+          <a class={['panel', { leads: box.leads }]} href={box.href}>
+            <strong class="clip"><Name text={box.name} /></strong>
+            <small><State tone={box.tone} text={box.state} /></small>
+            <small class="note clip">{box.note}</small>
+          </a>
+        </li>
+      {:else}
+        {#if !loading}
+          <li class="panel none quiet">{href ? 'None yet' : 'Not shown to your roles'}</li>
+        {/if}
+      {/each}
+    </ul>
+  </div>
+{/snippet}
+
+{#snippet wires(boxes: Box[], outer: number)}
+  {const hub = $derived(middle(leader, nodes.length))}
+  <svg viewBox="0 0 2 {rows}" preserveAspectRatio="none" aria-hidden="true" style:--rows={rows}>
+    {#each leader < 0 ? [] : boxes as { href, tone }, index (href)}
+      {const y = $derived(middle(index, boxes.length))}
+      <path
+        d="M{outer} {y}C1 {y} 1 {hub} {2 - outer} {hub}"
+        style:stroke="var(--{tone === 'well' ? 'accent' : tone})"
+        stroke-dasharray={tone === 'well' ? undefined : '3 4'}
+      />
+    {/each}
+  </svg>
+{/snippet}
+
+<section aria-label="Meshes, nodes and sinks">
+  {@render column(
+    'Meshes',
+    session.maySomewhere('formation:read') && (chosen ? to`/orgs/${chosen}` : to`/orgs`),
+    further(meshes),
+    meshes.slice(0, BOXES_MAX),
+  )}
+  {@render wires(meshes.slice(0, BOXES_MAX), 0)}
+  {@render column('Nodes', !!cluster && to`/cluster`, cluster ? majoritySummary(cluster) : '', nodes)}
+  {@render wires(sinks.slice(0, BOXES_MAX), 2)}
+  {@render column(
+    'Sinks',
+    session.may('sink:read', { org_id: chosen }) && (chosen ? to`/orgs/${chosen}/sinks` : to`/orgs`),
+    further(sinks),
+    sinks.slice(0, BOXES_MAX),
+  )}
+</section>
+
+<style>
+  .column {
+    display: flex;
+    flex-direction: column;
+    min-width: 0;
+  }
+  h2 {
+    min-height: 32px;
+  }
+  h2 a {
+    margin-right: 4px;
+    padding-block: 4px;
+    color: inherit;
+    text-decoration-color: var(--line);
+    text-underline-offset: 4px;
+  }
+  ul {
+    margin-block: auto;
+    padding: 0;
+    list-style: none;
+  }
+  li {
+    height: 4rem;
+    padding-block: 4px;
+  }
+  li a {
+    display: grid;
+    grid-template-columns: minmax(0, 1fr) auto;
+    align-content: center;
+    align-items: baseline;
+    column-gap: 8px;
+    height: 100%;
+    padding: 0 12px;
+    color: inherit;
+    text-decoration: none;
+    &:hover {
+      background: var(--raised);
+    }
+    &.leads {
+      border-color: var(--accent);
+      background: var(--accent-ground);
+    }
+  }
+  .note {
+    grid-column: 1 / -1;
+    font-variant-numeric: tabular-nums;
+  }
+  .none {
+    align-content: center;
+    border-style: dashed;
+    text-align: center;
+  }
+  svg {
+    display: none;
+    align-self: end;
+    width: 100%;
+    height: calc(var(--rows) * 4rem);
+  }
+  path {
+    fill: none;
+    stroke-width: 1.5;
+    vector-effect: non-scaling-stroke;
+  }
+  @media (width >= 1080px) {
+    section {
+      grid-template-columns: 1fr 8% 1fr 8% 1fr;
+      gap: 0;
+    }
+    h2 {
+      white-space: nowrap;
+    }
+    svg {
+      display: block;
+    }
+  }
+</style>

@@ -1,0 +1,30 @@
+/** A choice that this browser remembers. */
+class Preference {
+  #key: string;
+  #value: string;
+
+  constructor(name: string, initial: string) {
+    this.#key = `peat.${name}`;
+    this.#value = $state(globalThis.localStorage?.getItem(this.#key) ?? initial);
+  }
+
+  get value() {
+    return this.#value;
+  }
+
+  set value(value) {
+    this.#value = value;
+    globalThis.localStorage?.setItem(this.#key, value);
+  }
+}
+
+export const preferences = {
+  theme: new Preference('theme', 'system'),
+  zone: new Preference('zone', 'local'),
+  singleKeys: new Preference('single-keys', 'on'),
+  organization: new Preference('organization', ''),
+};
+
+export function switchZone() {
+  preferences.zone.value = preferences.zone.value === 'utc' ? 'local' : 'utc';
+}

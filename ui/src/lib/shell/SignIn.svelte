@@ -1,0 +1,61 @@
+<script lang="ts">
+  import { page } from '$app/state';
+  import { to } from '$lib/address';
+  import { read } from '$lib/api/cache';
+  import { Problem } from '$lib/api/problem';
+  import { urlOf } from '$lib/api/routes';
+  import { session } from '$lib/api/session.svelte';
+  import Failure from '$lib/components/Failure.svelte';
+  import Notice from '$lib/components/Notice.svelte';
+  import Field from '$lib/forms/Field.svelte';
+  import { preferences } from '$lib/preferences.svelte';
+
+  let token = $state('');
+  let organization = $state(page.params.org_id ?? preferences.organization.value);
+  let problem = $state.raw<Problem>();
+  let busy = $state(false);
+  const id = $props.id();
+  const methods = $derived(read('/session/methods', {}, { org_id: organization.trim() }));
+  // Over an open page the provider gets a window of its own, so that the page keeps its state.
+  const returnTo = $derived(session.ended ? to`/login?window=1` : page.url.pathname + page.url.search);
+
+  function openWindow(event: MouseEvent & { currentTarget: HTMLAnchorElement }) {
+    if (!session.ended) return;
+    event.preventDefault();
+    window.open(event.currentTarget.href, '_blank', 'popup,width=520,height=680');
+  }
+
+  async function submit(event: SubmitEvent) {
+    event.preventDefault();
+    busy = true;
+    problem = await session.signIn(token.trim()).then(() => undefined, Problem.from);
+    busy = false;
+  }
+</script>
+
+{#if !isSecureContext}
+  <Notice tone="bad">This is plain HTTP: a token typed here travels in clear.</Notice>
+{/if}
+{#each methods.data?.providers ?? [] as { provider, display_name, login_url } (provider)}
+  <a
+    class="button primary"
+    href={urlOf(login_url, {}, { return_to: returnTo })}
+    data-sveltekit-reload
+    onclick={openWindow}
+  >
+    Sign in with {display_name}
+  </a>
+{/each}
+<form class="stack" onsubmit={submit}>
+  <label for={id}>Administrator's token or API token</label>
+  <input {id} type="password" autocomplete="current-password" required bind:value={token} />
+  {#if problem}<Failure {problem} />{/if}
+  <button class={{ primary: !methods.data?.providers.length }} disabled={busy}>Sign in</button>
+</form>
+<details>
+  <summary>Use your organisation's provider</summary>
+  <Field
+    field={{ name: 'org_id', label: 'Organisation', hint: 'Its providers appear above.' }}
+    bind:value={organization}
+  />
+</details>

@@ -1,0 +1,90 @@
+import { page } from '$app/state';
+import { accessScope } from '$lib/access/scope';
+import { to } from '$lib/address';
+import { read } from '$lib/api/cache';
+import { flow } from '$lib/api/flow.svelte';
+import { session } from '$lib/api/session.svelte';
+import { preferences } from '$lib/preferences.svelte';
+import { sinkName } from '$lib/sinks/states';
+
+/** Returns the organisation that was visited last, or else the first one. */
+export function chosenOrganization(): string | undefined {
+  const ids = session.maySomewhere('organization:read')
+    ? read('/orgs', {}).data?.map(({ org_id }) => org_id)
+    : [];
+  return page.params.org_id ?? ids?.find((id) => id === preferences.organization.value) ?? ids?.[0];
+}
+
+/** Returns the menu's entries that the person may read. `key` follows `g`. */
+export function destinations() {
+  const org_id = chosenOrganization();
+  const ownAudit = org_id && session.may('audit:read', { org_id }) && to`/orgs/${org_id}/audit`;
+  const alone = org_id && session.maySomewhere('organization:read') && read('/orgs', {}).data?.length === 1;
+  return (
+    [
+      { name: 'Overview', icon: 'overview', key: 'h', href: to`/`, shown: true },
+      {
+        name: 'Inbox',
+        icon: 'inbox',
+        key: 'i',
+        href: to`/inbox`,
+        shown: session.maySomewhere('enrollment:read'),
+      },
+      {
+        name: 'Organisations',
+        icon: 'organizations',
+        key: 'o',
+        href: alone ? to`/orgs/${org_id}` : to`/orgs`,
+        shown: session.maySomewhere('organization:read'),
+      },
+      { name: 'Cluster', icon: 'cluster', key: 'c', href: to`/cluster`, shown: session.may('cluster:read') },
+      {
+        name: 'Access',
+        icon: 'access',
+        key: 'p',
+        href: to`/access`,
+        shown: session.may('access:read', accessScope()),
+      },
+      {
+        name: 'Audit',
+        icon: 'audit',
+        key: 'a',
+        href: ownAudit || to`/cluster/audit`,
+        shown: ownAudit || session.may('cluster-audit:read'),
+      },
+      { name: 'Help', icon: 'help', key: '?', href: to`/help`, shown: true },
+    ] as const
+  ).filter(({ shown }) => shown);
+}
+
+const TITLES: Record<string, string> = {
+  orgs: 'Organisations',
+  certificates: 'Devices',
+  idps: 'Identity providers',
+  'policy-rules': 'Admission rules',
+  check: 'Try out',
+  'refused-devices': 'Refused devices',
+};
+
+function titleOf(segment: string): string {
+  const parameter = segment.match(/^\[(\w+)\]$/)?.[1];
+  if (!parameter) return TITLES[segment] ?? segment[0].toUpperCase() + segment.slice(1);
+  const value: string = Reflect.get(page.params, parameter);
+  if (parameter === 'sink_id')
+    return sinkName(flow.sinks.find(({ sink_id }) => sink_id === value) ?? { sink_id: value });
+  const members = page.route.id?.startsWith('/cluster') ? read('/cluster', {}).data?.nodes : [];
+  return members?.find(({ node_id }) => node_id === value)?.name ?? value;
+}
+
+/** Returns the way to the current page. */
+export function breadcrumbs() {
+  const path = page.url.pathname.split('/');
+  const crumbs = (page.route.id ?? '')
+    .split('/')
+    .flatMap((segment, index) =>
+      ['', 'formations', 'members'].includes(segment)
+        ? []
+        : { title: titleOf(segment), href: path.slice(0, index + 2).join('/') },
+    );
+  return crumbs.length ? crumbs : [{ title: 'Overview', href: to`/` }];
+}

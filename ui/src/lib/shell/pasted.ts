@@ -1,0 +1,27 @@
+/** Returns the page that shows an API path. Objects without a page of their own open as a row of their list. */
+export function pageOfPath(path: string, formation?: string | null): string {
+  return (
+    '/_' +
+    path
+      .replace(/^\/orgs\/([^/]+)\/formations\/([^/]+)\/enrollments\/(\w+).*/, '/inbox?open=$1/$2/$3')
+      .replace(
+        /^(\/orgs\/[^/]+)\/tokens\/([^/]+)$/,
+        formation ? `$1/formations/${formation}/tokens?open=$2` : '$1',
+      )
+      .replace(/^(\/orgs\/[^/]+\/sinks\/[^/]+)\/dead-letters\/(\d+)$/, '$1?open=$2')
+      .replace(/^(\/orgs\/[^/]+\/sinks\/[^/]+)\/(status|cursor|dead-letters)$/, '$1')
+      .replace(/^(\/orgs\/[^/]+\/formations\/[^/]+)\/peers$/, '$1')
+      .replace(/^(\/orgs\/[^/]+)\/(formations|usage)$/, '$1')
+      .replace(/^(\/orgs\/[^/]+\/formations\/[^/]+)?\/enrollments$/, '/inbox')
+      .replace(/^\/cluster\/(members|settings|vitals)$/, '/cluster')
+      .replace(/^\/access\/bindings$/, '/access')
+  );
+}
+
+/** Returns the page for a pasted address of the API or the UI, whichever node the address names. */
+export function pageOfPasted(text: string): string | undefined {
+  const path = text
+    .trim()
+    .match(/^(?:https?:\/\/[^/]+)?(?:\/_)?(\/(?:orgs|cluster|access|inbox|enrollments)\b\S*)$/)?.[1];
+  return path && pageOfPath(path);
+}

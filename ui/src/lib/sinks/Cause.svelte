@@ -1,0 +1,83 @@
+<!-- @component Why a sink is not running: since when, what it holds up, what was changed just before, and what helps. -->
+<script lang="ts">
+  import { page } from '$app/state';
+  import { to } from '$lib/address';
+  import { read } from '$lib/api/cache';
+  import type { Schemas } from '$lib/api/routes';
+  import { session } from '$lib/api/session.svelte';
+  import { actionPhrase, readAudit } from '$lib/audit/log';
+  import Copy from '$lib/components/Copy.svelte';
+  import Notice from '$lib/components/Notice.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import { type Sink, sinkName, sinkState } from '$lib/sinks/states';
+  import { asSentence } from '$lib/text/names';
+  import { clockTime, isoTime } from '$lib/text/time';
+  import { DAY_MS, amount, counted } from '$lib/text/units';
+
+  let { sink, status }: { sink: Sink; status: Schemas['SinkStatus'] } = $props();
+  const { tone, phrase } = $derived(sinkState(status.state));
+  const since = $derived(status.since);
+  const change = $derived(
+    since && session.may('audit:read', sink)
+      ? readAudit(sink.org_id, {
+          target: `sink/${sink.org_id}/${sink.sink_id}`,
+          action: 'create_sink,update_sink,seek_sink',
+          result: 'done',
+          from: since - DAY_MS,
+          until: since + 1,
+          limit: 1,
+        }).data?.[0]
+      : undefined,
+  );
+  const cursor = $derived(read('/orgs/{org_id}/sinks/{sink_id}/cursor', sink).data);
+  const ticket = $derived(
+    [
+      `Sink ${sinkName(sink)} (${sink.org_id}/${sink.sink_id}) ${phrase}${since ? ` since ${isoTime(since)}` : ''}`,
+      status.reason,
+      `${status.dead_letters} dead letters, ${status.behind_events} events behind`,
+      status.advice,
+      page.url.href,
+    ]
+      .filter(Boolean)
+      .join('\n'),
+  );
+</script>
+
+<Notice {tone}>
+  <p>
+    <strong>This sink {phrase}</strong>
+    {#if since}since <Time at={since} />{/if}
+  </p>
+  {#if status.reason}<p>{asSentence(status.reason)}</p>{/if}
+  {#if status.dead_letters}
+    <p>
+      It holds back {counted(status.dead_letters, 'event')} of {counted(
+        status.documents_waiting,
+        'document',
+      )}. {status.state === 'refusing' ? 'All other documents go on.' : ''}
+    </p>
+  {/if}
+  {#if status.next_try_at}
+    <p>
+      Next try at {clockTime(status.next_try_at)}. {status.off_at
+        ? `Without success, it is switched off at ${clockTime(status.off_at)}.`
+        : ''}
+    </p>
+  {/if}
+  {#if status.state === 'paused' && cursor}
+    <p>
+      It would go on from event {amount(cursor.acknowledged + 1)}.
+    </p>
+  {/if}
+  {#if status.advice}<p>{asSentence(status.advice)}</p>{/if}
+  {#if change}
+    <p>
+      Just before, at {clockTime(change.timestamp_ms)}, {change.actor.principal}
+      {actionPhrase(change.action).replace(' a ', ' this ')}.
+      <a href={to`/orgs/${sink.org_id}/sinks/${sink.sink_id}/history?open=${change.number}`}>
+        Show the change
+      </a>
+    </p>
+  {/if}
+  {#snippet actions()}<Copy text={ticket} label="Copy for a ticket" />{/snippet}
+</Notice>

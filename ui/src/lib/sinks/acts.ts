@@ -1,0 +1,273 @@
+import { to } from '$lib/address';
+import { send } from '$lib/api/client';
+import type { InOrganization, Schemas } from '$lib/api/routes';
+import type { Act, Finding } from '$lib/forms/acts.svelte';
+import {
+  type Choice,
+  Entered,
+  type FieldSpec,
+  REASON,
+  type Values,
+  reasonOption,
+  toValues,
+} from '$lib/forms/fields';
+import { changedFields } from '$lib/forms/merge';
+import { whatGoes } from '$lib/organizations/acts';
+import {
+  KIND_FIELD,
+  credentialFields,
+  credentialsOf,
+  destinationOf,
+  destinationValues,
+  settingFields,
+  signingSecret,
+} from '$lib/sinks/destination';
+import { type Sink, sinkName } from '$lib/sinks/states';
+import { commandLine } from '$lib/text/shell';
+import { fromTimeInput, isoTime, zoneName } from '$lib/text/time';
+import { amount } from '$lib/text/units';
+
+const ROUTE = '/orgs/{org_id}/sinks/{sink_id}';
+const NAME: FieldSpec = { name: 'name', label: 'Name', half: true };
+const START: FieldSpec = {
+  name: 'start',
+  label: 'Begin with',
+  choices: [
+    ['now', 'changes from now on'],
+    ['snapshot', 'every document as it is, then changes'],
+    ['earliest', 'the oldest event in the journal'],
+  ],
+};
+
+export const DELIVERY_FIELDS: FieldSpec[] = [
+  {
+    name: 'app_ids',
+    label: 'Formations',
+    placeholder: 'all',
+    hint: 'Separate several with commas.',
+    half: true,
+  },
+  { name: 'collections', label: 'Collections', placeholder: 'all', half: true },
+  { name: 'key_prefixes', label: 'Key prefixes', placeholder: 'all', half: true, advanced: true },
+  {
+    name: 'kinds',
+    label: 'Kinds of events',
+    placeholder: 'change, snapshot, tombstone',
+    half: true,
+    advanced: true,
+  },
+  {
+    name: 'order',
+    label: 'Order',
+    choices: [
+      ['strict', 'strict: wait behind a refused event'],
+      ['relaxed', 'relaxed: pass a refused event'],
+    ],
+    half: true,
+    advanced: true,
+  },
+  { name: 'attempts_max', label: 'Tries before a dead letter', half: true, advanced: true },
+];
+
+export function sinkValues({ name, order, attempts_max, filter, sink_type }: Sink): Values {
+  return { ...toValues({ name, order, attempts_max, ...filter }), ...destinationValues(sink_type) };
+}
+
+function bodyOf(form: Entered, stored?: Sink) {
+  return {
+    name: form.optional('name'),
+    sink_type: destinationOf(form, stored?.sink_type),
+    credentials: credentialsOf(form),
+    order: form.optional<Sink['order']>('order'),
+    attempts_max: form.integer('attempts_max'),
+    filter: {
+      ...stored?.filter,
+      app_ids: form.list('app_ids'),
+      collections: form.list('collections'),
+      key_prefixes: form.list('key_prefixes'),
+      kinds: form.list<Schemas['EventKindView']>('kinds'),
+    },
+  };
+}
+
+function findingOf({ delivered, answer, duration_ms }: Schemas['AttemptView']): Finding {
+  return {
+    ok: delivered,
+    text: `${delivered ? 'The destination took the test' : 'The test failed'} after ${amount(duration_ms)} ms: ${answer}`,
+  };
+}
+
+export function createSink({ org_id }: InOrganization, values: Values = {}): Act {
+  return {
+    label: 'New sink',
+    permission: 'sink:create',
+    scope: { org_id },
+    dialog: {
+      title: `New sink in ${org_id}`,
+      submit: 'Create',
+      values: { kind: 'Webhook', ...values },
+      fields: (form) => [
+        NAME,
+        KIND_FIELD,
+        ...settingFields(form.text('kind')),
+        ...credentialFields(form.text('kind')),
+        ...DELIVERY_FIELDS,
+        START,
+      ],
+      trial: {
+        label: 'Send a test',
+        run: (form) =>
+          send('post', '/orgs/{org_id}/sinks/test', { org_id }, { body: bodyOf(form) }).then(findingOf),
+      },
+    },
+    async run(form) {
+      const { sink_id, signing_secret } = await send(
+        'post',
+        '/orgs/{org_id}/sinks',
+        { org_id },
+        { body: { ...bodyOf(form), start: form.text<Schemas['Start']>('start') } },
+      );
+      const lost = form.text('kind') === 'Webhook' && !form.text('signing_secret') && !signing_secret;
+      return {
+        address: to`/orgs/${org_id}/sinks/${sink_id}`,
+        secret: signingSecret(signing_secret),
+        message: lost
+          ? 'The sink is created, but its signing secret was lost on the way. Set one under Change.'
+          : undefined,
+      };
+    },
+  };
+}
+
+export function changeSink(sink: Sink): Act {
+  const values = sinkValues(sink);
+  const patchOf = (form: Entered) => ({
+    ...bodyOf(form, sink),
+    name: form.text('name'),
+    attempts_max: form.integer('attempts_max') ?? 0,
+  });
+  const credentials = credentialFields(values.kind);
+  return {
+    label: 'Change…',
+    permission: 'sink:update',
+    scope: sink,
+    dialog: {
+      title: 'Change the sink',
+      submit: 'Save',
+      values,
+      changedBy: sink.changed_by,
+      text: credentials.length
+        ? 'Credentials stay unless you enter one; then enter all of them anew.'
+        : undefined,
+      fields: [NAME, ...settingFields(values.kind), ...credentials, ...DELIVERY_FIELDS],
+    },
+    async run(form, base) {
+      await send('patch', ROUTE, sink, { body: changedFields(patchOf, form, base), revision: sink.revision });
+      return { message: 'Saved.' };
+    },
+  };
+}
+
+export function toggleSink(sink: Sink): Act {
+  return {
+    label: sink.enabled ? 'Pause' : 'Resume',
+    permission: 'sink:update',
+    scope: sink,
+    async run() {
+      const changed = await send(
+        'post',
+        sink.enabled ? '/orgs/{org_id}/sinks/{sink_id}/pause' : '/orgs/{org_id}/sinks/{sink_id}/resume',
+        sink,
+        { revision: sink.revision },
+      );
+      return {
+        message: `${changed.enabled ? 'Resumed' : 'Paused'} ${sinkName(sink)}.`,
+        undo: toggleSink(changed),
+      };
+    },
+  };
+}
+
+export function testSink(sink: Sink): Act {
+  return {
+    label: 'Send a test',
+    permission: 'sink:update',
+    scope: sink,
+    async run() {
+      const { ok, text } = findingOf(await send('post', '/orgs/{org_id}/sinks/{sink_id}/test', sink));
+      if (!ok) throw new Error(text);
+      return { message: text };
+    },
+  };
+}
+
+export function seekSink(sink: Sink): Act {
+  const choices: Choice[] = [
+    ['beginning', 'the oldest event in the journal'],
+    ['snapshot', 'every document as it is'],
+    ['time', 'a time'],
+    ['sequence', 'a sequence'],
+    ['end', 'the end, skipping what is outstanding'],
+  ];
+  const positions: FieldSpec[] = [
+    { name: 'time', label: `Time (${zoneName()})`, kind: 'time', required: true },
+    { name: 'sequence', label: 'Sequence', required: true },
+  ];
+  const option = (form: Entered) =>
+    form.text('to') === 'time'
+      ? { time: isoTime(fromTimeInput(form.text('time'))) }
+      : form.text('to') === 'sequence'
+        ? { sequence: form.text('sequence') }
+        : { to: form.text('to') };
+  return {
+    label: 'Seek…',
+    permission: 'sink:update',
+    scope: sink,
+    dialog: {
+      title: `Seek ${sinkName(sink)}`,
+      submit: 'Seek',
+      text: 'Going back delivers events again. Going forward skips them.',
+      fields: (form) => [
+        { name: 'to', label: 'Go on from', choices },
+        ...positions.filter(({ name }) => name === form.text('to')),
+      ],
+      command: (form) => commandLine('sink seek', [sink.sink_id], { org: sink.org_id, ...option(form) }),
+    },
+    async run(form) {
+      const choice = form.text<'beginning' | 'end' | 'snapshot' | 'time' | 'sequence'>('to');
+      const position =
+        choice === 'time'
+          ? { time_ms: form.time('time') ?? 0 }
+          : choice === 'sequence'
+            ? { sequence: form.integer('sequence') ?? 0 }
+            : choice;
+      await send('post', '/orgs/{org_id}/sinks/{sink_id}/seek', sink, {
+        body: { to: position },
+        revision: sink.revision,
+      });
+      return { message: 'The sink goes on from there.' };
+    },
+  };
+}
+
+export function deleteSink(sink: Sink): Act {
+  return {
+    label: 'Delete…',
+    permission: 'sink:delete',
+    scope: sink,
+    danger: true,
+    dialog: {
+      title: `Delete ${sinkName(sink)}`,
+      submit: 'Delete',
+      typed: sinkName(sink),
+      fields: [REASON],
+      preview: () => send('delete', ROUTE, sink, { query: { dry_run: true } }).then(whatGoes),
+      command: (form) =>
+        commandLine('sink delete', [sink.sink_id], { org: sink.org_id, ...reasonOption(form) }),
+    },
+    async run(form) {
+      await send('delete', ROUTE, sink, { revision: sink.revision, reason: form.text('reason') });
+      return { message: `${sinkName(sink)} is deleted.`, address: to`/orgs/${sink.org_id}/sinks` };
+    },
+  };
+}

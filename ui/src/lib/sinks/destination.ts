@@ -1,0 +1,195 @@
+// The form of a destination, for sinks and for forwarding an audit log.
+
+import type { Schemas } from '$lib/api/routes';
+import type { ShownOnce } from '$lib/forms/acts.svelte';
+import { Entered, type FieldSpec, type Values, toValues } from '$lib/forms/fields';
+import { BYTE_UNITS, TIME_UNITS, exactQuantity } from '$lib/text/units';
+
+type SinkType = Schemas['SinkType'];
+type Setting = FieldSpec & { unit?: 'integer' | 'bytes' | 'milliseconds' };
+
+const CREDENTIALS = {
+  bearer_token: { label: 'Bearer token' },
+  headers: { label: 'Headers', kind: 'lines', hint: 'One “name: value” a line.' },
+  signing_secret: { label: 'Signing secret', hint: 'Left empty, the gateway makes or keeps one.' },
+  previous_signing_secret: {
+    label: 'Previous signing secret',
+    hint: 'Signs too, while receivers move over.',
+  },
+  user: { label: 'User', secret: false, half: true, advanced: false },
+  password: { label: 'Password', half: true, advanced: false },
+  token: { label: 'Token' },
+  creds: { label: 'Text of a .creds file', kind: 'lines' },
+  ca: { label: "The server's authority, as PEM", kind: 'lines' },
+  client_certificate: { label: 'Client certificate, as PEM', kind: 'lines' },
+  client_key: { label: 'Client key, as PEM', kind: 'lines' },
+} satisfies Record<keyof Schemas['Credentials'], Omit<FieldSpec, 'name'>>;
+
+const TLS = ['ca', 'client_certificate', 'client_key'] as const;
+const url = (placeholder: string, required = true): Setting => ({
+  name: 'url',
+  label: 'URL',
+  placeholder,
+  required,
+});
+const limit = (name: string, label: string, unit: Setting['unit'] = 'integer'): Setting => ({
+  name,
+  label,
+  unit,
+  advanced: true,
+  half: true,
+});
+
+const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CREDENTIALS)[] } | undefined> =
+  {
+    Webhook: {
+      settings: [
+        url('https://'),
+        {
+          name: 'format',
+          label: 'Format',
+          advanced: true,
+          choices: [['', 'default'], 'plain', 'cloudevents', 'cloudevents_binary'],
+        },
+        limit('batch_max', 'Events in a batch, at most'),
+        limit('requests_max', 'Requests at once, at most'),
+      ],
+      credentials: ['bearer_token', 'headers', 'signing_secret', 'previous_signing_secret', ...TLS],
+    },
+    Kafka: {
+      settings: [
+        {
+          name: 'brokers',
+          label: 'Brokers',
+          placeholder: 'host:9092',
+          hint: 'Separate several with commas.',
+          half: true,
+        },
+        {
+          name: 'topic',
+          label: 'Topic',
+          hint: 'With {app_id}, one for each formation.',
+          half: true,
+          required: true,
+        },
+        { name: 'tls', label: 'The brokers speak TLS', kind: 'check' },
+        { name: 'sasl', label: 'SASL', choices: [['', 'none'], 'PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'] },
+      ],
+      credentials: ['user', 'password', ...TLS],
+    },
+    Nats: {
+      settings: [
+        url('nats://host:4222', false),
+        {
+          name: 'subject_prefix',
+          label: 'Subject prefix',
+          hint: 'Subjects are organisation.prefix.formation.document.',
+          required: true,
+        },
+        { name: 'cloudevents', label: 'Send CloudEvents headers', kind: 'check', advanced: true },
+      ],
+      credentials: ['user', 'password', 'token', 'creds', ...TLS],
+    },
+    Redis: {
+      settings: [
+        url('redis://host:6379'),
+        { name: 'stream', label: 'Stream', required: true },
+        { name: 'cluster', label: 'It is a Redis Cluster', kind: 'check' },
+        limit('maxlen', 'Entries kept, about'),
+      ],
+      credentials: ['user', 'password', ...TLS],
+    },
+    Postgres: {
+      settings: [
+        url('postgres://user@host/database'),
+        {
+          name: 'schema',
+          label: 'Schema',
+          placeholder: 'peat',
+          hint: 'The schema and its tables are created where they are missing.',
+        },
+      ],
+      credentials: ['user', 'password', ...TLS],
+    },
+    File: {
+      settings: [
+        { name: 'name', label: 'Directory', hint: 'A name below PEAT_FILE_SINK_DIR.', required: true },
+        limit('rotate_bytes', 'New file at size', 'bytes'),
+        limit('rotate_ms', 'New file at age', 'milliseconds'),
+      ],
+      credentials: [],
+    },
+  };
+
+export const KIND_FIELD: FieldSpec = {
+  name: 'kind',
+  label: 'Kind',
+  half: true,
+  choices: Object.keys(KINDS).map((kind) => [kind, kind.replace('Nats', 'NATS')]),
+};
+
+function unpack(type: SinkType): [string, Record<string, unknown>] {
+  return Object.entries(type)[0];
+}
+
+export function destinationSummary(type: SinkType): string {
+  const [kind, { url, brokers, topic, subject_prefix, stream, name }] = unpack(type);
+  return [kind.replace('Nats', 'NATS'), url, brokers, topic, subject_prefix, stream, name]
+    .filter(Boolean)
+    .join(' · ');
+}
+
+/** A setting's field is named `Kind/setting`, as in the pointers of the gateway's complaints. */
+export function settingFields(kind: string): Setting[] {
+  return KINDS[kind]?.settings.map((setting) => ({ ...setting, name: `${kind}/${setting.name}` })) ?? [];
+}
+
+export function credentialFields(kind: string): FieldSpec[] {
+  return (
+    KINDS[kind]?.credentials.map((name) => ({ name, secret: true, advanced: true, ...CREDENTIALS[name] })) ??
+    []
+  );
+}
+
+export function destinationValues(type: SinkType): Values {
+  const [kind, stored] = unpack(type);
+  const settings = KINDS[kind]?.settings.map(({ name, unit }) => [
+    `${kind}/${name}`,
+    unit && unit !== 'integer'
+      ? exactQuantity(stored[name] as number, unit === 'bytes' ? BYTE_UNITS : TIME_UNITS)
+      : stored[name],
+  ]);
+  return toValues({ kind, ...Object.fromEntries(settings ?? []) });
+}
+
+/** Reads the destination. Stored settings that this UI does not know are kept. */
+export function destinationOf(form: Entered, stored?: SinkType): SinkType {
+  const kind = form.text('kind');
+  const settings = settingFields(kind).map((field) => [
+    field.name.slice(kind.length + 1),
+    form[field.unit ?? (field.kind === 'check' ? 'flag' : 'optional')](field.name),
+  ]);
+  return { [kind]: { ...(stored && unpack(stored)[1]), ...Object.fromEntries(settings) } } as SinkType;
+}
+
+export function credentialsOf(form: Entered): Schemas['Credentials'] | undefined {
+  // Spaces around a password may be a part of it.
+  const given = credentialFields(form.text('kind'))
+    .filter(({ name }) => form.text(name))
+    .map(({ name }) => [
+      name,
+      name === 'headers' ? form.pairs(name) : name === 'password' ? form.values[name] : form.text(name),
+    ]);
+  return given.length ? Object.fromEntries(given) : undefined;
+}
+
+export function signingSecret(value?: string | null): ShownOnce | undefined {
+  return value
+    ? {
+        title: 'Signing secret',
+        text: 'The receiver checks each request with it. This is the only time that it is shown.',
+        value,
+        file: 'webhook.secret',
+      }
+    : undefined;
+}

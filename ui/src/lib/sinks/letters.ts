@@ -1,0 +1,80 @@
+import { send } from '$lib/api/client';
+import { type Schemas, urlOf } from '$lib/api/routes';
+import type { Act } from '$lib/forms/acts.svelte';
+import { REASON } from '$lib/forms/fields';
+import { type Sink, sinkName } from '$lib/sinks/states';
+import { commandLine, curlLine } from '$lib/text/shell';
+import { counted } from '$lib/text/units';
+
+type Which = Schemas['Choice'];
+
+const REDRIVE = '/orgs/{org_id}/sinks/{sink_id}/dead-letters/redrive';
+const DISCARD = '/orgs/{org_id}/sinks/{sink_id}/dead-letters/discard';
+
+function command(verb: 'redrive' | 'discard', sink: Sink, which: Which, reason?: string): string {
+  // The command line has no option for a fixed time.
+  if (which.from)
+    return curlLine('POST', urlOf(verb === 'redrive' ? REDRIVE : DISCARD, sink), { which, reason });
+  return commandLine(`sink letters ${verb}`, [sink.sink_id, ...(which.sequences ?? []).map(String)], {
+    org: sink.org_id,
+    all: which.all,
+    answer: which.answer ?? '',
+    document: which.document_id ?? '',
+    reason,
+  });
+}
+
+/** Returns a destination's refusal with its headers, which nodes of an older build don't give. */
+export function answerText({ answer, answer_headers = [] }: Schemas['OpenedLetterView']): string {
+  const headers = answer_headers.map(
+    ({ name, value }) => `${name}: ${value ?? '(not kept: it may be a secret)'}`,
+  );
+  return [answer, '', ...headers].join('\n').trim();
+}
+
+export function redriveLetters(sink: Sink, which: Which, label: string): Act {
+  return {
+    label,
+    permission: 'sink:update',
+    scope: sink,
+    dialog: {
+      title: 'Redrive dead letters',
+      submit: 'Redrive',
+      text: "Each document's events keep their order. What is refused again becomes a dead letter again.",
+      command: () => command('redrive', sink, which),
+      preview: () =>
+        send('post', REDRIVE, sink, { body: { which, dry_run: true } }).then(
+          ({ letters }) =>
+            `${counted(letters, 'refused event')} will be sent again, followed by any that wait behind.`,
+        ),
+    },
+    async run() {
+      const { letters } = await send('post', REDRIVE, sink, { body: { which } });
+      return { message: `Redriving ${counted(letters, 'refused event')}.` };
+    },
+  };
+}
+
+export function discardLetters(sink: Sink, which: Which, label: string): Act {
+  return {
+    label,
+    permission: 'sink:update',
+    scope: sink,
+    danger: true,
+    dialog: {
+      title: 'Discard dead letters',
+      submit: 'Discard',
+      typed: which.sequences ? undefined : sinkName(sink),
+      fields: [{ ...REASON, required: true }],
+      command: (form) => command('discard', sink, which, form.text('reason')),
+      preview: () =>
+        send('post', DISCARD, sink, { body: { which, reason: 'dry run', dry_run: true } }).then(
+          ({ letters }) => `${counted(letters, 'event')} will never reach this sink.`,
+        ),
+    },
+    async run(form) {
+      const { letters } = await send('post', DISCARD, sink, { body: { which, reason: form.text('reason') } });
+      return { message: `Discarded ${counted(letters, 'dead letter')}.` };
+    },
+  };
+}

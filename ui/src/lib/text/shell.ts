@@ -1,0 +1,39 @@
+import { TIME_UNITS, exactQuantity, parseQuantity } from '$lib/text/units';
+
+export function shellWord(value: string | number): string {
+  const text = String(value);
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}
+
+/** Builds a `peat-gateway` command line. Empty options are left out, and no value can become shell syntax or a flag. */
+export function commandLine(
+  command: string,
+  operands: string[] = [],
+  options: Record<string, string | string[] | boolean | null | undefined> = {},
+): string {
+  const flags = Object.entries(options).flatMap(([name, given]) =>
+    [given].flat().flatMap((value) => {
+      if (!value) return [];
+      return value === true
+        ? `--${name}`
+        : `--${name}${value.startsWith('-') ? '=' : ' '}${shellWord(value)}`;
+    }),
+  );
+  const words = operands.map(shellWord);
+  const rest = operands.some((operand) => operand.startsWith('-'))
+    ? [...flags, '--', ...words]
+    : [...words, ...flags];
+  return ['peat-gateway', command, ...rest].join(' ');
+}
+
+/** Writes a typed duration in one unit, as the command line needs it: `1 h 30 min` becomes `90min`. */
+export function periodOption(typed: string): string {
+  const ms = parseQuantity(typed, TIME_UNITS);
+  return ms ? exactQuantity(ms, TIME_UNITS).replace(' ', '') : typed;
+}
+
+/** Builds a request for curl, where the command line has no equivalent. */
+export function curlLine(method: string, path: string, body?: object): string {
+  const json = body ? ` --json ${shellWord(JSON.stringify(body))}` : '';
+  return `curl -X ${method} -H "Authorization: Bearer $PEAT_ADMIN_TOKEN" ${shellWord(location.origin + path)}${json}`;
+}

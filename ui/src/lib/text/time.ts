@@ -1,0 +1,47 @@
+// Times are shown and typed in one zone: the browser's, or UTC.
+
+import { preferences } from '$lib/preferences.svelte';
+import { duration } from '$lib/text/units';
+
+// Both formats get a day that is in the shown zone already.
+const DAY = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short', timeZone: 'UTC' });
+const DAY_AND_YEAR = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium', timeZone: 'UTC' });
+
+const inUtc = () => preferences.zone.value === 'utc';
+const offsetMinutes = (at: number) => (inUtc() ? 0 : -new Date(at).getTimezoneOffset());
+
+export function zoneName(at = Date.now()): string {
+  const offset = offsetMinutes(at);
+  if (offset === 0) return 'UTC';
+  const minutes = Math.abs(offset) % 60;
+  return `UTC${offset > 0 ? '+' : '−'}${Math.floor(Math.abs(offset) / 60)}${minutes ? `:${minutes}` : ''}`;
+}
+
+/** Returns ISO 8601 in UTC, or the bare number for a time beyond the calendar. */
+export function isoTime(at: number): string {
+  return new Date(at).toJSON() ?? String(at);
+}
+
+/** Returns the value of a `datetime-local` input. */
+export function toTimeInput(at: number): string {
+  return isoTime(at + offsetMinutes(at) * 60_000).slice(0, 19);
+}
+
+export function fromTimeInput(text: string): number {
+  return Date.parse(inUtc() ? `${text}Z` : text);
+}
+
+/** Returns the time of day, with the date unless that is today's, and with the year unless that is this one. */
+export function clockTime(at: number, now = Date.now()): string {
+  const [day, time] = toTimeInput(at).split('T');
+  if (!/^\d{4}-/.test(day)) return isoTime(at);
+  const today = toTimeInput(now);
+  if (today.startsWith(day)) return time;
+  const format = today.startsWith(day.slice(0, 4)) ? DAY : DAY_AND_YEAR;
+  return `${format.format(new Date(day))}, ${time.slice(0, 5)}`;
+}
+
+export function relativeTime(at: number, now: number): string {
+  if (Math.abs(now - at) < 2000) return 'just now';
+  return at < now ? `${duration(now - at)} ago` : `in ${duration(at - now)}`;
+}

@@ -1,0 +1,9 @@
+import { error, redirect } from '@sveltejs/kit';
+import { pageOfPath } from '$lib/shell/pasted';
+
+/** Leads from an API path without a page of its own to the page that shows it. */
+export function load({ url }) {
+  const address = pageOfPath(url.pathname.slice('/_'.length));
+  if (address === url.pathname) error(404);
+  redirect(307, address);
+}

@@ -1,0 +1,44 @@
+<script lang="ts">
+  import { grantRole, revokeBinding } from '$lib/access/acts';
+  import { accessScope, scopeName } from '$lib/access/scope';
+  import { to } from '$lib/address';
+  import { read } from '$lib/api/cache';
+  import { urlOf } from '$lib/api/routes';
+  import Name from '$lib/components/Name.svelte';
+  import Notice from '$lib/components/Notice.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import { toValues } from '$lib/forms/fields';
+
+  const scope = $derived(accessScope());
+</script>
+
+{#if read('/session/methods', {}, scope).data?.providers.length === 0}
+  <Notice tone="off">
+    Only tokens sign in so far. <a href={urlOf(to`/access/idps`, {}, scope)}>Add an identity provider</a>
+    so that people sign in under their own names.
+  </Notice>
+{/if}
+<Part title="People and groups" offers={[grantRole(toValues(scope))]}>
+  <Table
+    label="Roles granted"
+    source={read('/access/bindings', {}, scope)}
+    key={({ binding_id }) => binding_id}
+    columns={['Who', 'Role', 'Where', 'Granted by', 'When', '']}
+    empty="No role is granted yet."
+  >
+    {#snippet cells(binding)}
+      <td>
+        <Name text={binding.subject.name} />
+        <span class="quiet">({binding.subject.kind}, {binding.subject.provider})</span>
+      </td>
+      <td>{binding.role}</td>
+      <td>{scopeName(binding)}</td>
+      <td><Name text={binding.changed_by} /></td>
+      <td><Time at={binding.changed_at} only="age" /></td>
+      <td><ActButton act={revokeBinding(binding)} inRow /></td>
+    {/snippet}
+  </Table>
+</Part>

@@ -1,0 +1,66 @@
+<script lang="ts">
+  import { grantRole } from '$lib/access/acts';
+  import { SCOPE_FIELDS, accessScope, providerField, rolesByPower } from '$lib/access/scope';
+  import { send } from '$lib/api/client';
+  import Notice from '$lib/components/Notice.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import Question from '$lib/forms/Question.svelte';
+  import { Entered, type FieldSpec, type Values } from '$lib/forms/fields';
+  import { asSentence } from '$lib/text/names';
+
+  let values = $state<Values>({ org_id: accessScope().org_id ?? '', permission: 'organization:read' });
+  const roles = $derived(rolesByPower());
+  const fields = $derived<FieldSpec[]>([
+    { name: 'name', label: 'Person', half: true },
+    providerField(values.org_id),
+    { name: 'groups', label: 'In the groups', placeholder: 'none', half: true },
+    {
+      name: 'permission',
+      label: 'Permission',
+      choices: [...new Set(roles.flatMap(({ permissions }) => permissions))].sort(),
+      half: true,
+    },
+    ...SCOPE_FIELDS,
+  ]);
+
+  const check = (form: Entered) =>
+    send(
+      'post',
+      '/access/check',
+      {},
+      {
+        body: {
+          provider: form.text('provider'),
+          name: form.text('name'),
+          groups: form.list('groups'),
+          permission: form.text('permission'),
+          org_id: form.optional('org_id'),
+          app_id: form.optional('app_id'),
+        },
+      },
+    );
+</script>
+
+<Part title="May this person do that?">
+  <Question {fields} bind:values ask={check}>
+    {#snippet children(answer)}
+      {const fitting = $derived(roles.filter(({ role }) => answer.roles.includes(role)))}
+      {const smallest = $derived(
+        fitting.find(({ scope }) => (scope === 'platform') === !values.org_id) ?? fitting.at(0),
+      )}
+      <Notice tone={answer.allowed ? 'well' : 'warn'} role="status">
+        <p>
+          <strong>{answer.allowed ? 'Yes.' : 'No.'}</strong>
+          {asSentence(answer.reason)}
+        </p>
+        {#if !answer.allowed && smallest}<p>The smallest role that allows it is {smallest.role}.</p>{/if}
+        {#snippet actions()}
+          {#if !answer.allowed && smallest}
+            <ActButton act={grantRole({ ...values, role: smallest.role })} />
+          {/if}
+        {/snippet}
+      </Notice>
+    {/snippet}
+  </Question>
+</Part>

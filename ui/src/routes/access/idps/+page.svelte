@@ -1,0 +1,6 @@
+<script lang="ts">
+  import Providers from '$lib/access/Providers.svelte';
+  import { accessScope } from '$lib/access/scope';
+</script>
+
+<Providers {...accessScope()} />

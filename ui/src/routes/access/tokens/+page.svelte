@@ -1,0 +1,33 @@
+<script lang="ts">
+  import { createApiToken, revokeApiToken, rotateApiToken } from '$lib/access/acts';
+  import { accessScope, scopeName } from '$lib/access/scope';
+  import { read } from '$lib/api/cache';
+  import Name from '$lib/components/Name.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import ActButton from '$lib/forms/ActButton.svelte';
+</script>
+
+<Part title="API tokens" offers={[createApiToken(accessScope())]}>
+  <Table
+    label="API tokens"
+    source={read('/access/tokens', {}, accessScope())}
+    key={({ api_token_id }) => api_token_id}
+    columns={['Token', 'Role', 'Where', 'From', 'Last used', 'Ends', '']}
+    empty="No API token yet. Give each script its own, with the smallest role that does the job."
+  >
+    {#snippet cells(token)}
+      <td><Name text={token.name} /></td>
+      <td>{token.role}</td>
+      <td>{scopeName(token)}</td>
+      <td>{token.networks.join(', ') || 'any network'}</td>
+      <td><Time at={token.last_used_at} only="age" /></td>
+      <td><Time at={token.expires_at} only="age" /></td>
+      <td>
+        <ActButton act={rotateApiToken(token)} inRow />
+        <ActButton act={revokeApiToken(token)} inRow />
+      </td>
+    {/snippet}
+  </Table>
+</Part>

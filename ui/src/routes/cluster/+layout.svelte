@@ -1,0 +1,31 @@
+<script lang="ts">
+  import { page } from '$app/state';
+  import { to } from '$lib/address';
+  import { read } from '$lib/api/cache';
+  import { session } from '$lib/api/session.svelte';
+  import { majoritySummary } from '$lib/cluster/members';
+  import Heading from '$lib/components/Heading.svelte';
+  import Tabs from '$lib/components/Tabs.svelte';
+
+  let { children } = $props();
+  const cluster = $derived(session.may('cluster:read') ? read('/cluster', {}).data : undefined);
+</script>
+
+{#if !page.params.node_id}
+  <Heading
+    title="Cluster"
+    about={cluster?.cluster_id
+      ? `Version ${cluster.version} · ${majoritySummary(cluster)}`
+      : "The gateway's own nodes"}
+  />
+  <Tabs
+    label="Cluster"
+    tabs={[
+      ['Nodes', to`/cluster`, 'cluster:read'],
+      ['Backups', to`/cluster/backups`, 'cluster:read'],
+      ['Keys', to`/cluster/keys`, 'keys:read'],
+      ['History', to`/cluster/audit`, 'cluster-audit:read'],
+    ]}
+  />
+{/if}
+{@render children()}

@@ -1,0 +1,71 @@
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import { connection } from '$lib/api/connection.svelte';
+  import { urlOf } from '$lib/api/routes';
+  import { session } from '$lib/api/session.svelte';
+  import { saveBackups } from '$lib/cluster/acts';
+  import Loaded from '$lib/components/Loaded.svelte';
+  import State from '$lib/components/State.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import { commandLine } from '$lib/text/shell';
+  import { byteSize, duration } from '$lib/text/units';
+</script>
+
+<Loaded source={read('/cluster/backups', {})}>
+  {#snippet children(nodes)}
+    {const configured = $derived(nodes.some(({ backups }) => backups))}
+    <div class="row">
+      <p class="grow quiet">A snapshot holds the whole state. Restoring one needs the sealing key.</p>
+      {#if session.may('cluster:save-snapshot')}
+        <a
+          class="button"
+          href={urlOf('/cluster/snapshot', {}, { consistency: connection.staleSince && 'stale' })}
+          download
+        >
+          Download a snapshot
+        </a>
+      {/if}
+      {#if configured}<ActButton act={saveBackups()} primary />{/if}
+    </div>
+    <Table
+      label="Backups"
+      rows={configured ? nodes.toSorted((one, other) => one.name.localeCompare(other.name)) : []}
+      key={({ node_id }) => node_id}
+      columns={['Node', 'State', 'Last', 'Next', 'Kept']}
+      numeric={['Kept']}
+      empty="No node saves snapshots by itself. Set PEAT_BACKUP_DIR to a directory outside the data directory, and restart the node."
+      command={commandLine('snapshot save', ['today.snapshot'])}
+    >
+      {#snippet cells({ name, problem, backups })}
+        {const failure = $derived(problem ?? backups?.failure?.reason)}
+        <td>{name}</td>
+        <td>
+          <State
+            tone={failure ? 'bad' : backups ? 'well' : 'off'}
+            text={failure ??
+              (backups?.saving
+                ? 'saving'
+                : backups
+                  ? `every ${duration(backups.interval_ms)}`
+                  : 'PEAT_BACKUP_DIR is not set')}
+          />
+        </td>
+        <td><Time at={backups?.snapshots[0]?.saved_at} /></td>
+        <td><Time at={backups?.next_at} absent="–" /></td>
+        <td>{backups ? `${backups.snapshots.length} of ${backups.keep}` : '–'}</td>
+      {/snippet}
+      {#snippet details({ backups })}
+        {#each backups?.snapshots ?? [] as snapshot (snapshot.name)}
+          <p>
+            <code>{backups?.directory}/{snapshot.name}</code>
+            · {byteSize(snapshot.bytes)} · <Time at={snapshot.saved_at} />
+          </p>
+        {:else}
+          <p class="quiet">No snapshot yet.</p>
+        {/each}
+      {/snippet}
+    </Table>
+  {/snippet}
+</Loaded>

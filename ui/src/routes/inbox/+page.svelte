@@ -1,0 +1,131 @@
+<script lang="ts">
+  import { SvelteSet } from 'svelte/reactivity';
+  import { param, to } from '$lib/address';
+  import { read } from '$lib/api/cache';
+  import Filter from '$lib/components/Filter.svelte';
+  import Heading from '$lib/components/Heading.svelte';
+  import Id from '$lib/components/Id.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import State from '$lib/components/State.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Tabs from '$lib/components/Tabs.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import Decision from '$lib/devices/Decision.svelte';
+  import {
+    applicantKey,
+    applicantWarnings,
+    approveDevices,
+    denyDevices,
+    reopenRequest,
+  } from '$lib/devices/inbox';
+  import { formationName } from '$lib/formations/acts';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import type { Act } from '$lib/forms/acts.svelte';
+  import { listHasKey, withMarks } from '$lib/text/names';
+
+  const denied = $derived(param('state') === 'denied');
+  const [org_id, app_id] = $derived(param('formation').split('/'));
+  const source = $derived(read('/enrollments', {}, { state: denied ? 'denied' : 'waiting', org_id, app_id }));
+  const applicants = $derived(source.data ?? []);
+  const counts = $derived(read('/enrollments/counts', {}).data);
+  const formations = $derived(counts?.formations.map(formationName) ?? []);
+  const ticked = new SvelteSet<string>();
+  const chosen = $derived(
+    denied ? [] : applicants.filter((applicant) => ticked.has(applicantKey(applicant))),
+  );
+
+  const tickListed: Act = {
+    label: 'Tick those on a list…',
+    dialog: {
+      title: 'Tick the devices on a list',
+      submit: 'Tick',
+      fields: [
+        {
+          name: 'list',
+          label: 'Public keys',
+          kind: 'lines',
+          hint: 'In any layout, such as cells copied from a spreadsheet. Only whole keys count.',
+          required: true,
+        },
+      ],
+    },
+    async run(form) {
+      while (source.hasMore && !source.full && !source.problem) await source.more();
+      ticked.clear();
+      for (const applicant of applicants)
+        if (listHasKey(form.text('list'), applicant.public_key)) ticked.add(applicantKey(applicant));
+      return { message: `${ticked.size} of ${applicants.length} are on the list.` };
+    },
+  };
+</script>
+
+<Heading title="Inbox" about="Devices that wait for an operator's approval, in all formations." />
+<Tabs
+  label="Inbox"
+  current={denied ? '?state=denied' : to`/inbox`}
+  tabs={[
+    [`Waiting ${counts?.waiting || ''}`, to`/inbox`],
+    [`Denied ${counts?.denied || ''}`, '?state=denied'],
+  ]}
+/>
+{#if formations.length}
+  <div class="row filters">
+    <Filter name="formation" label="Formation" choices={[['', 'all'], ...formations]} />
+    <span class="grow wide-only"></span>
+    {#if chosen.length}
+      <ActButton act={approveDevices(chosen)} primary /><ActButton act={denyDevices(chosen)} />
+    {/if}
+    {#if !denied && applicants.length}<ActButton act={tickListed} />{/if}
+  </div>
+{/if}
+<Table
+  label="Devices"
+  {source}
+  key={applicantKey}
+  filters={['formation']}
+  columns={['Device', 'Formation', 'Asked', 'From', 'Key']}
+  empty={denied
+    ? 'No device was denied.'
+    : `No device waits. Devices of formations with the policy strict show here: ${formations.join(', ') || 'there is no such formation'}.`}
+>
+  {#snippet cells(applicant)}
+    {const key = $derived(applicantKey(applicant))}
+    {const warnings = $derived(applicantWarnings(applicant, applicants))}
+    <td>
+      <div class="row">
+        {#if !denied}
+          <input
+            type="checkbox"
+            aria-label="Tick {withMarks(applicant.node_id)}"
+            bind:checked={() => ticked.has(key), (on) => (on ? ticked.add(key) : ticked.delete(key))}
+          />
+        {/if}
+        <strong><Name text={applicant.node_id} /></strong>
+        {#if warnings.length}<State tone="warn" text={warnings.join('; ')} />{/if}
+      </div>
+    </td>
+    <td><Name text={formationName(applicant)} /></td>
+    <td><Time at={applicant.requested_at} only="age" /></td>
+    <td>{applicant.source}</td>
+    <td><Id value={applicant.public_key} /></td>
+  {/snippet}
+  {#snippet details(applicant)}
+    {#if denied}
+      <div class="row">
+        <p class="grow">
+          Denied: {applicant.denied || 'no reason given'}. Forgotten <Time
+            at={applicant.forgotten_at}
+            only="age"
+          />.
+        </p>
+        <ActButton act={reopenRequest(applicant)} />
+      </div>
+    {:else}
+      <Decision
+        {applicant}
+        following={applicants[applicants.indexOf(applicant) + 1] ??
+          applicants.find((other) => other !== applicant)}
+      />
+    {/if}
+  {/snippet}
+</Table>

@@ -1,0 +1,13 @@
+<!-- @component Reached only when signed in: before that, the root layout shows the sign-in at every address. -->
+<script lang="ts">
+  import { goto } from '$app/navigation';
+  import { onMount } from 'svelte';
+  import { param, to } from '$lib/address';
+
+  onMount(() => {
+    if (param('window')) window.close();
+    else void goto(to`/`, { replaceState: true });
+  });
+</script>
+
+<p>You are signed in. You can close this window.</p>

@@ -1,0 +1,12 @@
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import Heading from '$lib/components/Heading.svelte';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import OrganizationTable from '$lib/organizations/OrganizationTable.svelte';
+  import { createOrganization } from '$lib/organizations/acts';
+</script>
+
+<Heading title="Organisations" about="Each has its own formations, sinks, quotas and audit log.">
+  <ActButton act={createOrganization()} primary />
+</Heading>
+<OrganizationTable source={read('/orgs', {})} />

@@ -1,0 +1,52 @@
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import Figure from '$lib/components/Figure.svelte';
+  import Loaded from '$lib/components/Loaded.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import State from '$lib/components/State.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import { createFormation, formationPage } from '$lib/formations/acts';
+  import FlowCharts from '$lib/overview/FlowCharts.svelte';
+  import { commandLine } from '$lib/text/shell';
+  import { amount, byteSize } from '$lib/text/units';
+
+  let { params } = $props();
+  const usage = $derived(read('/orgs/{org_id}/usage', params));
+</script>
+
+<Part title="Formations" offers={[createFormation(params)]}>
+  <Table
+    label="Formations"
+    source={read('/orgs/{org_id}/formations', params)}
+    key={({ app_id }) => app_id}
+    columns={['Formation', 'State', 'Policy', 'Mesh', 'Connected', 'Devices', 'Documents']}
+    numeric={['Connected', 'Devices', 'Documents']}
+    empty="No formation yet. A formation is one mesh of devices."
+    command={commandLine('formation create', ['field'], { org: params.org_id })}
+  >
+    {#snippet cells(formation)}
+      {const use = $derived(usage.data?.by_formation.find(({ app_id }) => app_id === formation.app_id))}
+      <td><a href={formationPage(formation)}><Name text={formation.app_id} /></a></td>
+      <td><State tone={formation.status === 'active' ? 'well' : 'off'} text={formation.status} /></td>
+      <td>{formation.enrollment_policy.toLowerCase()}</td>
+      <td><code>{formation.mesh_id}</code></td>
+      <td>{use && amount(use.connected)}</td>
+      <td>{use && amount(use.certificates.used)}</td>
+      <td>{amount(use?.documents.used ?? formation.documents)}</td>
+    {/snippet}
+  </Table>
+</Part>
+<FlowCharts org={params.org_id} />
+<Part title="Quotas">
+  <Loaded source={usage}>
+    {#snippet children(use)}
+      <div class="figures">
+        <Figure label="Formations" {...use.formations} /><Figure label="Sinks" {...use.sinks} /><Figure
+          label="Enrolments this hour"
+          {...use.enrollments_last_hour}
+        /><Figure label="Undelivered journal" {...use.journal_bytes} format={byteSize} />
+      </div>
+    {/snippet}
+  </Loaded>
+</Part>

@@ -1,0 +1,52 @@
+<script lang="ts">
+  import { page } from '$app/state';
+  import { read } from '$lib/api/cache';
+  import Gone from '$lib/audit/Gone.svelte';
+  import Heading from '$lib/components/Heading.svelte';
+  import Loaded from '$lib/components/Loaded.svelte';
+  import Notice from '$lib/components/Notice.svelte';
+  import Tabs from '$lib/components/Tabs.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import { deleteFormation, formationPage, showCredentials, toggleFormation } from '$lib/formations/acts';
+  import ActButton from '$lib/forms/ActButton.svelte';
+
+  let { params, children: content } = $props();
+  const base = $derived(formationPage(params));
+</script>
+
+{#if page.params.node_id}
+  {@render content()}
+{:else}
+  <Loaded source={read('/orgs/{org_id}/formations/{app_id}', params)}>
+    {#snippet children(formation)}
+      <Heading title={formation.app_id} about="Formation of {formation.org_id} · mesh {formation.mesh_id}">
+        {#if page.url.pathname === base}
+          <ActButton act={toggleFormation(formation)} /><ActButton
+            act={showCredentials(formation)}
+          /><ActButton act={deleteFormation(formation)} />
+        {/if}
+      </Heading>
+      <Tabs
+        label="Formation"
+        tabs={[
+          ['Mesh', base],
+          ['Devices', `${base}/certificates`, 'certificate:read'],
+          ['Revocations', `${base}/revocations`, 'certificate:read'],
+          ['Tokens', `${base}/tokens`, 'token:read'],
+          ['Documents', `${base}/documents`, 'document:read'],
+          ['History', `${base}/history`, 'audit:read'],
+        ]}
+      />
+      {#if formation.status === 'suspended'}
+        <Notice tone="warn">
+          Suspended: no changes come from this mesh. Last changed <Time
+            at={formation.changed_at}
+            absent="before the last upgrade"
+          />.
+        </Notice>
+      {/if}
+      {@render content()}
+    {/snippet}
+    {#snippet gone()}<Gone kind="formation" org_id={params.org_id} id={params.app_id} />{/snippet}
+  </Loaded>
+{/if}

@@ -1,0 +1,87 @@
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import Figure from '$lib/components/Figure.svelte';
+  import Id from '$lib/components/Id.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import State from '$lib/components/State.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import { devicePage } from '$lib/devices/certificates';
+  import { MESH_ACCESS, POLICIES, changeFormation } from '$lib/formations/acts';
+  import { commandLine, shellWord } from '$lib/text/shell';
+  import { duration } from '$lib/text/units';
+
+  let { params } = $props();
+  const formation = $derived(read('/orgs/{org_id}/formations/{app_id}', params).data);
+  const use = $derived(
+    read('/orgs/{org_id}/usage', params).data?.by_formation.find(({ app_id }) => app_id === params.app_id),
+  );
+  const startNode = $derived(
+    `${commandLine('formation credentials', [params.app_id], { org: params.org_id })} |\n  peat-gateway mesh-node --name unit-1 --credentials - --peer ${shellWord(`peat-gateway@${formation?.mesh_addresses[0] ?? `HOST:${formation?.mesh_port ?? 'PORT'}`}`)}`,
+  );
+</script>
+
+<div class="figures">
+  <Figure label="Connected" used={use?.connected} /><Figure
+    label="Waiting for approval"
+    used={use?.waiting}
+  /><Figure label="Devices" {...use?.certificates} /><Figure label="Documents" {...use?.documents} />
+</div>
+{#if formation}
+  {const { mesh_access, certificate_validity_ms, shares_secret } = $derived(formation.enrollment)}
+  <Part title="Settings" offers={[changeFormation(formation)]}>
+    <div class="panel columns">
+      <dl>
+        <dt>Policy</dt>
+        <dd>{POLICIES[formation.enrollment_policy] ?? formation.enrollment_policy}</dd>
+        <dt>Changes from</dt>
+        <dd>{MESH_ACCESS[mesh_access] ?? mesh_access}</dd>
+        <dt>Certificates</dt>
+        <dd>valid for {certificate_validity_ms ? duration(certificate_validity_ms) : 'ever'}</dd>
+        <dt>Secret</dt>
+        <dd>{shares_secret ? 'given to enrolled devices' : 'kept by the gateway'}</dd>
+      </dl>
+      <dl>
+        <dt>Reached at</dt>
+        <dd>
+          {formation.mesh_addresses.join(', ') ||
+            (formation.mesh_port ? `UDP port ${formation.mesh_port}` : 'no fixed port; see PEAT_MESH_BIND')}
+        </dd>
+        <dt>Dials</dt>
+        <dd>{formation.static_peers.join(', ') || 'nobody'}</dd>
+        <dt>Created</dt>
+        <dd><Time at={formation.created_at} /></dd>
+        <dt>Changed by</dt>
+        <dd>{formation.changed_by ?? 'not known'}</dd>
+      </dl>
+    </div>
+  </Part>
+{/if}
+<Part title="Peers">
+  <Table
+    label="Peers"
+    source={read('/orgs/{org_id}/formations/{app_id}/peers', params)}
+    key={({ endpoint_id }) => endpoint_id}
+    columns={['Peer', 'State', 'Since', 'Address', 'Documents behind']}
+    numeric={['Documents behind']}
+    empty="No mesh node has connected yet."
+    command={startNode}
+  >
+    {#snippet cells(peer)}
+      <td>
+        {#if peer.node_id}
+          <a href={devicePage(params, peer.node_id)}>
+            <Name text={peer.node_id} />
+          </a>
+        {:else}
+          <Id value={peer.endpoint_id} />
+        {/if}
+      </td>
+      <td><State tone={peer.connected ? 'well' : 'off'} text={peer.connected ? 'connected' : 'away'} /></td>
+      <td><Time at={peer.connected_since ?? peer.last_seen} /></td>
+      <td>{peer.addresses.join(', ')}</td>
+      <td>{peer.documents_behind ?? '–'}</td>
+    {/snippet}
+  </Table>
+</Part>

@@ -1,0 +1,82 @@
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import { connection } from '$lib/api/connection.svelte';
+  import { session } from '$lib/api/session.svelte';
+  import AuditLog from '$lib/audit/AuditLog.svelte';
+  import Heading from '$lib/components/Heading.svelte';
+  import Id from '$lib/components/Id.svelte';
+  import Loaded from '$lib/components/Loaded.svelte';
+  import Notice from '$lib/components/Notice.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import State from '$lib/components/State.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import { certificateState, revokeCertificate } from '$lib/devices/certificates';
+  import { rightsSummary } from '$lib/devices/rights';
+  import { formationName } from '$lib/formations/acts';
+  import ActButton from '$lib/forms/ActButton.svelte';
+
+  let { params } = $props();
+  const { org_id, app_id, node_id } = $derived(params);
+  const source = $derived(read('/orgs/{org_id}/formations/{app_id}/certificates/{node_id}', params));
+  const presence = $derived(read('/certificates', {}, { org_id, app_id, name: node_id, limit: 1 }).data?.[0]);
+  const audits = $derived(session.may('audit:read', params));
+  const admission = $derived(
+    audits
+      ? read('/orgs/{org_id}/formations/{app_id}/certificates/{node_id}/admission', params).data
+      : undefined,
+  );
+</script>
+
+<Heading title={node_id} about="Device of {formationName(params)}">
+  {#if source.data}
+    {#if !source.data.revoked}
+      <ActButton act={revokeCertificate(params, source.data)} />
+    {/if}
+    <ActButton act={revokeCertificate(params, source.data, true)} />
+  {/if}
+</Heading>
+<Loaded {source}>
+  {#snippet children(device)}
+    {#if device.revoked}
+      <Notice tone="bad">
+        Revoked at <Time at={device.revoked_at} />. Its key is never certified again.
+      </Notice>
+    {/if}
+    <div class="panel columns">
+      <dl>
+        <dt>State</dt>
+        <dd><State {...certificateState(device, connection.now)} /></dd>
+        <dt>{presence?.connected ? 'Connected since' : 'Last seen'}</dt>
+        <dd>
+          {#if presence}<Time at={presence.connected_since ?? presence.last_seen} />{/if}
+        </dd>
+        <dt>Tier</dt>
+        <dd>{rightsSummary(device)}</dd>
+        <dt>Issued</dt>
+        <dd><Time at={device.issued_at} /></dd>
+        <dt>Ends</dt>
+        <dd><Time at={device.valid_until} /></dd>
+      </dl>
+      <dl>
+        <dt>Admitted by</dt>
+        <dd>
+          {admission?.admitted_by ?? device.issued_by}
+          <span class="quiet">({device.grounds})</span>
+        </dd>
+        <dt>Public key</dt>
+        <dd><Id value={device.public_key} /></dd>
+        <dt>Issuer</dt>
+        <dd><Id value={device.issuer} /></dd>
+        <dt>Certificate</dt>
+        <dd><Id value={device.certificate} /></dd>
+        <dt>Serial</dt>
+        <dd>{device.serial}, generation {device.generation}</dd>
+      </dl>
+    </div>
+  {/snippet}
+</Loaded>
+{#if audits}
+  <Part title="History">
+    <AuditLog {org_id} query={{ app_id, target: `certificate/${org_id}/${app_id}/${node_id}` }} />
+  </Part>
+{/if}

@@ -1,0 +1,105 @@
+<script lang="ts">
+  import { page } from '$app/state';
+  import { param, pickParams } from '$lib/address';
+  import { read } from '$lib/api/cache';
+  import { urlOf } from '$lib/api/routes';
+  import Filter from '$lib/components/Filter.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import { documentPage } from '$lib/documents/address';
+  import { byteSize, counted } from '$lib/text/units';
+
+  let { params, children } = $props();
+  const filter = $derived(pickParams('collection', 'prefix'));
+  const collections = $derived(
+    read('/orgs/{org_id}/formations/{app_id}/collections', params)
+      .data?.collections.map(({ collection }) => collection)
+      .filter(Boolean) ?? [],
+  );
+  const matching = $derived(read('/orgs/{org_id}/formations/{app_id}/collections', params, filter).data);
+  const source = $derived(
+    read('/orgs/{org_id}/formations/{app_id}/documents', params, {
+      ...filter,
+      order: param('order') ? 'newest' : 'key',
+    }),
+  );
+  const chosen = $derived(page.params.document_id);
+</script>
+
+<div class={['row filters', { aside: chosen }]}>
+  <Filter name="prefix" label="Key begins with" /><Filter
+    name="collection"
+    label="Collection"
+    choices={[['', 'all'], ...collections]}
+  /><Filter
+    name="order"
+    label="Order"
+    choices={[
+      ['', 'by key'],
+      ['newest', 'newest first'],
+    ]}
+  />
+  <span class="grow wide-only"></span>
+  {#if matching}
+    <p class="quiet">
+      {counted(matching.documents, 'document')}, {byteSize(matching.bytes)}
+    </p>
+  {/if}
+</div>
+<div class={{ split: chosen || source.data?.length !== 0 }}>
+  <div class={['stack list', { aside: chosen }]} data-sveltekit-keepfocus>
+    <Table
+      label="Documents"
+      sliding={!!param('order')}
+      {source}
+      key={({ doc_id }) => doc_id}
+      filters={['collection', 'prefix']}
+      columns={['Document', 'Changed']}
+      numeric={['Changed']}
+      empty="No document yet. Documents appear when a mesh node connects and shares them."
+    >
+      {#snippet cells({ doc_id, deleted, last_modified })}
+        <td>
+          <a
+            href={urlOf(documentPage(params, doc_id), {}, pickParams('collection', 'prefix', 'order'))}
+            aria-current={doc_id === chosen || undefined}
+          >
+            <Name text={doc_id} />
+          </a>
+        </td>
+        <td class="quiet">
+          {#if deleted}deleted{:else}<Time at={last_modified} only="age" />{/if}
+        </td>
+      {/snippet}
+    </Table>
+  </div>
+  {#if chosen || source.data?.length}
+    <div class={['stack', { aside: !chosen }]}>
+      {#key chosen}{@render children()}{/key}
+    </div>
+  {/if}
+</div>
+
+<style>
+  @media (width > 1000px) {
+    .split {
+      display: grid;
+      grid-template-columns: 320px minmax(0, 1fr);
+      align-items: start;
+      gap: 24px;
+    }
+    .split .list {
+      position: relative;
+      max-height: max(400px, 100dvh - 320px);
+      margin-top: -14px;
+      padding-top: 14px;
+      overflow-y: auto;
+    }
+  }
+  @media (width <= 1000px) {
+    div.aside {
+      display: none;
+    }
+  }
+</style>

@@ -1,0 +1,109 @@
+<script lang="ts">
+  import { page } from '$app/state';
+  import { numberParam, param, pickParams } from '$lib/address';
+  import { read } from '$lib/api/cache';
+  import { urlOf } from '$lib/api/routes';
+  import Code from '$lib/components/Code.svelte';
+  import Copy from '$lib/components/Copy.svelte';
+  import Loaded from '$lib/components/Loaded.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Notice from '$lib/components/Notice.svelte';
+  import Skeleton from '$lib/components/Skeleton.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Tabs from '$lib/components/Tabs.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import Content from '$lib/documents/Content.svelte';
+  import Deliveries from '$lib/documents/Deliveries.svelte';
+  import Origin from '$lib/documents/Origin.svelte';
+  import Timeline from '$lib/documents/Timeline.svelte';
+  import { saveFile } from '$lib/download';
+  import { patchSummary, prettyJson } from '$lib/text/json';
+  import { amount } from '$lib/text/units';
+
+  let { params } = $props();
+  const current = $derived(
+    read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}', params, { fields: true }),
+  );
+  const asOf = $derived(numberParam('change'));
+  const change = $derived(
+    asOf
+      ? read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}/changes', params, {
+          before: asOf + 1,
+          limit: 1,
+        }).data?.[0]
+      : undefined,
+  );
+  const source = $derived(
+    change
+      ? read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}', params, {
+          fields: true,
+          heads: change.heads.join(','),
+        })
+      : current,
+  );
+  const view = (tab: string) =>
+    urlOf(page.url.pathname, {}, { ...pickParams('collection', 'prefix', 'order', 'change'), tab });
+</script>
+
+<div class="row">
+  <h2 class="grow"><Name text={params.document_id} /></h2>
+  <div class="row">
+    <Copy text={page.url.href} label="Copy link" />
+    <button
+      disabled={!source.data}
+      onclick={() => saveFile(`${params.document_id}.json`, prettyJson(source.data?.content))}
+    >
+      Download
+    </button>
+  </div>
+</div>
+<Loaded source={current}>
+  {#snippet children({ changes, deleted, last_modified })}
+    <Tabs
+      label="Document"
+      current={view(param('tab'))}
+      tabs={[
+        ['Content', view('')],
+        ['JSON', view('json')],
+        [`Changes ${amount(changes)}`, view('changes')],
+        ['Deliveries', view('deliveries'), 'sink:read'],
+      ]}
+    />
+    {#if deleted}<Notice tone="off">Deleted at <Time at={last_modified} />.</Notice>{/if}
+    {#if param('tab') === 'changes'}
+      <Table
+        label="Changes"
+        source={read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}/changes', params)}
+        key={({ hash }) => hash}
+        columns={['Change', 'What']}
+        empty="No change is stored."
+      >
+        {#snippet cells(row)}
+          <td>
+            <a href={urlOf(page.url.pathname, {}, { change: row.number })}>Change {row.number}</a>
+            <p class="quiet"><Origin origin={row} /></p>
+          </td>
+          <td><code>{patchSummary(row.patches)}</code></td>
+        {/snippet}
+        {#snippet details(row)}<Code label="Change {row.number}" text={prettyJson(row)} />{/snippet}
+      </Table>
+    {:else if param('tab') === 'deliveries'}
+      <Deliveries {...params} changedAt={last_modified} />
+    {:else}
+      {#if changes > 1}<Timeline {changes} {asOf} at={change?.observed_at} />{/if}
+      {#if asOf && !change}
+        <Skeleton />
+      {:else}
+        <Loaded {source}>
+          {#snippet children(document)}
+            {#if param('tab') === 'json'}
+              <Code label="Content" text={prettyJson(document.content)} />
+            {:else}
+              <Content {document} />
+            {/if}
+          {/snippet}
+        </Loaded>
+      {/if}
+    {/if}
+  {/snippet}
+</Loaded>

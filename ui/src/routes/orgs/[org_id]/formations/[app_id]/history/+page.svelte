@@ -1,0 +1,7 @@
+<script lang="ts">
+  import AuditLog from '$lib/audit/AuditLog.svelte';
+
+  let { params } = $props();
+</script>
+
+<AuditLog org_id={params.org_id} query={{ app_id: params.app_id }} />

@@ -1,0 +1,61 @@
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import { connection } from '$lib/api/connection.svelte';
+  import Id from '$lib/components/Id.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import State from '$lib/components/State.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import { rightsSummary } from '$lib/devices/rights';
+  import { createToken, retireToken, tokenState } from '$lib/devices/tokens';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import { commandLine } from '$lib/text/shell';
+  import { amount, counted } from '$lib/text/units';
+
+  let { params } = $props();
+  const open = $derived(
+    read('/orgs/{org_id}/formations/{app_id}', params).data?.enrollment_policy === 'Open',
+  );
+</script>
+
+<Part title="Enrolment tokens" offers={[createToken(params)]}>
+  <Table
+    label="Tokens"
+    source={read('/orgs/{org_id}/formations/{app_id}/tokens', params)}
+    key={({ token_id }) => token_id}
+    columns={['Token', 'State', 'Made by', 'Ends', 'Uses left', '']}
+    numeric={['Uses left']}
+    empty={open
+      ? 'The policy is open, so devices need no token.'
+      : 'No token yet. A device shows one to get its certificate.'}
+    command={open
+      ? undefined
+      : commandLine('token create', [params.app_id], { org: params.org_id, label: 'drones', uses: '20' })}
+  >
+    {#snippet cells(token)}
+      <td><Name text={token.label} /></td>
+      <td><State {...tokenState(token, connection.now)} /></td>
+      <td><Name text={token.created_by} /></td>
+      <td><Time at={token.expires_at} only="age" /></td>
+      <td>
+        {token.max_uses
+          ? `${amount(token.max_uses - token.uses)} of ${amount(token.max_uses)}`
+          : 'any number'}
+      </td>
+      <td><ActButton act={retireToken(token)} inRow /></td>
+    {/snippet}
+    {#snippet details(token)}
+      <dl>
+        <dt>Id</dt>
+        <dd><Id value={token.token_id} /></dd>
+        <dt>Made</dt>
+        <dd><Time at={token.created_at} /></dd>
+        <dt>Admits as</dt>
+        <dd>{rightsSummary(token)}</dd>
+        <dt>Has admitted</dt>
+        <dd>{counted(token.uses, 'device')}</dd>
+      </dl>
+    {/snippet}
+  </Table>
+</Part>

@@ -1,0 +1,41 @@
+<script lang="ts">
+  import { to } from '$lib/address';
+  import { read } from '$lib/api/cache';
+  import { flow } from '$lib/api/flow.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import State from '$lib/components/State.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import FlowCharts from '$lib/overview/FlowCharts.svelte';
+  import { createSink } from '$lib/sinks/acts';
+  import { destinationSummary } from '$lib/sinks/destination';
+  import { sinkName, sinkState } from '$lib/sinks/states';
+  import { commandLine } from '$lib/text/shell';
+  import { amount } from '$lib/text/units';
+
+  let { params } = $props();
+</script>
+
+<Part title="Sinks" offers={[createSink(params)]}>
+  <Table
+    label="Sinks"
+    source={read('/orgs/{org_id}/sinks', params)}
+    key={({ sink_id }) => sink_id}
+    columns={['Sink', 'State', 'Destination', 'Behind', 'Dead letters']}
+    numeric={['Behind', 'Dead letters']}
+    empty="No sink yet. A sink delivers every change to Kafka, NATS, Redis, Postgres, a webhook or files."
+    command={commandLine('sink create', [], { org: params.org_id, file: 'stream' })}
+  >
+    {#snippet cells(sink)}
+      {const live = $derived(flow.latest[sink.org_id]?.sinks[sink.sink_id])}
+      <td><a href={to`/orgs/${sink.org_id}/sinks/${sink.sink_id}`}><Name text={sinkName(sink)} /></a></td>
+      <td>
+        {#if live}<State tone={sinkState(live.state).tone} text={live.state} />{/if}
+      </td>
+      <td><Name text={destinationSummary(sink.sink_type)} /></td>
+      <td>{live && amount(live.behind)}</td>
+      <td>{live && amount(live.dead_letters)}</td>
+    {/snippet}
+  </Table>
+</Part>
+<FlowCharts org={params.org_id} />

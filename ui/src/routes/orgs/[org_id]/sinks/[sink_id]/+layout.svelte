@@ -1,0 +1,82 @@
+<script lang="ts">
+  import { to } from '$lib/address';
+  import { read } from '$lib/api/cache';
+  import { flow } from '$lib/api/flow.svelte';
+  import { deliveryRate } from '$lib/api/series';
+  import Gone from '$lib/audit/Gone.svelte';
+  import Jobs from '$lib/cluster/Jobs.svelte';
+  import Chart from '$lib/components/Chart.svelte';
+  import Heading from '$lib/components/Heading.svelte';
+  import Loaded from '$lib/components/Loaded.svelte';
+  import Notice from '$lib/components/Notice.svelte';
+  import State from '$lib/components/State.svelte';
+  import Tabs from '$lib/components/Tabs.svelte';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import Cause from '$lib/sinks/Cause.svelte';
+  import { changeSink, testSink, toggleSink } from '$lib/sinks/acts';
+  import { destinationSummary } from '$lib/sinks/destination';
+  import { sinkName, sinkState } from '$lib/sinks/states';
+  import { amount, counted, duration } from '$lib/text/units';
+
+  let { params, children: content } = $props();
+  const { org_id, sink_id } = $derived(params);
+  const base = $derived(to`/orgs/${org_id}/sinks/${sink_id}`);
+  const status = $derived(read('/orgs/{org_id}/sinks/{sink_id}/status', params).data);
+  const cursor = $derived(read('/orgs/{org_id}/sinks/{sink_id}/cursor', params).data);
+</script>
+
+<Loaded source={read('/orgs/{org_id}/sinks/{sink_id}', params)}>
+  {#snippet children(sink)}
+    <Heading title={sinkName(sink)} about={destinationSummary(sink.sink_type)}>
+      <ActButton act={toggleSink(sink)} /><ActButton act={testSink(sink)} /><ActButton
+        act={changeSink(sink)}
+      />
+    </Heading>
+    {#if status && status.state !== 'running'}<Cause {sink} {status} />{/if}
+    {#if status?.catching_up}
+      <Notice tone="off">
+        Catching up: the sink gets each document as it is, then goes on with the journal.
+      </Notice>
+    {/if}
+    <Jobs kind="redrive" title="Redrive" {org_id} {sink_id} />
+    <div class="columns">
+      <dl class="panel">
+        <dt>State</dt>
+        <dd>
+          {#if status}<State tone={sinkState(status.state).tone} text={status.state} />{/if}
+        </dd>
+        <dt>Reached event</dt>
+        <dd>{cursor && amount(cursor.acknowledged)}</dd>
+        <dt>Newest event</dt>
+        <dd>{cursor && amount(cursor.head)}</dd>
+        <dt>Behind</dt>
+        <dd>
+          {cursor && counted(cursor.lag, 'event')}{status?.behind_seconds
+            ? `, ${duration(status.behind_seconds * 1000)}`
+            : ''}
+        </dd>
+      </dl>
+      <Chart label="delivered" samples={flow.series(deliveryRate(sink_id), org_id)} />
+    </div>
+    <Tabs
+      label="Sink"
+      tabs={[
+        [`Dead letters ${status?.dead_letters ? amount(status.dead_letters) : ''}`, base],
+        ['Attempts', `${base}/attempts`],
+        ['Settings', `${base}/settings`],
+        ['History', `${base}/history`, 'audit:read'],
+      ]}
+    />
+    {@render content()}
+  {/snippet}
+  {#snippet gone()}<Gone kind="sink" {org_id} id={sink_id} />{/snippet}
+</Loaded>
+
+<style>
+  .columns {
+    gap: 12px;
+  }
+  dl {
+    font-variant-numeric: tabular-nums;
+  }
+</style>

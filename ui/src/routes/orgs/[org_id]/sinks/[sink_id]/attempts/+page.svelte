@@ -1,0 +1,33 @@
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import Code from '$lib/components/Code.svelte';
+  import State from '$lib/components/State.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import { amount, byteSize } from '$lib/text/units';
+
+  let { params } = $props();
+</script>
+
+<Table
+  label="Attempts"
+  sliding
+  source={read('/orgs/{org_id}/sinks/{sink_id}/attempts', params)}
+  key={({ ended_at, sequence }) => `${ended_at}-${sequence}`}
+  columns={['Time', 'Result', 'Answer', 'Events', 'Took']}
+  numeric={['Events', 'Took']}
+  empty="The current leader has not tried to deliver anything yet."
+>
+  {#snippet cells(attempt)}
+    <td><Time at={attempt.ended_at} only="clock" /></td>
+    <td>
+      <State tone={attempt.delivered ? 'well' : 'warn'} text={attempt.delivered ? 'delivered' : 'failed'} />
+    </td>
+    <td><code>{attempt.answer}</code></td>
+    <td>{attempt.sequence ? amount(attempt.events) : 'test'}</td>
+    <td>{amount(attempt.duration_ms)} ms</td>
+  {/snippet}
+  {#snippet details(attempt)}
+    <Code label="Sent {byteSize(attempt.bytes)}, from event {attempt.sequence}" text={attempt.request} />
+  {/snippet}
+</Table>

@@ -1,0 +1,47 @@
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import Id from '$lib/components/Id.svelte';
+  import Loaded from '$lib/components/Loaded.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import { DELIVERY_FIELDS, deleteSink, seekSink, sinkValues } from '$lib/sinks/acts';
+  import { settingFields } from '$lib/sinks/destination';
+  import { inWords } from '$lib/text/names';
+
+  let { params } = $props();
+  const credentials = $derived(read('/orgs/{org_id}/sinks/{sink_id}/credentials', params).data);
+</script>
+
+<Loaded source={read('/orgs/{org_id}/sinks/{sink_id}', params)}>
+  {#snippet children(sink)}
+    {const values = $derived(sinkValues(sink))}
+    <Part title="Settings" offers={[seekSink(sink), deleteSink(sink)]}>
+      <dl class="panel">
+        <dt>Id</dt>
+        <dd><Id value={sink.sink_id} /></dd>
+        {#each [...settingFields(values.kind), ...DELIVERY_FIELDS] as { name, label, kind } (name)}
+          <dt>
+            {label}
+          </dt>
+          <dd class={{ quiet: !values[name] }}>
+            {kind === 'check'
+              ? values[name]
+                ? 'yes'
+                : 'no'
+              : values[name] || (name.includes('/') || name === 'attempts_max' ? 'default' : 'all')}
+          </dd>
+        {/each}
+        <dt>Credentials</dt>
+        <dd>
+          {#if credentials}
+            {credentials.fields.map(inWords).join(', ') || 'none'}{#if credentials.set_at}, set <Time
+                at={credentials.set_at}
+              />{/if}
+          {/if}
+        </dd>
+        <dt>Changed</dt>
+        <dd><Time at={sink.changed_at} absent="not known" /> {sink.changed_by && `by ${sink.changed_by}`}</dd>
+      </dl>
+    </Part>
+  {/snippet}
+</Loaded>

@@ -1,0 +1,89 @@
+<script lang="ts">
+  import Sessions from '$lib/access/Sessions.svelte';
+  import { scopeName } from '$lib/access/scope';
+  import { session } from '$lib/api/session.svelte';
+  import Heading from '$lib/components/Heading.svelte';
+  import Notice from '$lib/components/Notice.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import ActButton from '$lib/forms/ActButton.svelte';
+  import Field from '$lib/forms/Field.svelte';
+  import type { Act } from '$lib/forms/acts.svelte';
+  import { preferences } from '$lib/preferences.svelte';
+  import { inWords } from '$lib/text/names';
+  import { clockTime } from '$lib/text/time';
+
+  const me = $derived(session.current);
+  const signOut = (label: string, everywhere: boolean): Act => ({
+    label,
+    run: () => session.signOut(everywhere),
+  });
+</script>
+
+{#if me}
+  {const anonymous = $derived(['loopback', 'open'].includes(me.method))}
+  <Heading
+    title={me.name}
+    about={anonymous
+      ? undefined
+      : `Signed in by ${me.provider ?? inWords(me.method)}${me.expires_at ? `, until ${clockTime(me.expires_at)} at most` : ''}`}
+  >
+    {#if !anonymous}
+      <ActButton act={signOut('Sign out', false)} /><ActButton act={signOut('Sign out everywhere', true)} />
+    {/if}
+  </Heading>
+  {#if anonymous}
+    <Notice tone="off">
+      There is no sign-in: this gateway has no administrator's token, and serves {me.method === 'open'
+        ? 'everybody who reaches it'
+        : 'its own machine only'}. Set PEAT_ADMIN_TOKEN to change that.
+    </Notice>
+  {/if}
+  <Part title="What you may do" about={me.groups.length ? `Your groups: ${me.groups.join(', ')}` : undefined}>
+    <Table
+      label="Your roles"
+      rows={me.grants}
+      key={(grant) => `${grant.role} ${scopeName(grant)}`}
+      columns={['Role', 'Where']}
+      empty="You have no role yet."
+    >
+      {#snippet cells(grant)}
+        <td>{grant.role}</td>
+        <td>{scopeName(grant)}</td>
+      {/snippet}
+      {#snippet details({ permissions })}
+        <code>
+          {permissions.join(', ')}
+        </code>
+      {/snippet}
+    </Table>
+  </Part>
+  {#if !anonymous}<Part title="Where you are signed in"><Sessions query={{ mine: true }} /></Part>{/if}
+{/if}
+<Part title="Preferences" about="Kept in this browser.">
+  <div class="figures">
+    <Field
+      field={{
+        name: 'theme',
+        label: 'Theme',
+        choices: [['system', "the system's"], 'light', 'dark', ['contrast', 'more contrast']],
+      }}
+      bind:value={preferences.theme.value}
+    />
+    <Field
+      field={{
+        name: 'zone',
+        label: 'Time zone',
+        choices: [
+          ['local', "this browser's"],
+          ['utc', 'UTC'],
+        ],
+      }}
+      bind:value={preferences.zone.value}
+    />
+    <Field
+      field={{ name: 'keys', label: 'Single-key shortcuts', choices: ['on', 'off'] }}
+      bind:value={preferences.singleKeys.value}
+    />
+  </div>
+</Part>

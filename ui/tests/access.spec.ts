@@ -1,0 +1,206 @@
+// Providers, admission rules, roles, API tokens and the two-person rule.
+
+import type { Locator } from '@playwright/test';
+import type { Cluster } from './support/cluster';
+import { inspect } from './support/looks';
+import { FIELD, PROVIDER } from './support/site';
+import { expect, needs, test } from './support/test';
+import { User } from './support/user';
+
+async function newAuthority(cluster: Cluster): Promise<string> {
+  const { stdout } = await cluster.shell(
+    'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout authority.key -subj /CN=Acme -days 365',
+  );
+  return stdout;
+}
+
+function samlMetadata(certificate: string, url: string): string {
+  return `<EntityDescriptor xmlns="urn:oasis:names:tc:SAML:2.0:metadata" entityID="urn:example:provider">
+    <IDPSSODescriptor protocolSupportEnumeration="urn:oasis:names:tc:SAML:2.0:protocol">
+      <KeyDescriptor use="signing"><KeyInfo xmlns="http://www.w3.org/2000/09/xmldsig#"><X509Data>
+        <X509Certificate>${certificate.replace(/-----.*|\n/g, '')}</X509Certificate>
+      </X509Data></KeyInfo></KeyDescriptor>
+      <SingleSignOnService Binding="urn:oasis:names:tc:SAML:2.0:bindings:HTTP-Redirect" Location="${url}"/>
+    </IDPSSODescriptor>
+  </EntityDescriptor>`;
+}
+
+test('providers and admission rules are set up and tried out', async ({ user, site }) => {
+  needs(PROVIDER, 'an OpenID provider');
+  await user.enter(site, '/orgs/acme/idps');
+  await user.act('New provider', {
+    Id: 'staff',
+    'Used for': 'devices',
+    'Issuer URL': site.issuer,
+    'Client id': 'gateway',
+    'Client secret': 'provider-client-secret',
+  });
+  await user.click('Check');
+  await user.sees('The provider works');
+  await user.act('Change…', { 'Name on the sign-in page': 'Acme staff' });
+  await user.sees('Acme staff');
+  await user.click(user.link('Admission rules'));
+  await user.act('New rule', { Label: 'Pilots', Claim: 'groups', 'Has the value': 'pilots' });
+  await user.act('Change…', { Tier: 'Edge' });
+  await user.sees('allow as edge');
+  await user.fill('Formation', 'field');
+  await user.fill('Proof', '{"groups": ["pilots"]}');
+  await user.click('Check');
+  await user.sees(/^Admitted\.$/);
+});
+
+test('a viewer sees what is not allowed, and why', async ({ user, site, page }) => {
+  await user.enter(site, '/access/tokens');
+  await user.act('New API token', { Name: 'dashboard', Organisation: 'acme' });
+  await user.click('I have it');
+  await user.act(user.row('dashboard').getByText('Rotate…'));
+  const token = await user.dialog.locator('pre').innerText();
+  await user.click('I have it');
+  await user.click(user.link(/^Your session/));
+  await user.click('Sign out');
+  await user.fill(/API token/, token);
+  await user.click('Sign in');
+  await user.click(user.link('Organisations'));
+  await user.jump(FIELD);
+  await user.button('Suspend').press('Enter');
+  await user.sees(/needs the permission formation:update/);
+  await expect(page.getByRole('link', { name: /^(Cluster|Access|Documents)$/ })).toHaveCount(0);
+  await user.jump(`${FIELD}/documents`);
+  await user.sees(/document:read.*document-reader/);
+});
+
+test('a SAML provider is created from its metadata, disabled and deleted', async ({ user, site }) => {
+  await user.enter(site, `/orgs/${await site.organization()}/idps`);
+  await user.click('New provider');
+  await user.fillAll({ Id: 'staff', Kind: 'saml' });
+  await user.fill(/metadata/, 'not metadata');
+  await user.click('Create');
+  await expect(user.field(/metadata/)).toHaveAttribute('aria-invalid', 'true');
+  await user.fill(/metadata/, samlMetadata(await newAuthority(site), `${site.webhook}/sso`));
+  await user.submit();
+  await user.sees('URL for metadata');
+  await user.click('Check');
+  await user.sees('The provider works');
+  await user.click('Change…');
+  await user.fill('Name on the sign-in page', 'Staff portal');
+  await inspect(user, 'saml-provider');
+  await user.submit();
+  await user.act('Disable…');
+  await expect(user.row('Staff portal')).toContainText('disabled');
+  await user.act('Delete…', { 'Type staff to confirm': 'staff' });
+  await user.sees('No provider yet');
+});
+
+test('a certificate provider keeps its settings through a change, and its command lines work', async ({
+  user,
+  site,
+}) => {
+  const providers = `/orgs/${await site.organization()}/idps`;
+  await user.enter(site, providers);
+  await user.click('New provider');
+  await user.fillAll({
+    Id: 'cards',
+    Kind: 'certificate',
+    'Used for': 'devices',
+    'Trusted authorities, as PEM': await newAuthority(site),
+    'Name from': 'edipi',
+  });
+  await user.click(user.dialog.getByText('More settings'));
+  await inspect(user, 'certificate-provider');
+  await user.fillAll({ 'Grace while offline': '2 h', Names: '1234567890: ann@example.com' });
+  await user.submit();
+  await user.act('Change…', { 'Revocation check': 'off' });
+  expect(await site.api('GET', `${providers}/cards`)).toMatchObject({
+    name_from: 'edipi',
+    revocation: 'off',
+    offline_grace_ms: 7_200_000,
+    names: { '1234567890': 'ann@example.com' },
+  });
+  await user.actByCommand(site, 'Disable…');
+  await expect(user.row('cards')).toContainText('disabled');
+  await user.actByCommand(site, 'Delete…');
+  await user.sees('No provider yet');
+});
+
+for (const way of ['button', 'command line'])
+  test(`roles, API tokens and rules are made and withdrawn by each dialog's ${way}`, async ({
+    user,
+    site,
+  }) => {
+    const act = (opener: Locator | string, values = {}) =>
+      way === 'button' ? user.act(opener, values) : user.actByCommand(site, opener, values);
+    const org = await site.organization();
+    await user.enter(site, `/access?org_id=${org}`);
+    // The field is a list only once the providers are known.
+    await user.click('Grant…');
+    await expect(user.field('Signs in with')).toHaveValue('sso');
+    await user.click('Cancel');
+    await act('Grant…', { Name: 'night shift', 'Is a': 'group', Role: 'org-operator' });
+    await expect(user.row('night shift')).toContainText(/group, sso.*org-operator/);
+    await act('Revoke…', { Reason: "it's over" });
+    await user.sees('No role is granted');
+    expect(await site.api('GET', `/orgs/${org}/audit?text=it's over`)).toHaveLength(1);
+
+    await user.click(user.link('API tokens'));
+    await act('New API token', {
+      Name: 'deploy',
+      'Valid for': '20 d 12 h',
+      'From networks': '10.0.0.0/8, 127.0.0.0/8',
+    });
+    if (way === 'button') await user.click('I have it');
+    await expect(user.row('deploy')).toContainText(/10.0.0.0\/8, 127.0.0.0\/8.*in 20 d/);
+    await act('Rotate…');
+    if (way === 'button') await user.click('I have it');
+    await act('Revoke…');
+    await user.sees('No API token yet');
+
+    await user.jump(`/orgs/${org}/policy-rules`);
+    await act('New rule', {
+      Label: 'Pilots',
+      Claim: 'groups',
+      'Has the value': 'pilots',
+      Tier: 'Edge',
+      'May relay': 'on',
+      'May enrol others': 'on',
+    });
+    await user.sees('allow as edge; may relay, enrol others');
+    await act('Change…', { Effect: 'deny' });
+    await expect(user.row('Pilots')).toContainText(/pilots.*deny/);
+    await act('Delete…');
+    await user.sees('No rule yet');
+  });
+
+test('under the two-person rule, an act waits until a second person has approved it', async ({
+  user,
+  site,
+  browser,
+}) => {
+  needs(PROVIDER, 'an OpenID provider');
+  const org = await site.organization();
+  const deleteIt = async () => {
+    await user.click(user.link('Formations'));
+    await user.act('Delete…', { [`Type ${org} to confirm`]: org });
+  };
+  await user.enter(site, `/orgs/${org}/approvals`);
+  await user.act('Switch on…');
+  await user.act('Switch off…');
+  await user.actByCommand(site, user.field('Reason'), { Reason: 'too slow' });
+  await user.click('Withdraw');
+  await user.sees('Nobody has asked');
+  await deleteIt();
+  await user.sees('A second person must approve');
+  await user.fill('Reason', 'contract ended');
+  await user.submit();
+  await expect(user.row('contract ended')).toContainText('waits');
+  await expect(user.button('Approve…')).toHaveCount(0);
+
+  const ann = new User(await browser.newPage());
+  await ann.enterAs('ann', site, `/orgs/${org}/approvals`);
+  await expect(ann.button('Deny')).toBeVisible();
+  await inspect(ann, 'approval');
+  await ann.act('Approve…');
+  await ann.page.close();
+  await user.sees(/approved by .*ann@example.com/);
+  await deleteIt();
+  await user.sees(`${org} is deleted`);
+});

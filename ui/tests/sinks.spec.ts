@@ -1,0 +1,130 @@
+import { once } from 'node:events';
+import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { type Cluster, end, eventually, freePort } from './support/cluster';
+import { inspect } from './support/looks';
+import { expect, needs, test } from './support/test';
+
+interface Destination {
+  kind: string;
+  /** Lines for the server's configuration. */
+  settings?: string;
+  typed(address: string): Record<string, string>;
+  stored: object;
+}
+
+const PASSWORD = 'typed into the form';
+const DESTINATIONS: Destination[] = [
+  {
+    kind: 'Kafka',
+    typed: (address) => ({ Brokers: address, Topic: 'changes.{app_id}' }),
+    stored: { topic: 'changes.{app_id}' },
+  },
+  {
+    kind: 'Nats',
+    settings: `authorization { user: peat, password: "${PASSWORD}" }`,
+    typed: (address) => ({
+      URL: `nats://${address}`,
+      'Subject prefix': 'changes',
+      User: 'peat',
+      Password: PASSWORD,
+    }),
+    stored: { subject_prefix: 'changes' },
+  },
+  {
+    kind: 'Redis',
+    settings: `requirepass "${PASSWORD}"`,
+    typed: (address) => ({ URL: `redis://${address}`, Stream: 'changes', Password: PASSWORD }),
+    stored: { stream: 'changes' },
+  },
+  {
+    kind: 'Postgres',
+    typed: (address) => ({ URL: `postgres://${address}/postgres`, Schema: 'changes', User: 'postgres' }),
+    stored: { schema: 'changes' },
+  },
+];
+
+/** Starts a real server, and waits until it listens. */
+async function startServer(host: Cluster, { kind, settings = '' }: Destination) {
+  const [port, secondPort] = [await freePort(), await freePort()];
+  const directory = `${host.directory}/server`;
+  // Postgres runs as another user.
+  chmodSync(host.directory, 0o755);
+  mkdirSync(directory);
+  writeFileSync(`${directory}/settings`, `${settings}\n`);
+  const server = host.run(
+    kind,
+    ['../.ci/server', kind.toLowerCase(), directory, `${port}`, `${secondPort}`],
+    process.env,
+  );
+  await eventually(async () => {
+    if (server.exitCode !== null) return;
+    const socket = connect(port, '127.0.0.1');
+    await once(socket, 'connect');
+    socket.destroy();
+  });
+  needs(server.exitCode !== 3, `a ${kind} server`);
+  expect(server.exitCode).toBeNull();
+  return { server, address: `127.0.0.1:${port}` };
+}
+
+for (const destination of DESTINATIONS) {
+  const { kind, typed, stored } = destination;
+  test(`a ${kind} sink is tried and created in its form, delivers, and is renamed`, async ({
+    user,
+    site,
+    spare,
+  }) => {
+    const { server, address } = await startServer(spare, destination);
+    await user.enter(site, '/orgs/acme/sinks');
+    await user.click('New sink');
+    await user.fillAll({ Kind: kind, ...typed(address), 'Begin with': 'earliest' });
+    // Servers listen a moment before they serve.
+    await eventually(async () => {
+      await user.click('Send a test');
+      await expect(user.button('Send a test')).toBeEnabled();
+      expect(await user.dialog.locator('footer').innerText()).toContain('The destination took the test');
+    });
+    await inspect(user, `new-sink-${kind}`);
+    await user.submit();
+    const sink = user.page.url().split('/_')[1];
+    await eventually(async () =>
+      expect(await site.api('GET', `${sink}/status`)).toMatchObject({
+        state: 'running',
+        behind_events: 0,
+        dead_letters: 0,
+      }),
+    );
+    await user.act('Change…', { Name: 'renamed' });
+    expect(await site.api('GET', sink)).toMatchObject({ name: 'renamed', sink_type: { [kind]: stored } });
+    await user.click('Send a test');
+    await user.sees('The destination took the test');
+    // Killed, Postgres would leave its shared memory behind.
+    if (kind === 'Postgres') await end(server, 'SIGQUIT');
+  });
+}
+
+test('a sink shows what its destination answered, and is paused, emptied, moved and deleted', async ({
+  user,
+  site,
+}) => {
+  await user.enter(site, await site.refusingSink('brief'));
+  await user.click(user.row('unknown field').first().getByLabel('Details'));
+  await user.sees('x-request-id: r-17');
+  await user.sees('set-cookie: (not kept');
+  await inspect(user, 'dead-letter');
+  await user.fill('Answer contains', 'heading');
+  await user.sees(/\d+ match/);
+  await user.fill('Answer contains', '');
+  await user.sees('Redrive all');
+  await user.click('Pause');
+  await expect(user.button('Resume')).toBeEnabled();
+  await user.sees('It would go on from event');
+  await user.act('Discard…', { Reason: 'test', 'Type brief to confirm': 'brief' });
+  await user.sees(/Discarded \d+ dead letter/);
+  await user.click(user.link('Settings'));
+  await user.act('Seek…');
+  await user.sees('It would go on from event 1.');
+  await user.act('Delete…', { 'Type brief to confirm': 'brief' });
+  await user.sees('brief is deleted');
+});

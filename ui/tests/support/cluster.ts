@@ -1,0 +1,210 @@
+import { type ChildProcess, exec, spawn } from 'node:child_process';
+import { randomBytes, randomInt, randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { type RequestListener, type Server, createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { basename, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { expect } from '@playwright/test';
+import { Balancer } from './balancer';
+
+export const BINARY = process.env.UI_TEST_BINARY ?? 'peat-gateway';
+export const PREVIOUS = process.env.UI_TEST_PREVIOUS;
+
+export function eventually(check: () => Promise<unknown>) {
+  return expect(check).toPass({ timeout: 120_000, intervals: [100, 200] });
+}
+
+// Each worker counts in a range of its own.
+let nextPort = 12_000 + 4000 * Number(process.env.TEST_PARALLEL_INDEX ?? 0) + randomInt(3000);
+
+/** Returns a free port below those that the kernel hands out, so that it stays free while its node is down. */
+export async function freePort(): Promise<number> {
+  const port = nextPort++;
+  const probe = createServer().listen(port, '127.0.0.1');
+  try {
+    await once(probe, 'listening');
+  } catch {
+    return freePort();
+  }
+  await once(probe.close(), 'close');
+  return port;
+}
+
+interface Node {
+  name: string;
+  port: number;
+  peer: string;
+  process?: ChildProcess;
+}
+
+/** Real gateway processes behind a balancer. Their logs are kept in test-results. */
+export class Cluster {
+  readonly directory = mkdtempSync(`${tmpdir()}/peat-ui-`);
+  readonly token = randomBytes(32).toString('hex');
+  readonly nodes: Node[] = [];
+  readonly balancer = new Balancer([]);
+  settings: Record<string, string | undefined> = {};
+  url = '';
+  readonly secrets = {
+    PEAT_KEK: randomBytes(32).toString('hex'),
+    PEAT_CLUSTER_TOKEN: randomUUID(),
+    PEAT_ADMIN_TOKEN: this.token,
+  };
+  #processes: ChildProcess[] = [];
+  #servers: Server[] = [];
+
+  async found(size: number, binary = BINARY) {
+    await this.plan(size);
+    await this.startMissing(binary);
+  }
+
+  /** Founds three nodes of the build before, and upgrades all but node-3. */
+  async foundHalfUpgraded() {
+    await this.found(3, PREVIOUS);
+    await this.kill(({ name }) => name !== 'node-3');
+    await this.startMissing();
+    // The build before has no UI, and knows no cookies.
+    this.balancer.ports.pop();
+  }
+
+  /** Chooses the nodes' addresses and opens the balancer, without starting a node. */
+  async plan(size: number) {
+    for (let number = 1; number <= size; number++)
+      this.nodes.push({
+        name: `node-${number}`,
+        port: await freePort(),
+        peer: `127.0.0.1:${await freePort()}`,
+      });
+    this.url = await this.serve((request, response) => this.balancer.forward(request, response));
+  }
+
+  async serve(listener: RequestListener): Promise<string> {
+    const server = createServer(listener).listen(0, '127.0.0.1');
+    // Closing an idle connection would race with a client that sends on it.
+    server.keepAliveTimeout = 0;
+    this.#servers.push(server);
+    await once(server, 'listening');
+    return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  }
+
+  /** Starts a program that ends with the tests, even if they are killed. */
+  run(name: string, command: string[], env = {}) {
+    mkdirSync('test-results', { recursive: true });
+    const file = `test-results/${basename(this.directory)}-${name}.log`;
+    const log = openSync(file, 'a');
+    const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...command], {
+      env: { PATH: process.env.PATH, ...env },
+      stdio: ['pipe', 'pipe', log],
+    });
+    closeSync(log);
+    child.stdout?.resume();
+    child.on('exit', (code, signal) => {
+      if (child.killed || code === 0) return;
+      const tail = readFileSync(file, 'utf8').split('\n').slice(-20).join('\n');
+      console.log(`${name} ended by itself with ${code ?? signal}:\n${tail}`);
+    });
+    this.#processes.push(child);
+    return child;
+  }
+
+  /** Runs shell lines as an operator would, with `peat-gateway` pointing at this cluster. */
+  shell(lines: string, token = this.token) {
+    return promisify(exec)(`set -e; peat-gateway() { command "$BINARY" "$@"; }\n${lines}`, {
+      shell: 'bash',
+      cwd: this.directory,
+      env: {
+        PATH: process.env.PATH,
+        HOME: this.directory,
+        BINARY,
+        PEAT_URL: this.url,
+        PEAT_ADMIN_TOKEN: token || undefined,
+      },
+    });
+  }
+
+  async startMissing(binary = BINARY, probe = 'readyz') {
+    for (const node of this.nodes)
+      node.process ??= this.run(node.name, [binary, 'serve'], {
+        ...this.secrets,
+        PEAT_NODE_NAME: node.name,
+        PEAT_GATEWAY_BIND: `127.0.0.1:${node.port}`,
+        PEAT_GATEWAY_DATA_DIR: `${this.directory}/${node.name}`,
+        PEAT_BACKUP_DIR: `${this.directory}/backups-${node.name}`,
+        PEAT_PEER_BIND: node.peer,
+        PEAT_INITIAL_PEERS: this.nodes.map(({ peer }) => peer).join(),
+        PEAT_MESH_BIND: '127.0.0.1:0',
+        // The browser shares the processors with the nodes, and must not cause elections or alarms.
+        PEAT_HEARTBEAT_MS: '250',
+        PEAT_ELECTION_TIMEOUT_MS_MIN: '800',
+        PEAT_ELECTION_TIMEOUT_MS_MAX: '1300',
+        PEAT_DISK_STALL_MS: '20000',
+        PEAT_UI_DIR: binary === BINARY ? resolve('dist/site') : undefined,
+        ...this.settings,
+      });
+    for (const { port } of this.nodes)
+      await eventually(async () =>
+        expect((await fetch(`http://127.0.0.1:${port}/${probe}`)).status).toBe(200),
+      );
+    this.balancer.ports = this.nodes.map(({ port }) => port);
+  }
+
+  /** Kills nodes with SIGKILL. The balancer goes on sending requests to them. */
+  async kill(which: (node: Node) => boolean) {
+    for (const node of this.nodes.filter(which)) {
+      await end(node.process);
+      node.process = undefined;
+    }
+  }
+
+  /** Moves the page's stream to the leader, kills the leader, and returns its name. */
+  async killLeaderBehindStream(): Promise<string> {
+    const leader = await this.leader();
+    const { port } = this.nodes.find(({ name }) => name === leader)!;
+    this.balancer.nextStreamPort = port;
+    this.balancer.cutStreams();
+    await eventually(async () => expect(this.balancer.nextStreamPort).toBeUndefined());
+    await this.kill(({ name }) => name === leader);
+    return leader;
+  }
+
+  async leader(): Promise<string> {
+    let name = '';
+    await eventually(
+      async () =>
+        ({ name } = (await this.api('GET', '/cluster')).nodes.find(
+          ({ role }: { role: string }) => role === 'leader',
+        )),
+    );
+    return name;
+  }
+
+  /** Asks as the administrator, through failovers. */
+  async api(method: string, path: string, body?: object, bearer = this.token) {
+    const headers = {
+      ...(bearer && { authorization: `Bearer ${bearer}` }),
+      'content-type': 'application/json',
+      'idempotency-key': randomUUID(),
+    };
+    let [status, text] = [0, ''];
+    await eventually(async () => {
+      const response = await fetch(this.url + path, { method, headers, body: JSON.stringify(body) });
+      [status, text] = [response.status, await response.text()];
+      expect(status, text).toBeLessThan(502);
+    });
+    expect(status, `${method} ${path}: ${text}`).toBeLessThan(300);
+    return text && JSON.parse(text);
+  }
+
+  async stop() {
+    await Promise.all(this.#processes.map((child) => end(child)));
+    for (const server of this.#servers) server.close().closeAllConnections();
+    rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
+  }
+}
+
+export async function end(child?: ChildProcess, signal: NodeJS.Signals = 'SIGKILL') {
+  if (child?.kill(signal)) await once(child, 'exit');
+}

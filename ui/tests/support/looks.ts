@@ -1,0 +1,82 @@
+// Checks what is on screen in every look. With UI_TEST_PICTURES=DIR, a picture of each look is saved.
+
+import { type Page, expect } from '@playwright/test';
+import axe from 'axe-core';
+import type { User } from './user';
+
+interface Look {
+  width: number;
+  colorScheme: 'light' | 'dark';
+  forcedColors?: 'active';
+  /** Returns what is wrong in this look, besides sideways scrolling. */
+  faults?: (page: Page) => Promise<string[]>;
+}
+
+/** The rules whose result depends on colours, sizes, or text that a narrow screen hides. */
+const VISUAL_RULES = [
+  'color-contrast',
+  'link-in-text-block',
+  'button-name',
+  'link-name',
+  'scrollable-region-focusable',
+];
+
+/** The last look is the default one, in which a test goes on. */
+export const LOOKS = {
+  phone: { width: 390, colorScheme: 'dark', faults: (page) => axeFindings(page, { runOnly: VISUAL_RULES }) },
+  narrowest: { width: 320, colorScheme: 'light' },
+  forced: { width: 1024, colorScheme: 'dark', forcedColors: 'active', faults: lostSurfaces },
+  desk: { width: 1280, colorScheme: 'light', faults: (page) => axeFindings(page, {}) },
+} satisfies Record<string, Look>;
+
+export async function wear(page: Page, { width, colorScheme, forcedColors }: Look) {
+  await Promise.all([
+    page.setViewportSize({ width, height: 800 }),
+    page.emulateMedia({ colorScheme, forcedColors: forcedColors ?? 'none' }),
+  ]);
+}
+
+export async function inspect({ page }: User, name: string) {
+  await expect(page.locator('[aria-busy=true], [role=alert]'), name).toHaveText([]);
+  if (!(await page.evaluate(() => 'axe' in window))) await page.evaluate(axe.source);
+  for (const [lookName, look] of Object.entries<Look>(LOOKS)) {
+    const title = `${name}-${lookName}`;
+    await wear(page, look);
+    if (process.env.UI_TEST_PICTURES)
+      await page.screenshot({ path: `${process.env.UI_TEST_PICTURES}/${title}.png` });
+    // The page is live and may change under axe, so a fault counts only if a second look finds it too.
+    if ((await faultsIn(page, look)).length) expect.soft(await faultsIn(page, look), title).toEqual([]);
+  }
+}
+
+async function faultsIn(page: Page, look: Look): Promise<string[]> {
+  const sideways = await page.evaluate(() =>
+    [...document.querySelectorAll('html, dialog[open]')]
+      .filter(({ scrollWidth, clientWidth }) => scrollWidth > clientWidth)
+      .map(({ tagName }) => `${tagName} scrolls sideways`),
+  );
+  return [...sideways, ...((await look.faults?.(page)) ?? [])];
+}
+
+function axeFindings(page: Page, options: axe.RunOptions) {
+  return page.evaluate(async (options) => {
+    // Further rows repeat the first ones, and would take most of the time.
+    const { violations } = await (Reflect.get(window, 'axe') as typeof axe).run(
+      { exclude: ['tr:nth-child(n+5)', 'tbody ~ tbody'] },
+      { ...options, resultTypes: ['violations'], selectors: false, preload: false },
+    );
+    return violations.map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`);
+  }, options);
+}
+
+/** Forced colours give all backgrounds one colour, so a surface without a border or an outline vanishes. */
+function lostSurfaces(page: Page) {
+  return page.evaluate(() =>
+    [...document.querySelectorAll('body :not(input, option, progress, tr, [role=option])')]
+      .filter((element) => {
+        const { backgroundColor, borderWidth, outlineStyle } = getComputedStyle(element);
+        return backgroundColor.startsWith('rgb(') && borderWidth === '0px' && outlineStyle === 'none';
+      })
+      .map(({ tagName, className }) => `no edge in forced colours: ${tagName} ${className}`),
+  );
+}

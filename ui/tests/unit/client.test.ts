@@ -1,0 +1,44 @@
+import { afterEach, expect, test, vi } from 'vitest';
+import { send } from '$lib/api/client';
+
+/** Sends one write to a gateway that gives these statuses, the last one for ever. */
+async function write(...statuses: number[]) {
+  const requests: { at: number; headers: Headers }[] = [];
+  vi.useFakeTimers();
+  vi.stubGlobal('fetch', async (_: string, { headers }: { headers: Headers }) => {
+    const status = statuses[requests.length] ?? statuses.at(-1);
+    requests.push({ at: Date.now(), headers });
+    return Response.json(
+      { code: `code_${status}` },
+      { status, headers: { 'retry-after': '2', 'x-peat-index': '41' } },
+    );
+  });
+  const outcome = send('post', '/cluster/release', {}).then(
+    () => 'done',
+    ({ code }) => code,
+  );
+  await vi.runAllTimersAsync();
+  return { outcome: await outcome, requests };
+}
+
+afterEach(() => {
+  vi.useRealTimers();
+  vi.unstubAllGlobals();
+});
+
+test('a write is repeated with one key, after Retry-After', async () => {
+  const { outcome, requests } = await write(504, 503, 200);
+  expect(outcome).toBe('done');
+  expect(new Set(requests.map(({ headers }) => headers.get('idempotency-key'))).size).toBe(1);
+  expect(requests[2].at - requests[0].at).toBe(4000);
+});
+
+test('a request demands the index of the answer before, and a refusal is not repeated', async () => {
+  await write(200);
+  expect((await write(409)).requests.map(({ headers }) => headers.get('x-peat-min-index'))).toEqual(['41']);
+});
+
+test('after a minute, the outcome is unknown only if a try may have got through', async () => {
+  expect((await write(504, 503)).outcome).toBe('unknown_outcome');
+  expect((await write(503)).outcome).toBe('code_503');
+});

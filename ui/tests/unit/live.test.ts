@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest';
+import { Resource } from '$lib/api/cache';
+import { WINDOW_MS, changeRate, seriesOf, withPoint } from '$lib/api/series';
+import { holdOrder } from '$lib/components/order';
+import { mergeValues } from '$lib/forms/merge';
+
+const point = (at: number, head: number) => ({ at, head, sinks: {} });
+
+test('an older answer does not replace a newer one', () => {
+  const resource = new Resource('/orgs');
+  resource.accept({ value: 'new', index: 8 });
+  resource.accept({ value: 'old', index: 7 });
+  expect(resource.data).toBe('new');
+});
+
+test('the history takes a point each step, never goes back, and is bounded', () => {
+  const history = [point(0, 0), point(1000, 5), point(5000, 50), point(10_000, 40)].reduce(withPoint, []);
+  expect(seriesOf([history, history, []], changeRate)).toEqual([{ at: 5000, value: 20 }]);
+  expect(withPoint(history, point(WINDOW_MS + 1, 60)).map(({ head }) => head)).toEqual([50, 60]);
+});
+
+test('a held table keeps its order and grows only at its end', () => {
+  expect(holdOrder([1, 2, 3], [9, 3, 1, 4])).toEqual([1, 3, 4]);
+});
+
+test('only fields that both changed differently conflict', () => {
+  const merged = mergeValues(
+    { a: '0', b: '0', c: '0', d: '0' },
+    { a: '1', b: '0', c: '1', d: '1' },
+    { a: '0', b: '2', c: '2', d: '1' },
+  );
+  expect(merged).toMatchObject({ values: { a: '1', b: '2', c: '2', d: '1' }, conflicts: ['c'] });
+});

@@ -1,0 +1,33 @@
+import { sveltekit } from '@sveltejs/kit/vite';
+import { defineConfig, type Plugin } from 'vitest/config';
+import { Balancer } from './tests/support/balancer.ts';
+
+// With older targets, the build would rewrite `light-dark()` and break the theme switch.
+const BROWSERS = ['chrome123', 'firefox135', 'safari18.4'];
+/** The ports of the nodes on this machine: those of PEAT_URL, or else those of `.ci/dev`. */
+const DEV_PORTS = process.env.PEAT_URL?.match(/(?<=:)\d+/g)?.map(Number) ?? [8080, 8081, 8082];
+
+/** Sends the API requests of `npm run dev` to the nodes in turn. */
+const balance: Plugin = {
+  name: 'balance',
+  configureServer(server) {
+    const balancer = new Balancer(DEV_PORTS);
+    server.middlewares.use((request, response, next) =>
+      /^\/(_|@|src\/|node_modules\/|\.svelte-kit\/)/.test(request.url ?? '')
+        ? next()
+        : balancer.forward(request, response),
+    );
+  },
+};
+
+export default defineConfig({
+  plugins: [balance, sveltekit()],
+  logLevel: 'warn',
+  build: {
+    target: BROWSERS,
+    cssTarget: BROWSERS,
+    reportCompressedSize: false,
+    rolldownOptions: { checks: { emptyImportMeta: false, bundlerTimings: false } },
+  },
+  test: { include: ['tests/unit/*.test.ts'], env: { TZ: 'Europe/Berlin' }, testTimeout: 60_000 },
+});
