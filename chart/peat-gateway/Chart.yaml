@@ -1,0 +1,8 @@
+apiVersion: v2
+name: peat-gateway
+description: The replicated gateway of Peat meshes
+type: application
+version: 0.1.0
+appVersion: 0.1.0
+kubeVersion: ">=1.28.0-0"
+keywords: [peat, mesh, raft, cdc]

@@ -1,0 +1,70 @@
+{{/* What all pods of the chart have in common. */}}
+{{- define "peat.pod" -}}
+enableServiceLinks: false
+securityContext: {{ toJson .Values.podSecurityContext }}
+imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+{{- end }}
+
+{{/* What all containers of the chart have in common. */}}
+{{- define "peat.container" -}}
+{{- with .Values.image -}}
+image: "{{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ .tag | default $.Chart.AppVersion }}{{ end }}"
+imagePullPolicy: {{ .pullPolicy }}
+{{- end }}
+resources: {{ toJson .Values.resources }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/*
+The settings that follow from other values, as YAML. With followStatefulSet none depends on the number of replicas, so
+scaling restarts no pod.
+*/}}
+{{- define "peat.derivedSettings" -}}
+{{- $peers := include "peat.peersHost" . -}}
+PEAT_GATEWAY_BIND: "{{ .Values.bindAddress }}:8080"
+PEAT_GATEWAY_DATA_DIR: /var/lib/peat-gateway/data
+PEAT_HTTP_ADVERTISE: {{ include "peat.scheme" . }}://$(PEAT_NODE_NAME).{{ $peers }}:8080
+PEAT_PEER_BIND: "{{ .Values.bindAddress }}:7400"
+PEAT_PEER_ADDRESS: $(PEAT_NODE_NAME).{{ $peers }}:7400
+PEAT_PEER_CA: /etc/peat-gateway/peer/ca.crt
+PEAT_PEER_CERT: /etc/peat-gateway/peer/tls.crt
+PEAT_PEER_KEY: /etc/peat-gateway/peer/tls.key
+PEAT_MESH_BIND: "{{ .Values.bindAddress }}:{{ .Values.mesh.port }}"
+{{- if .Values.followStatefulSet }}
+PEAT_DISCOVER: {{ $peers }}:7400
+PEAT_STATEFUL_SET: {{ include "peat.name" . }}
+PEAT_KUBERNETES_URL: https://kubernetes.default.svc
+{{- else }}
+PEAT_INITIAL_PEERS: "{{ range until (int .Values.replicas) }}{{ if . }},{{ end }}{{ include "peat.name" $ }}-{{ . }}.{{ $peers }}:7400{{ end }}"
+{{- end }}
+{{- if ne .Values.tls.api.source "none" }}
+PEAT_TLS_CERT: /etc/peat-gateway/api/tls.crt
+PEAT_TLS_KEY: /etc/peat-gateway/api/tls.key
+{{- end }}
+{{- with .Values.mesh.advertise }}
+PEAT_MESH_ADVERTISE: {{ join "," . | quote }}
+{{- end }}
+{{- with .Values.trustedProxy.namespace }}
+PEAT_TRUSTED_PROXY_NAMES: {{ include "peat.proxyService" $ }}.{{ . }}.svc
+{{- end }}
+{{- if .Values.fileSinks.claimName }}
+PEAT_FILE_SINK_DIR: /sinks
+{{- end }}
+{{- if .Values.backups.claimName }}
+PEAT_BACKUP_DIR: /backups
+{{- end }}
+{{- range $variable, $_ := include "peat.secretSettings" . | fromYaml }}
+{{ $variable }}{{ if not (hasSuffix "_CA" $variable) }}_FILE{{ end }}: /etc/peat-gateway/secrets/{{ $variable }}
+{{- end }}
+{{- end }}
+
+{{/* A setting's value as text. Helm reads numbers as floats, and would print 86400000 as 8.64e+07. */}}
+{{- define "peat.settingText" -}}
+{{ if kindIs "slice" . }}{{ join "," . }}{{ else if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
+{{- end }}

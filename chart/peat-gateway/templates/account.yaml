@@ -1,0 +1,48 @@
+{{- $name := include "peat.name" . -}}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ include "peat.name" $ }}
+  {{- include "peat.metadata" $ | nindent 2 }}
+  annotations: {{ toJson .Values.serviceAccount.annotations }}
+{{- if .Values.followStatefulSet }}
+---
+# The leader writes the cluster's id here. While the id stands here, empty volumes make no second cluster.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "peat.name" $ }}-cluster
+  {{- include "peat.metadata" $ | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ include "peat.name" $ }}
+  {{- include "peat.metadata" $ | nindent 2 }}
+rules:
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [{{ $name }}]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [{{ $name }}-cluster]
+    verbs: [get, patch]
+  # For the leader's label. All possible pods are named, so that `kubectl scale` needs no other Role.
+  - apiGroups: [""]
+    resources: [pods]
+    resourceNames:
+      {{- range until 9 }}
+      - {{ $name }}-{{ . }}
+      {{- end }}
+    verbs: [get, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ include "peat.name" $ }}
+  {{- include "peat.metadata" $ | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote .Release.Namespace }}}
+{{- end }}

@@ -1,0 +1,35 @@
+{{- if .Values.maintenance.args }}
+# A Job can't be changed, so each revision of the release has its own.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ include "peat.name" $ }}-maintenance-{{ .Release.Revision }}
+  {{- include "peat.metadata" $ | nindent 2 }}
+spec:
+  backoffLimit: 0
+  template:
+    metadata:
+      labels: {{- include "peat.releaseLabels" . | nindent 8 }}
+        app.kubernetes.io/component: maintenance
+    spec:
+      {{- include "peat.pod" . | nindent 6 }}
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      containers:
+        - name: maintenance
+          {{- include "peat.container" . | nindent 10 }}
+          args: {{ toJson .Values.maintenance.args }}
+          workingDir: /var/lib/peat-gateway
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/peat-gateway}
+            {{- if .Values.backups.claimName }}
+            - {name: backups, mountPath: /backups, readOnly: true}
+            {{- end }}
+      volumes:
+        - name: data
+          persistentVolumeClaim: {claimName: data-{{ include "peat.name" . }}-{{ .Values.maintenance.ordinal }}}
+        {{- with .Values.backups.claimName }}
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ quote . }}}
+        {{- end }}
+{{- end }}

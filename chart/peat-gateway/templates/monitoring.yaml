@@ -1,0 +1,49 @@
+{{- $monitoring := .Values.monitoring }}
+{{- if $monitoring.serviceMonitor }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ include "peat.name" $ }}
+  {{- include "peat.metadata" $ | nindent 2 }}
+    {{- with $monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  selector:
+    matchLabels: {{- include "peat.releaseLabels" . | nindent 6 }}
+      app.kubernetes.io/component: peers
+  endpoints:
+    - port: api
+      scheme: {{ include "peat.scheme" . }}
+      {{- if ne .Values.tls.api.source "none" }}
+      tlsConfig:
+        serverName: {{ include "peat.apiHost" . }}
+        ca:
+          secret: {name: {{ include "peat.tlsSecret" (list . "api") }}, key: ca.crt}
+      {{- end }}
+      {{- with $monitoring.tokenSecret }}
+      authorization:
+        credentials: {{ toJson . }}
+      {{- end }}
+{{- end }}
+{{- if $monitoring.alerts }}
+{{- $scope := printf "namespace=%q,service=\"%s-peers\"" .Release.Namespace (include "peat.name" .) }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ include "peat.name" $ }}
+  {{- include "peat.metadata" $ | nindent 2 }}
+    {{- with $monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  {{- .Files.Get "files/alerts.yaml" | replace "SCOPE" $scope | replace "REPLICAS" (toString .Values.replicas) | replace "RUNBOOK" $monitoring.runbookUrl | nindent 2 }}
+{{- end }}
+{{- if $monitoring.dashboard }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "peat.name" $ }}-dashboard
+  {{- include "peat.metadata" $ | nindent 2 }}
+    grafana_dashboard: "1"
+data:
+  peat-gateway.json: {{ .Files.Get "files/dashboard.json" | quote }}
+{{- end }}

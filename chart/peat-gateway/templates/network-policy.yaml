@@ -1,0 +1,42 @@
+{{- $policy := .Values.networkPolicy }}
+{{- if $policy.enabled }}
+{{- $nodes := dict "matchLabels" (include "peat.nodeLabels" . | fromYaml) | toJson }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "peat.name" $ }}
+  {{- include "peat.metadata" $ | nindent 2 }}
+spec:
+  podSelector: {{ $nodes }}
+  policyTypes: [Ingress{{ if $policy.egress }}, Egress{{ end }}]
+  ingress:
+    - ports: [{protocol: TCP, port: 7400}]
+      from:
+        - podSelector: {{ $nodes }}
+    - ports: [{protocol: TCP, port: 8080}]
+      from:
+        - podSelector:
+            matchLabels: {{- include "peat.releaseLabels" . | nindent 14 }}
+        {{- if .Values.trustedProxy.namespace }}
+        - namespaceSelector:
+            matchLabels: {kubernetes.io/metadata.name: {{ quote .Values.trustedProxy.namespace }}}
+          podSelector:
+            matchLabels: {{ toJson .Values.trustedProxy.podLabels }}
+        {{- end }}
+        {{- range $policy.apiFrom }}
+        - {{ toJson . }}
+        {{- end }}
+    - ports:
+        - {protocol: UDP, port: {{ .Values.mesh.port }}, endPort: {{ add .Values.mesh.port .Values.mesh.formations -1 }}}
+      {{- with $policy.meshFrom }}
+      from: {{ toJson . }}
+      {{- end }}
+  {{- with $policy.egress }}
+  egress:
+    - ports: [{protocol: TCP, port: 7400}]
+      to:
+        - podSelector: {{ $nodes }}
+    - ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+{{- end }}

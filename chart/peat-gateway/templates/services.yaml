@@ -1,0 +1,71 @@
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "peat.name" $ }}
+  {{- include "peat.metadata" $ | nindent 2 }}
+  annotations: {{ toJson .Values.service.annotations }}
+spec:
+  type: {{ .Values.service.type }}
+  selector: {{- include "peat.nodeLabels" . | nindent 4 }}
+  ports:
+    - name: {{ include "peat.scheme" . }}
+      appProtocol: {{ include "peat.scheme" . }}
+      port: {{ .Values.service.port }}
+      targetPort: api
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "peat.name" $ }}-peers
+  {{- include "peat.metadata" $ | nindent 2 }}
+    app.kubernetes.io/component: peers
+spec:
+  clusterIP: None
+  # Pods must find each other to become ready.
+  publishNotReadyAddresses: true
+  selector: {{- include "peat.nodeLabels" . | nindent 4 }}
+  ports:
+    - {name: peer, port: 7400, appProtocol: tcp}
+    - {name: api, port: 8080, appProtocol: {{ include "peat.scheme" . }}}
+{{- if .Values.followStatefulSet }}
+{{- $service := .Values.mesh.service }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "peat.name" $ }}-mesh
+  {{- include "peat.metadata" $ | nindent 2 }}
+  annotations: {{ toJson $service.annotations }}
+spec:
+  type: {{ $service.type }}
+  {{- if ne $service.type "ClusterIP" }}
+  externalTrafficPolicy: {{ $service.externalTrafficPolicy }}
+  {{- end }}
+  # The label alone decides: a leader that drains observes meshes until it hands leadership on.
+  publishNotReadyAddresses: true
+  selector: {{- include "peat.nodeLabels" . | nindent 4 }}
+    peat-gateway/leader: "true"
+  ports:
+    {{- range until (int .Values.mesh.formations) }}
+    - name: mesh-{{ . }}
+      protocol: UDP
+      port: {{ add $.Values.mesh.port . }}
+      {{- if eq $service.type "NodePort" }}
+      nodePort: {{ add $service.nodePort . }}
+      {{- end }}
+    {{- end }}
+{{- end }}
+{{- if .Values.trustedProxy.namespace }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "peat.proxyService" . }}
+  namespace: {{ quote .Values.trustedProxy.namespace }}
+  labels: {{- include "peat.releaseLabels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  # A proxy is trusted from before its first request until after its last one.
+  publishNotReadyAddresses: true
+  selector: {{ toJson .Values.trustedProxy.podLabels }}
+{{- end }}

@@ -1,0 +1,136 @@
+{{- include "peat.guards" . }}
+{{- $name := include "peat.name" . }}
+{{- $shared := dict "sinks" .Values.fileSinks.claimName "backups" .Values.backups.claimName }}
+{{- $scheme := include "peat.scheme" . | upper }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  {{- include "peat.metadata" . | nindent 2 }}
+spec:
+  replicas: {{ .Values.replicas }}
+  serviceName: {{ $name }}-peers
+  # No pod is ready before a quorum runs, so no pod may wait for the one before it.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- include "peat.nodeLabels" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- merge (include "peat.nodeLabels" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
+    spec:
+      {{- include "peat.pod" . | nindent 6 }}
+      serviceAccountName: {{ $name }}
+      automountServiceAccountToken: {{ or .Values.followStatefulSet (hasKey .Values.settings "PEAT_VAULT_ROLE") }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      # The lead time, and a minute to drain and, after scaling down, to leave the cluster.
+      terminationGracePeriodSeconds: {{ add 60 (div (int .Values.settings.PEAT_DRAIN_LEAD_MS) 1000) }}
+      {{- $selector := dict "matchLabels" (include "peat.nodeLabels" . | fromYaml) }}
+      {{- $machine := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.spread "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - {{ toJson $machine }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm: {{ toJson $machine }}
+          {{- end }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {{ toJson $selector }}
+      containers:
+        - name: gateway
+          {{- include "peat.container" . | nindent 10 }}
+          env:
+            - name: PEAT_NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- range $variable, $value := include "peat.derivedSettings" . | fromYaml }}
+            - {name: {{ $variable }}, value: {{ quote $value }}}
+            {{- end }}
+            {{- range $variable, $value := .Values.settings }}
+            - {name: {{ $variable }}, value: {{ include "peat.settingText" $value | replace "$" "$$" | quote }}}
+            {{- end }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
+          ports:
+            - {name: api, containerPort: 8080}
+            - {name: peer, containerPort: 7400}
+          startupProbe:
+            httpGet: {path: /livez, port: api, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 3
+            failureThreshold: 300
+          livenessProbe:
+            httpGet: {path: /livez, port: api, scheme: {{ $scheme }}}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # An election is over before three probes have failed, so it takes no pod out of the Service.
+          readinessProbe:
+            httpGet: {path: /readyz, port: api, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 3
+            failureThreshold: 3
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/peat-gateway}
+            - {name: secrets, mountPath: /etc/peat-gateway, readOnly: true}
+            {{- range $volume, $claim := $shared }}
+            {{- if $claim }}
+            - {name: {{ $volume }}, mountPath: /{{ $volume }}}
+            {{- end }}
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+      volumes:
+        - name: secrets
+          projected:
+            defaultMode: 0440
+            sources:
+              {{- range $variable, $from := include "peat.secretSettings" . | fromYaml }}
+              - secret:
+                  name: {{ quote $from.name }}
+                  items: [{key: {{ quote $from.key }}, path: secrets/{{ $variable }}}]
+              {{- end }}
+              {{- range $use, $tls := .Values.tls }}
+              {{- if ne $tls.source "none" }}
+              - secret:
+                  name: {{ include "peat.tlsSecret" (list $ $use) }}
+                  items:
+                    - {key: tls.crt, path: {{ $use }}/tls.crt}
+                    - {key: tls.key, path: {{ $use }}/tls.key}
+                    {{- if eq $use "peer" }}
+                    - {key: ca.crt, path: peer/ca.crt}
+                    {{- end }}
+              {{- end }}
+              {{- end }}
+        {{- range $volume, $claim := $shared }}
+        {{- if $claim }}
+        - name: {{ $volume }}
+          persistentVolumeClaim: {claimName: {{ quote $claim }}}
+        {{- end }}
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ quote .Values.persistence.size }}}

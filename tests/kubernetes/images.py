@@ -1,0 +1,59 @@
+"""Builds the images of a run in a store of the run's own, and pulls none."""
+
+import os
+import re
+import shutil
+from pathlib import Path
+
+from machines import run
+
+REPOSITORY = "registry.example/peat-gateway"
+VERSION = re.search(r"^appVersion: (.*)", Path("chart/peat-gateway/Chart.yaml").read_text(), re.M)[1]
+# Containers run without cgroups and systemd, which a build machine may not offer.
+CONTAINERS_CONF = """
+[containers]
+cgroups = "disabled"
+default_ulimits = ["nofile=20000:20000", "nproc=30000:30000"]
+log_driver = "k8s-file"
+[engine]
+cgroup_manager = "cgroupfs"
+events_logger = "file"
+runtime = "crun"
+"""
+
+
+def store(root):
+    """Returns the variables that have buildah and podman use the run's store."""
+    return [f"CONTAINERS_CONF={root}/containers.conf", f"CONTAINERS_STORAGE_CONF={root}/storage.conf"]
+
+
+def build(root, binaries):
+    """Writes archives into `root`/images: the gateway for each tag of `binaries`, and busybox for sandboxes and probes.
+
+    Each stripped binary stays in `root` under its tag.
+    """
+    (root / "images").mkdir()
+    (root / "containers.conf").write_text(CONTAINERS_CONF + f'tmp_dir = "{root}/podman"\n')
+    (root / "storage.conf").write_text(f'[storage]\ndriver = "vfs"\ngraphroot = "{root}/store"\nrunroot = "{root}/run"\n')
+
+    def offline(*command):
+        return run("unshare", "--net", "env", *store(root), *command).strip()
+
+    def from_scratch(name, content, *configuration):
+        container = offline("buildah", "from", "scratch")
+        offline("buildah", "add", container, content, "/")
+        offline("buildah", "config", *configuration, container)
+        offline("buildah", "commit", "--rm", container, name)
+
+    def export(name, file):
+        offline("buildah", "push", name, f"docker-archive:{root}/images/{file}.tar:{name}")
+
+    from_scratch("localhost/busybox:1", shutil.which("busybox"), "--entrypoint", '["/busybox", "sleep", "2147483647"]')
+    export("localhost/busybox:1", "busybox")
+    base = "localhost/base:1"
+    from_scratch(base, os.environ["IMAGE_BASE"], "--env", "PATH=/usr/local/bin:/usr/bin")
+    for tag, binary in binaries.items():
+        run("strip", "-o", root / tag, binary)
+        offline(".ci/image", root / tag, f"{REPOSITORY}:{tag}", "--pull=never", "--isolation=chroot",
+                f"--build-context=base=docker-image://{base}")
+        export(f"{REPOSITORY}:{tag}", tag)

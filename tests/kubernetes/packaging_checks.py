@@ -1,0 +1,183 @@
+"""Checks of the chart and the packaging that need no cluster. Start them with .ci/chart."""
+
+import json
+import os
+import re
+import shutil
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+import jsonschema
+import yaml
+
+import schema
+from machines import run
+from release import MANUAL
+from schema import CHART
+
+PUBLIC = {"settings": {"PEAT_PUBLIC_URL": "https://peat.example"}}
+UDS = yaml.safe_load(Path("bundle/values.yaml").read_text().replace("###ZARF_VAR_DOMAIN###", "uds.example"))
+
+
+def read(path):
+    return yaml.safe_load(Path(path).read_text())
+
+
+def template(values, **options):
+    command = f"helm template peat-gateway {CHART} --namespace peat --kube-version 1.34.0 --values -"
+    return run(*command.split(), input=json.dumps(values), **options)
+
+
+def render(values, kind):
+    return [found for found in yaml.safe_load_all(template(values)) if found and found["kind"] == kind]
+
+
+def pod(values):
+    return render(values, "StatefulSet")[0]["spec"]["template"]
+
+
+def variables(values):
+    return {entry["name"]: entry.get("value") for entry in pod(values)["spec"]["containers"][0]["env"]}
+
+
+def needs(condition, what):
+    if not condition:
+        print(f"NOT RUN on this machine: a check of the packaging ({what} is missing)", file=sys.stderr)
+        raise unittest.SkipTest(what)
+
+
+def setUpModule():
+    if os.environ.get("UPDATE"):
+        (CHART / "values.schema.json").write_text(schema.render())
+
+
+class Chart(unittest.TestCase):
+    def test_helm_finds_nothing_to_complain_of(self):
+        run("helm", "lint", "--strict", CHART)
+
+    def test_the_schema_has_every_value_and_every_setting(self):
+        self.assertTrue((CHART / "values.schema.json").read_text() == schema.render(), "run UPDATE=1 .ci/chart")
+
+    def test_wrong_values_are_refused_with_the_reason(self):
+        for values, reason in [
+            ({"replicas": 4}, "choose an odd number"),
+            ({"replicsa": 3}, "replicsa"),
+            ({"mesh": {"service": {"typ": "NodePort"}}}, "typ"),
+            ({"settings": {"PEAT_LOGG": "debug"}}, "PEAT_LOGG"),
+            ({"settings": {"PEAT_KEK": "in clear"}}, "PEAT_KEK"),
+            ({"settings": {"PEAT_PEER_BIND": "0.0.0.0:1"}}, "take it out of settings"),
+            ({"tls": {"peer": {"secretName": "mine"}}}, "belong together"),
+            ({"tls": {"peer": {"source": "certManager"}}}, "belong together"),
+            (PUBLIC | {"tls": {"api": {"source": "none"}}}, "would refuse every client"),
+            ({"trustedProxy": {"namespace": "ingress"}}, "belong together"),
+            ({"ingress": {"enabled": True}}, "set settings.PEAT_PUBLIC_URL"),
+            (PUBLIC | {"httpRoute": {"enabled": True}}, "set httpRoute.parentRefs"),
+            ({"maintenance": {"args": ["cluster"]}}, "set replicas to 0"),
+        ]:
+            with self.subTest(values):
+                self.assertIn(reason, template(values, fails=True))
+
+    def test_scaling_changes_no_pod(self):
+        self.assertEqual(pod({"replicas": 1}), pod({"replicas": 5}))
+
+    def test_settings_reach_the_gateway_as_they_were_written(self):
+        found = variables({"settings": {"PEAT_UPGRADE_DELAY_MS": 86400000, "PEAT_TRUSTED_PROXIES": ["::1", "10.0.0.0/8"],
+                                        "PEAT_MESH_NODE_NAME": 'a: "b", $(HOME)'}})
+        self.assertEqual(found["PEAT_UPGRADE_DELAY_MS"], "86400000")
+        self.assertEqual(found["PEAT_TRUSTED_PROXIES"], "::1,10.0.0.0/8")
+        self.assertEqual(found["PEAT_MESH_NODE_NAME"], 'a: "b", $$(HOME)')
+
+    def test_the_examples_set_only_variables_that_the_gateway_knows(self):
+        examples = map(yaml.safe_load, re.findall(r"^```yaml\n(.*?)^```", MANUAL.read_text(), re.M | re.S))
+        for values in [UDS, *examples]:
+            self.assertLessEqual({name.removesuffix("_FILE") for name in variables(values)}, set(schema.declared_settings()))
+
+    def test_with_your_secrets_the_chart_makes_none(self):
+        own = {name: {"name": "mine", "key": name} for name in ("PEAT_KEK", "PEAT_ADMIN_TOKEN", "PEAT_CLUSTER_TOKEN")}
+        values = {"secretSettings": own, "tls": {"peer": {"source": "certManager", "issuerRef": {"name": "ca"}},
+                                                 "api": {"source": "secret", "secretName": "mine"}}}
+        self.assertEqual(render(values, "Secret"), [])
+        [certificate] = render(values, "Certificate")
+        self.assertIn("client auth", certificate["spec"]["usages"])
+        mounted = {source["secret"]["name"] for source in pod(values)["spec"]["volumes"][0]["projected"]["sources"]}
+        self.assertEqual(mounted, {"mine", certificate["spec"]["secretName"]})
+
+    def test_the_route_and_the_monitor_lead_to_ports_of_services(self):
+        values = PUBLIC | {"httpRoute": {"enabled": True, "parentRefs": [{"name": "edge"}]},
+                           "monitoring": {"serviceMonitor": True}}
+        services = {service["metadata"]["name"]: service for service in render(values, "Service")}
+        [backend] = render(values, "HTTPRoute")[0]["spec"]["rules"][0]["backendRefs"]
+        self.assertEqual(services[backend["name"]]["spec"]["ports"][0]["port"], backend["port"])
+        monitor = render(values, "ServiceMonitor")[0]["spec"]
+        [scraped] = [service for service in services.values()
+                     if monitor["selector"]["matchLabels"].items() <= service["metadata"]["labels"].items()]
+        self.assertIn(monitor["endpoints"][0]["port"], [port["name"] for port in scraped["spec"]["ports"]])
+
+
+class Monitoring(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.rules = render({"monitoring": {"alerts": True}}, "PrometheusRule")[0]["spec"]
+        cls.alerts = cls.rules["groups"][0]["rules"]
+        cls.queries = [target["expr"] for panel in read(CHART / "files/dashboard.json")["panels"] for target in panel["targets"]]
+
+    def test_each_alert_links_to_a_section_of_the_manual(self):
+        headings = re.findall(r"^### (.*)", MANUAL.read_text(), re.M)
+        links = [f"{MANUAL}#{heading.lower().replace(' ', '-')}" for heading in headings]
+        for alert in self.alerts:
+            self.assertIn(alert["annotations"]["runbook_url"], links)
+
+    def test_alerts_and_panels_name_metrics_that_the_gateway_has(self):
+        known = {name for path in Path("src").rglob("*.rs") for name in re.findall(r'"(peat_\w+)"', path.read_text())}
+        named = re.findall(r"peat_\w+", " ".join(self.queries + [alert["expr"] for alert in self.alerts]))
+        self.assertEqual({name.removesuffix("_bucket") for name in named} - known, set())
+
+    def test_prometheus_reads_all_queries_and_alerts_when_the_quorum_is_lost(self):
+        needs(shutil.which("promtool"), "promtool")
+        panels = [{"record": f"panel{number}", "expr": query.replace("$__rate_interval", "5m")}
+                  for number, query in enumerate(self.queries)]
+        with tempfile.TemporaryDirectory() as folder:
+            Path(folder, "rules.yaml").write_text(json.dumps({"groups": [*self.rules["groups"], {"name": "panels", "rules": panels}]}))
+            run("promtool", "test", "rules", shutil.copy("tests/kubernetes/lost-quorum.yaml", folder))
+
+
+class Packages(unittest.TestCase):
+    def test_all_files_name_the_version_of_the_gateway(self):
+        chart, zarf, bundle = read(CHART / "Chart.yaml"), read("zarf.yaml"), read("bundle/uds-bundle.yaml")
+        named = {chart["version"], chart["appVersion"], zarf["metadata"]["version"], bundle["metadata"]["version"],
+                 zarf["components"][0]["charts"][0]["version"], bundle["packages"][0]["ref"],
+                 re.search(r"ARG VERSION=(.*)", Path("Dockerfile").read_text())[1]}
+        self.assertEqual(named, {re.search(r'^version = "(.*)"', Path("Cargo.toml").read_text(), re.M)[1]})
+
+    def test_the_zarf_package_holds_all_that_the_chart_refers_to(self):
+        [component] = read("zarf.yaml")["components"]
+        self.assertEqual([Path(chart["localPath"]) for chart in component["charts"]], [CHART])
+        rendered = template(UDS)
+        self.assertEqual(set(re.findall(r'image: "(.*)"', rendered)), set(component["images"]))
+        for host in re.findall(r'https?://([^/:"\s]+)', rendered):
+            self.assertRegex(host, r"\.(svc|uds\.example)$")
+
+    def test_zarf_and_uds_files_follow_their_schemas(self):
+        folder = Path(os.environ.get("PACKAGE_SCHEMAS", "../shared/schemas"))
+        needs(folder.is_dir(), "the folder PACKAGE_SCHEMAS")
+        for name, document in [("zarf", read("zarf.yaml")), ("uds", read("bundle/uds-bundle.yaml")),
+                               ("uds-package", render(UDS, "Package")[0])]:
+            jsonschema.validate(document, json.loads((folder / f"{name}.schema.json").read_text()))
+
+    def test_the_workflows_are_valid_and_call_scripts_that_exist(self):
+        workflows = list(Path(".github/workflows").glob("*.yaml"))
+        for script in re.findall(r"\.ci/\w+", "".join(path.read_text() for path in workflows)):
+            self.assertTrue(os.access(script, os.X_OK), script)
+        needs(shutil.which("actionlint"), "actionlint")
+        run("actionlint", *workflows)
+
+    def test_release_notes_are_one_section_of_the_changelog(self):
+        newest = re.search(r"^## (\S+).*\n((?:(?!## ).*\n)*)", Path("docs/changelog.md").read_text(), re.M)
+        self.assertEqual(run(".ci/notes", newest[1]).strip(), newest[2].strip())
+        self.assertIn("has no section", run(".ci/notes", "0.0.0", fails=True))
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,239 @@
+"""What a platform engineer does to the gateway, and what happens to it. Each scenario leaves three sound pods behind."""
+
+import json
+import os
+import subprocess
+import time
+from pathlib import Path
+
+import images
+from machines import OUTSIDE, address, wait_for
+from release import NODE_PODS, UPGRADE
+
+
+def install(site):
+    site.manual("Install")
+    site.manual("Reach the API")
+    site.settled()
+    assert "violates PodSecurity" in site.shell("kubectl run unrestricted --image localhost/busybox:1", fails=True)
+    assert "peat-gateway-2" in site.manual("Runbooks")
+    assert site.cli("org list") == [], "helm test has left its organisation behind"
+    site.cli("org create acme --display-name Acme")
+
+
+def container(site):
+    docker = f'docker() {{ {" ".join(images.store(site.root))} podman "$@"; }}\n'
+    site.manual("One node with Docker", before=docker, number=OUTSIDE)
+    site.shell(docker + "docker healthcheck run peat-gateway; docker exec peat-gateway peat-gateway org create kept "
+               "--display-name Kept; docker rm --force peat-gateway", OUTSIDE)
+    site.manual("One node with Docker", before=docker, number=OUTSIDE)
+    site.shell(docker + "docker exec peat-gateway peat-gateway org get kept; docker rm --force peat-gateway", OUTSIDE)
+
+
+def restart(site):
+    with site.load():
+        site.manual("Upgrade and restart", 1)
+        site.settled()
+
+
+def delete_leader(site):
+    with site.load():
+        site.shell(f"kubectl delete pod {site.leader()}")
+        site.settled()
+
+
+def lost_volume(site):
+    before = site.settled()
+    with site.load():
+        site.manual("A volume is lost or damaged", before="POD=peat-gateway-0")
+        # The budget lets the next pod go as soon as the new pod is ready, so the new pod must have its vote by then.
+        site.shell("kubectl delete pod peat-gateway-1")
+        after = site.settled()
+    assert after["cluster_id"] == before["cluster_id"]
+    assert len({node["node_id"] for node in before["nodes"] + after["nodes"]}) == 4
+
+
+def scale(site):
+    def pod_ids():
+        return [pod["metadata"]["uid"] for pod in site.get(NODE_PODS)["items"]]
+
+    before = pod_ids()
+    with site.load():
+        site.manual("Scale", 0)
+        site.settled(5)
+        assert "no quorum" in site.shell(f"{UPGRADE} --set replicas=1", fails=True)
+        site.cli("cluster transfer --to peat-gateway-4")
+        site.manual("Scale", 1)
+        site.settled(3)
+        assert pod_ids() == before, "scaling has restarted pods"
+        # kubectl bypasses the chart's guard on scaling. Scaling up again reuses the volumes of removed nodes.
+        site.shell("kubectl scale statefulset peat-gateway --replicas 1")
+        site.settled(1)
+        site.shell(f"{UPGRADE} --set replicas=3 --force-conflicts")
+        site.settled(3)
+    assert not any(pod["status"]["containerStatuses"][0]["restartCount"] for pod in site.get(NODE_PODS)["items"])
+
+
+def drain(site):
+    first, second = (site.machine_of(f"peat-gateway-{ordinal}") for ordinal in (0, 1))
+    with site.load():
+        # All machines are cordoned, so that the first evicted pod can't be scheduled again.
+        site.shell("kubectl cordon --selector kubernetes.io/os=linux")
+        site.manual("Drain a machine", before=f"NODE=node{first}")
+        assert "disruption budget" in site.shell(f"kubectl drain node{second} --timeout 12s", fails=True)
+        site.shell("kubectl uncordon --selector kubernetes.io/os=linux")
+        site.settled()
+
+
+def cut_leaders_power(site):
+    """Returns the pod and the machine that have lost power. The machine with the control plane is spared."""
+    pod = next(pod for pod in ("peat-gateway-0", "peat-gateway-1") if site.machine_of(pod))
+    site.cli(f"cluster transfer --to {pod}")
+    site.settled()
+    machine = site.machine_of(pod)
+    site.power_off(machine)
+    began = time.monotonic()
+    wait_for("another mesh endpoint", lambda: (found := site.mesh_endpoints()) and pod not in found)
+    print(f"    the mesh Service led to the new leader {time.monotonic() - began:.1f} s after the power cut")
+    return pod, machine
+
+
+def lost_machine(site):
+    with site.load(may_fail=True):
+        pod, machine = cut_leaders_power(site)
+        site.manual("A machine never comes back", before=f"NODE=node{machine} POD={pod}")
+        site.settled()
+    site.power_on(machine)
+
+
+def mesh(site):
+    site.manual("File sinks and backups")
+    site.manual("Devices", before=f"MESH_HOST={address(0)}")
+    site.settled()
+    site.cli("sink create --org acme --file stream")
+    formations = ("alpha", "bravo")
+    for name in formations:
+        [advertised] = site.cli(f"formation create {name} --org acme --policy open")["mesh_addresses"]
+        (site.root / name).write_text(site.cli_text(f"formation credentials {name} --org acme"))
+        device = f"mesh-node --name {name} --credentials {name} --rate 5 --documents 5 --bind {address(OUTSIDE)}:0"
+        with open(site.root / f"{name}.log", "w") as log:
+            subprocess.Popen([*site.enter(OUTSIDE), site.binary, *device.split(), "--peer", f"peat-gateway@{advertised}"],
+                             stdout=log, stderr=subprocess.STDOUT)
+    sink = site.folder_of("peat-sinks") / "acme/stream"
+
+    def events():
+        return [json.loads(line) for file in sink.glob("*.ndjson") for line in file.read_text().split("\n")[:-1]]
+
+    def changes_arrive(after):
+        def count(name):
+            return len({event["sequence"] for event in events() if event["app_id"] == name})
+
+        began, before = time.monotonic(), {name: count(name) for name in formations}
+        wait_for(f"changes after {after}", lambda: all(count(name) >= before[name] + 10 for name in formations))
+        print(f"    10 more changes of each device were in the sink {time.monotonic() - began:.1f} s after {after}")
+
+    changes_arrive("the start")
+    site.cli("cluster transfer")
+    changes_arrive("a transfer")
+    site.shell(f"kubectl delete pod {site.leader()}")
+    changes_arrive("the leader's pod was deleted")
+    site.settled()
+    _, machine = cut_leaders_power(site)
+    changes_arrive("the power cut")
+    site.power_off(OUTSIDE)
+    site.boot(OUTSIDE)
+    site.power_on(machine)
+    site.settled()
+    sequences = {event["sequence"] for event in events()}
+    assert sequences == set(range(1, max(sequences) + 1)), "the sink's files have a gap"
+
+
+def network(site):
+    site.shell("kubectl create namespace ingress; kubectl --namespace ingress wait --for=create serviceaccount/default")
+    proxy, stranger = site.probe_pod("ingress", "traefik"), site.probe_pod("ingress", "stranger")
+    neighbour = site.probe_pod("peat", "neighbour")
+    site.manual("Behind an ingress")
+
+    def connect(pod, port, **options):
+        target = site.get("pod peat-gateway-0")["status"]["podIP"]
+        site.shell(f"{pod} nc -w 3 {target} {port} -e /busybox true", **options)
+        return True
+
+    for pod in (proxy, neighbour):
+        wait_for("the API's port", lambda: connect(pod, 8080))
+    closed = [(stranger, 8080), (proxy, 7400), (neighbour, 7400)]
+    for pod, port in closed:
+        connect(pod, port, fails=True)
+    service = site.get("service peat-gateway")["spec"]["clusterIP"]
+    forwarded = (f"wget -O - http://{service}:8080/orgs --header 'X-Forwarded-Proto: https' "
+                 '--header "Authorization: Bearer $(cat admin-token)"')
+    wait_for("the proxy to be trusted", lambda: "acme" in site.shell(f"{proxy} {forwarded}"))
+    assert "403" in site.shell(f"{neighbour} {forwarded}", fails=True)
+    # Without the policy the same connections succeed, so the policy was what blocked them.
+    site.shell(f"{UPGRADE} --set networkPolicy.enabled=false")
+    for pod, port in closed:
+        wait_for("an open port", lambda: connect(pod, port))
+
+    site.shell("kubectl delete pod neighbour; kubectl --namespace ingress delete pods --all")
+    api_server = json.dumps([{"to": [{"ipBlock": {"cidr": f"{address(0)}/32"}}], "ports": [{"port": 6443}]}])
+    site.shell(f"{UPGRADE} --set networkPolicy.enabled=true,tls.api.source=chart,ingress.enabled=false "
+               f"--set-json 'networkPolicy.egress={api_server}' --wait")
+    site.manual("Reach the API")
+    site.settled()
+
+
+def lost_quorum(site):
+    before = site.settled()
+    shown = site.manual("A majority of the volumes is lost", 0, before="SURVIVOR=1")
+    accepted = shown.split("--i-accept-data-loss=")[1][:12]
+    site.manual("A majority of the volumes is lost", 1, before=f"SURVIVOR=1 HASH={accepted} LOST='0 2'")
+    assert site.settled()["cluster_id"] != before["cluster_id"]
+    site.cli("org get acme")
+
+
+def restore(site):
+    site.manual("File sinks and backups")
+    site.manual("File sinks and backups", 1)
+    cluster = site.settled()["cluster_id"]
+    site.shell(f"kubectl delete pvc --selector app.kubernetes.io/component=node --wait=false; kubectl delete {NODE_PODS}")
+    wait_for("the empty pods to refuse a second cluster",
+             lambda: cluster in site.shell("kubectl exec peat-gateway-0 -- peat-gateway ready", fails=True))
+    site.manual("Restore a backup")
+    site.settled()
+    site.cli("org get acme")
+
+
+def uds(site):
+    definition = Path(os.environ.get("PACKAGE_SCHEMAS", "../shared/schemas"), "packages.crd.yaml").resolve()
+    if not definition.exists():
+        return "PACKAGE_SCHEMAS names no folder with packages.crd.yaml of UDS Core"
+    values = Path("bundle/values.yaml").read_text().replace("###ZARF_VAR_DOMAIN###", "uds.example")
+    site.shell(f"kubectl create --filename '{definition}'; kubectl wait --for=condition=Established crd/packages.uds.dev")
+    site.shell("helm template uds chart/peat-gateway --values - --show-only templates/uds-package.yaml "
+               "--show-only templates/statefulset.yaml | kubectl create --dry-run=server --filename -", input=values)
+
+
+def reinstall(site):
+    before = site.settled()
+    site.manual("Uninstall")
+    site.shell("helm install peat-gateway chart/peat-gateway --values values.yaml --wait")
+    site.manual("Reach the API")
+    assert site.settled()["cluster_id"] == before["cluster_id"]
+
+
+def upgrade(site):
+    site.manual("Uninstall")
+    site.manual("Uninstall", 1)
+    site.shell("helm install peat-gateway chart/peat-gateway --values values.yaml --wait "
+               "--set image.tag=previous,followStatefulSet=false")
+    site.manual("Reach the API")
+    site.cli("org create acme --display-name Acme")
+    with site.load():
+        site.manual("Upgrade and restart", before=f"VERSION={images.VERSION}")
+        site.shell(f"{UPGRADE} --set followStatefulSet=true --wait")
+        site.settled()
+
+
+# The scenarios that can be chosen; `install` always runs first.
+ALL = [container, restart, delete_leader, lost_volume, scale, drain, lost_machine, mesh, network, lost_quorum, restore,
+       uds, reinstall, upgrade]
