@@ -27,7 +27,7 @@ impl Run<'_> {
     /// Sets a disk back in a healthy cluster. The node must take itself out of service, all
     /// invariants must hold, and a new node must be able to take its place.
     pub(super) fn set_a_disk_back(&mut self) -> Result<(), Violation> {
-        let members = self.members();
+        let members = self.wait_until_all_members_vote()?;
         if members.len() < 3 {
             return Ok(());
         }
@@ -69,6 +69,26 @@ impl Run<'_> {
         self.cut_power(place, false);
         self.wake(Wake::Replace(place));
         self.progress()
+    }
+
+    /// Returns the members once the leader has promoted every learner. With two voters and a
+    /// learner, one disk that is set back would already cost the majority.
+    fn wait_until_all_members_vote(&mut self) -> Result<Vec<usize>, Violation> {
+        let begin = self.now_ms();
+        loop {
+            let members = self.members();
+            let all_vote = |place: &usize| match self.seen.nodes[*place].voters.as_slice() {
+                [voters] => voters.len() == members.len(),
+                _ => false,
+            };
+            if !members.is_empty() && members.iter().all(all_vote) {
+                return Ok(members);
+            }
+            if self.now_ms() > begin + PATIENCE_MS {
+                return Err(no_progress("a learner isn't promoted"));
+            }
+            self.step()?;
+        }
     }
 
     fn is_out_of_service(&self, place: usize) -> bool {
