@@ -14,6 +14,9 @@ use super::run::{PATIENCE_MS, Run, Wake, no_progress};
 use crate::health::AlarmCode;
 use crate::membership::MembershipOrder;
 
+/// How long the voters must stay the same beforehand: longer than a membership order lives, and
+/// than a leader needs to finish a removal that was only recorded.
+const SETTLED_MS: u64 = 5_000;
 /// How long clients write between copying the disk and setting it back.
 const LATER_MS: u64 = 1_500;
 /// How long an answer may be under way.
@@ -27,7 +30,7 @@ impl Run<'_> {
     /// Sets a disk back in a healthy cluster. The node must take itself out of service, all
     /// invariants must hold, and a new node must be able to take its place.
     pub(super) fn set_a_disk_back(&mut self) -> Result<(), Violation> {
-        let members = self.wait_until_all_members_vote()?;
+        let members = self.wait_for_settled_voters()?;
         if members.len() < 3 {
             return Ok(());
         }
@@ -71,24 +74,27 @@ impl Run<'_> {
         self.progress()
     }
 
-    /// Returns the members once the leader has promoted every learner. With two voters and a
-    /// learner, one disk that is set back would already cost the majority.
-    fn wait_until_all_members_vote(&mut self) -> Result<Vec<usize>, Violation> {
+    /// Returns the members once all of them vote and no earlier order can still remove one. With
+    /// only two voters, one disk that is set back would already cost the majority.
+    fn wait_for_settled_voters(&mut self) -> Result<Vec<usize>, Violation> {
         let begin = self.now_ms();
-        loop {
-            let members = self.members();
-            let all_vote = |place: &usize| match self.seen.nodes[*place].voters.as_slice() {
+        let mut since = begin;
+        let mut members = self.members();
+        while self.now_ms() < since + SETTLED_MS {
+            if self.now_ms() > begin + PATIENCE_MS {
+                return Err(no_progress("the members don't all become voters"));
+            }
+            self.step()?;
+            let before = std::mem::replace(&mut members, self.members());
+            let sees_all_vote = |place: &usize| match self.seen.nodes[*place].voters.as_slice() {
                 [voters] => voters.len() == members.len(),
                 _ => false,
             };
-            if !members.is_empty() && members.iter().all(all_vote) {
-                return Ok(members);
+            if members.is_empty() || members != before || !members.iter().all(sees_all_vote) {
+                since = self.now_ms();
             }
-            if self.now_ms() > begin + PATIENCE_MS {
-                return Err(no_progress("a learner isn't promoted"));
-            }
-            self.step()?;
         }
+        Ok(members)
     }
 
     fn is_out_of_service(&self, place: usize) -> bool {
