@@ -33,7 +33,8 @@ impl StatefulSet {
             None => Founders::Named(names),
             Some(cluster) => Founders::Nobody(format!(
                 "a member of cluster {cluster}, which this StatefulSet has made before. Bring its volumes back or \
-                 restore a backup; to begin again with no data, remove the key {KEY} from the ConfigMap {}",
+                 restore a backup; to begin again with no data, scale to 0, delete all volumes, and remove the key \
+                 {KEY} from the ConfigMap {}",
                 self.config_map()
             )),
         })

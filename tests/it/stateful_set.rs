@@ -169,6 +169,25 @@ fn pods_that_lost_every_volume_make_no_second_cluster_until_an_operator_says_so(
 }
 
 #[test]
+fn an_empty_pod_that_met_the_last_member_says_what_to_do_once_that_member_is_gone() {
+    let _alone = support::alone();
+    support::runtime().block_on(async {
+        let mut set = Set::prepare().await;
+        set.scale(3);
+        set.start(0..3);
+        let founded = set.wait_settled(3).await;
+        set.lose_volume(0);
+        set.lose_volume(2);
+        set.start(0..1);
+        // Pod 1 still answers, but can't take anybody in without a quorum.
+        set.wait_says(0, "/readyz", "this node waits for").await;
+        set.lose_volume(1);
+        let cluster = founded["cluster_id"].as_str().expect("an id");
+        set.wait_says(0, "/readyz", &format!("a member of cluster {cluster}")).await;
+    });
+}
+
+#[test]
 fn settings_that_contradict_a_stateful_set_are_refused() {
     let line = "config check --stateful-set gw --expect 3 --trusted-proxy-names 127.0.0.0/8";
     let said = cli::run(&line.split(' ').collect::<Vec<_>>()).failed(78);

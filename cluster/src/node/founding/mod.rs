@@ -24,7 +24,7 @@ use super::membership::order::Answer;
 use super::readiness::{Readiness, ready};
 use crate::config::ClusterConfig;
 use crate::error::StartError;
-use crate::membership::{MembershipError, code};
+use crate::membership::{Founders, MembershipError, code};
 use crate::wire::stored::member_to_stored;
 use bootstrap::{Bootstrap, Ending, Seeds};
 
@@ -144,7 +144,8 @@ impl Founder<'_> {
 
     /// Asks each address once; the inner error says what is missing.
     async fn ask_to_join(&self, addresses: &[String]) -> Result<Result<(), String>, StartError> {
-        let mut missing = String::new();
+        // A member's answer says more than the silence at another address.
+        let (mut answered, mut missing) = (None, String::new());
         for address in addresses {
             let found = match self.introductions.identify(address).await {
                 Ok(found) => found,
@@ -173,21 +174,29 @@ impl Founder<'_> {
             let member = member_to_stored(self.core.node_id().0, &self.core.member);
             let asked =
                 self.introductions.join(address, cluster_id, member, self.core.boot_id).await;
-            match asked.map(answer_from_wire) {
+            answered = Some(match asked.map(answer_from_wire) {
                 Ok(Answer::Changed(_)) => return Ok(Ok(())),
                 Ok(Answer::Refused(refusal)) if refusal.code == state_code::NODE_REMOVED => {
                     self.exit.leave(self.core).await;
                     return Ok(Err(refusal.detail));
                 }
-                Ok(Answer::Refused(refusal)) => missing = refusal.detail,
-                Ok(Answer::Nothing(why) | Answer::Unknown(why)) => {
-                    missing = format!("{address}: {why}");
-                }
-                Ok(Answer::NotLeader(_)) => missing = format!("{address}: no leader is known"),
-                Err(status) => missing = format!("{address}: {}", status.message()),
-            }
+                Ok(Answer::Refused(refusal)) => refusal.detail,
+                Ok(Answer::Nothing(why) | Answer::Unknown(why)) => format!("{address}: {why}"),
+                Ok(Answer::NotLeader(_)) => format!("{address}: no leader is known"),
+                Err(status) => format!("{address}: {}", status.message()),
+            });
         }
-        Ok(Err(missing))
+        Ok(Err(answered.unwrap_or_else(|| self.without_members(missing))))
+    }
+
+    /// Says what is missing where no member answers. The last member may have ended while this node was joining, and
+    /// then the orchestrator knows what an operator can do.
+    fn without_members(&self, missing: String) -> String {
+        let orchestrator = self.bootstrap.config.orchestrator.as_ref();
+        match orchestrator.map(|founders| founders.borrow().clone()) {
+            Some(Founders::Nobody(reason)) => format!("{reason}; {missing}"),
+            Some(Founders::Named(_)) | None => missing,
+        }
     }
 
     /// Makes the cluster that the configuration describes, on an operator's word.
