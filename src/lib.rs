@@ -31,6 +31,7 @@ pub mod cli;
 mod clock;
 pub mod config;
 mod environment;
+mod exact_json;
 mod exit;
 mod hidden;
 mod http_client;

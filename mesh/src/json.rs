@@ -9,10 +9,16 @@
 //! | float | number; null if it is not finite, which JSON cannot say |
 //! | bytes, and values of kinds not known yet | standard base64 string |
 //! | boolean, null | themselves |
+//!
+//! A [`Value`] holds numbers in 64 bits, but a document that is stored as JSON text can have any
+//! number of digits. The `_text` functions keep such numbers exactly as written.
+
+use std::collections::BTreeMap;
 
 use automerge::{ChangeHash, ObjId, ObjType, ROOT, ReadDoc, ScalarValueRef, ValueRef};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Map, Number, Value};
 
 /// How deep objects may nest, the root included; deeper ones become null. Common JSON parsers refuse
@@ -61,6 +67,55 @@ pub fn wrapped<D: ReadDoc>(document: &D) -> Option<Value> {
         _ => {}
     }
     Some(content)
+}
+
+/// Returns [`content`] as one line of JSON, with the numbers of wrapped JSON exactly as written.
+#[must_use]
+pub fn content_text<D: ReadDoc>(document: &D) -> String {
+    wrapped_text(document).unwrap_or_else(|| self::document(document).to_string())
+}
+
+/// Returns [`wrapped`] as one line of JSON, with numbers exactly as written.
+#[must_use]
+pub fn wrapped_text<D: ReadDoc>(document: &D) -> Option<String> {
+    let (mut text, mut deletion) = (None, BTreeMap::new());
+    for item in document.map_range(&ROOT, ..) {
+        match &item.value {
+            ValueRef::Scalar(ScalarValueRef::Bytes(bytes)) if item.key == WRAPPING_KEY => {
+                text = Some(text_in(bytes)?);
+            }
+            ValueRef::Scalar(value) if DELETION_KEYS.contains(&&*item.key) => {
+                deletion.insert(item.key.into_owned(), to_raw_value(&scalar(value)).ok()?);
+            }
+            _ => return None,
+        }
+    }
+    if deletion.is_empty() {
+        return text;
+    }
+    // Fails for an array, which can't hold the marks.
+    let mut fields: BTreeMap<String, Box<RawValue>> = serde_json::from_str(&text?).ok()?;
+    fields.append(&mut deletion);
+    serde_json::to_string(&fields).ok()
+}
+
+/// Returns [`json_in`] as one line of JSON, with numbers exactly as written.
+#[must_use]
+pub fn text_in(bytes: &[u8]) -> Option<String> {
+    json_in(bytes)?;
+    Some(compact(str::from_utf8(bytes).ok()?))
+}
+
+/// Removes the whitespace between the tokens of valid JSON.
+fn compact(json: &str) -> String {
+    let (mut in_string, mut escaped) = (false, false);
+    let mut text = json.to_owned();
+    text.retain(|character| {
+        in_string ^= character == '"' && !escaped;
+        escaped = character == '\\' && !escaped;
+        in_string || !character.is_ascii_whitespace()
+    });
+    text
 }
 
 /// Reads bytes as a JSON object or array that others can parse too; any other value may be bytes by chance.
@@ -225,6 +280,20 @@ mod tests {
         assert_eq!(content(&doc), json!({"speed": 3, "_deleted": true, "_deleted_at": 5}));
         doc.put(ROOT, "other", 1_i64).unwrap();
         assert_eq!(wrapped(&doc), None);
+    }
+
+    #[test]
+    fn wrapped_text_keeps_numbers_and_strings_as_written() {
+        let mut doc = AutoCommit::new();
+        let sent =
+            "{ \"n\": [123456789012345678901234567890, 1.10, 1E2],\r\n\t\"s\": \"a \\\" b\\\\\" }";
+        doc.put(ROOT, "data", ScalarValue::Bytes(sent.into())).unwrap();
+        let fields = r#""n":[123456789012345678901234567890,1.10,1E2],"s":"a \" b\\""#;
+        assert_eq!(content_text(&doc), format!("{{{fields}}}"));
+        doc.put(ROOT, "_deleted", true).unwrap();
+        assert_eq!(content_text(&doc), format!(r#"{{"_deleted":true,{fields}}}"#));
+        doc.put(ROOT, "data", ScalarValue::Bytes(b"[]".into())).unwrap();
+        assert_eq!(content_text(&doc), r#"{"_deleted":true,"data":"W10="}"#);
     }
 
     #[test]

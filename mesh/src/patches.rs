@@ -8,7 +8,7 @@
 //!   {"action": "insert", "path": ["list", 0], "values": ["x", {}]},
 //!   {"action": "splice_text", "path": ["note", 5], "value": "hello"},
 //!   {"action": "increment", "path": ["count"], "value": 2},
-//!   {"action": "conflict", "path": ["a"]},
+//!   {"action": "conflict", "path": ["a"], "value": "lost"},
 //!   {"action": "mark", "path": ["note"], "marks": [{"name": "bold", "start": 0, "end": 5, "value": true}]}
 //! ]
 //! ```
@@ -23,21 +23,74 @@
 //! Applied in order, the patches turn the old document into the new one. New objects appear empty
 //! (`{}`, `[]`, `""`); their content follows in further patches. Text indexes count Unicode code
 //! points.
+//!
+//! A `conflict` patch doesn't change the document. Its `value` is what the change wrote and lost to a
+//! concurrent change: a scalar, a whole map, list or text, or a whole wrapped document.
 
-use automerge::{ObjType, Patch, PatchAction, Prop, ScalarValueRef};
+use std::collections::BTreeSet;
+
+use automerge::{Automerge, Change, ObjType, Patch, PatchAction, Prop, ScalarValueRef};
 use serde_json::{Value, json};
 
-use crate::json::scalar;
+use crate::conflicts::{Loser, losers};
+use crate::json::{self, WRAPPING_KEY, scalar};
 
 /// Returns patches as a JSON array, in the same order. Only its text is in memory as a whole.
 #[must_use]
 pub fn to_json(patches: &[Patch]) -> String {
+    array(patches.iter().map(|patch| patch_to_json(patch).to_string()))
+}
+
+/// Returns the patches of `change`, the last one applied to `document`, followed by a `conflict`
+/// patch for each of its values that lost. `patches` are the ones that Automerge logged for it.
+#[must_use]
+pub fn of_change(document: &Automerge, change: &Change, patches: &[Patch]) -> String {
+    let losers = losers(document, change);
+    let wrapped = json::wrapped_text(document);
+    let conflicts = losers.iter().map(|loser| conflict(document, change, loser, wrapped.is_some()));
+    if let Some(content) = &wrapped {
+        return array(std::iter::once(whole("put", content)).chain(conflicts));
+    }
+    let paths: BTreeSet<&[Prop]> = losers.iter().map(|loser| loser.path.as_slice()).collect();
+    let is_superseded = |patch: &Patch| {
+        let PatchAction::Conflict { prop } = &patch.action else { return false };
+        let path: Vec<Prop> =
+            patch.path.iter().map(|(_, step)| step).chain([prop]).cloned().collect();
+        paths.contains(path.as_slice())
+    };
+    let kept = patches.iter().filter(|patch| !is_superseded(patch));
+    array(kept.map(|patch| patch_to_json(patch).to_string()).chain(conflicts))
+}
+
+/// Like [`of_whole`] for [`WRAPPING_KEY`], but takes JSON text so that numbers stay as written.
+#[must_use]
+pub fn of_wrapped_text(content: &str) -> String {
+    format!("[{}]", whole("put", content))
+}
+
+fn whole(action: &str, content: &str) -> String {
+    format!(r#"{{"action":"{action}","path":[],"stored_in":"{WRAPPING_KEY}","value":{content}}}"#)
+}
+
+fn conflict(document: &Automerge, change: &Change, loser: &Loser<'_>, is_wrapped: bool) -> String {
+    if is_wrapped
+        && matches!(loser.path.as_slice(), [Prop::Map(key)] if key == WRAPPING_KEY)
+        && let Some(content) = loser.value.as_bytes().and_then(json::text_in)
+    {
+        return whole("conflict", &content);
+    }
+    let path: Vec<Value> = loser.path.iter().map(prop_to_json).collect();
+    let value = json::value_at(document, &loser.value, &loser.id, Some(&[change.hash()]));
+    json!({"action": "conflict", "path": path, "value": value}).to_string()
+}
+
+fn array(items: impl Iterator<Item = String>) -> String {
     let mut json = String::from("[");
-    for (at, patch) in patches.iter().enumerate() {
+    for (at, item) in items.enumerate() {
         if at > 0 {
             json.push(',');
         }
-        json.push_str(&patch_to_json(patch).to_string());
+        json.push_str(&item);
     }
     json.push(']');
     json
@@ -124,7 +177,7 @@ fn value_to_json(value: &automerge::Value<'_>) -> Value {
 mod tests {
     use automerge::marks::{ExpandMark, Mark};
     use automerge::transaction::Transactable as _;
-    use automerge::{AutoCommit, ROOT, ScalarValue};
+    use automerge::{ActorId, AutoCommit, ObjId, PatchLog, ROOT, ScalarValue};
 
     use super::*;
 
@@ -191,5 +244,95 @@ mod tests {
         let actions: Vec<&Value> =
             merged.as_array().unwrap().iter().map(|patch| &patch["action"]).collect();
         assert!(actions == ["put"] || actions == ["conflict"], "{merged}");
+    }
+
+    /// A document with a map `m` and a list `l`.
+    struct Base {
+        document: AutoCommit,
+        map: ObjId,
+        list: ObjId,
+    }
+
+    impl Base {
+        fn new() -> Self {
+            let mut document = AutoCommit::new();
+            let map = document.put_object(ROOT, "m", ObjType::Map).unwrap();
+            let list = document.put_object(ROOT, "l", ObjType::List).unwrap();
+            document.insert(&list, 0, 0_i64).unwrap();
+            document.commit();
+            Self { document, map, list }
+        }
+    }
+
+    type Edit<'e> = &'e dyn Fn(&mut AutoCommit) -> Result<(), automerge::AutomergeError>;
+
+    /// Applies concurrent edits, each losing against the earlier ones; returns the last one's patches.
+    fn last_of(base: &AutoCommit, edits: &[Edit<'_>]) -> String {
+        let mut merged = Automerge::load(&base.clone().save()).unwrap();
+        let mut text = String::new();
+        for (actor, edit) in (0..=u8::MAX).rev().zip(edits) {
+            let mut fork = base.clone().fork().with_actor(ActorId::from([actor]));
+            edit(&mut fork).unwrap();
+            let change = fork.get_last_local_change().unwrap();
+            let mut log = PatchLog::active();
+            merged.apply_changes_log_patches([change.clone()], &mut log).unwrap();
+            let patches = merged.make_patches(&mut log);
+            text = of_change(&merged, &change, &patches);
+        }
+        text
+    }
+
+    #[test]
+    fn losing_values_are_in_conflict_patches() {
+        let Base { document, map, list } = Base::new();
+        let check = |edits: &[Edit<'_>], path: Value, value: Value| {
+            let patches: Value = serde_json::from_str(&last_of(&document, edits)).unwrap();
+            assert_eq!(patches, json!([{"action": "conflict", "path": path, "value": value}]));
+        };
+        let put = |value: i64| {
+            let map = &map;
+            move |doc: &mut AutoCommit| doc.put(map, "a", value)
+        };
+        check(&[&put(1), &put(2)], json!(["m", "a"]), json!(2));
+        check(&[&put(1), &put(2), &put(3)], json!(["m", "a"]), json!(3));
+        check(
+            &[&|doc| doc.put(&list, 0, 1_i64), &|doc| doc.put(&list, 0, 2_i64)],
+            json!(["l", 0]),
+            json!(2),
+        );
+        let nested = |doc: &mut AutoCommit| {
+            let inner = doc.put_object(&map, "a", ObjType::Map)?;
+            let items = doc.put_object(&inner, "items", ObjType::List)?;
+            doc.insert(&items, 0, "x")
+        };
+        check(&[&put(1), &nested], json!(["m", "a"]), json!({"items": ["x"]}));
+        check(&[&|doc| doc.put(ROOT, "m", 1_i64), &put(2)], json!(["m"]), json!({"a": 2}));
+        check(
+            &[&|doc| doc.delete(ROOT, "l"), &|doc| doc.insert(&list, 1, 5_i64)],
+            json!(["l"]),
+            json!([0, 5]),
+        );
+    }
+
+    #[test]
+    fn concurrent_changes_of_different_fields_do_not_conflict() {
+        let Base { document, map, .. } = Base::new();
+        let edits: [Edit<'_>; 2] =
+            [&|doc| doc.put(&map, "a", 1_i64), &|doc| doc.put(&map, "b", 2_i64)];
+        assert_eq!(last_of(&document, &edits), r#"[{"action":"put","path":["m","b"],"value":2}]"#);
+    }
+
+    #[test]
+    fn a_losing_wrapped_document_follows_the_winner() {
+        let put = |text: &'static str| {
+            move |doc: &mut AutoCommit| doc.put(ROOT, "data", ScalarValue::Bytes(text.into()))
+        };
+        assert_eq!(
+            last_of(&AutoCommit::new(), &[&put("[1.10]"), &put("[2.20]")]),
+            concat!(
+                r#"[{"action":"put","path":[],"stored_in":"data","value":[1.10]},"#,
+                r#"{"action":"conflict","path":[],"stored_in":"data","value":[2.20]}]"#
+            )
+        );
     }
 }

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::output::{Column, Format};
 use super::{Call, CallError, Connection, Failure, Session, output};
 use crate::config::Process;
+use crate::exact_json::ExactJson;
 
 /// Pause between questions while following: short against a person's patience, long against a request.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(300);
@@ -64,9 +65,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     while !output::is_unread() {
         let events = page(&session, org, after, PAGE_EVENTS).await?;
-        for event in &events {
+        for (event, exact) in &events {
             after = event.get("sequence").and_then(Value::as_u64).unwrap_or(after);
-            output::write(&line(session.format, event))?;
+            output::write(&line(session.format, event, exact))?;
         }
         if !events.is_empty() {
             continue;
@@ -84,9 +85,10 @@ async fn page(
     org: &str,
     after: u64,
     limit: u64,
-) -> Result<Vec<Value>, CallError> {
+) -> Result<Vec<(Value, ExactJson)>, CallError> {
     let call = Call::get(&["orgs", org, "journal"]).query("after", after).query("limit", limit);
-    session.client.page(call).await.map(|(events, _)| events)
+    let (events, response) = session.client.page(call).await?;
+    Ok(events.into_iter().zip(response.exact().into_items()).collect())
 }
 
 /// Returns the newest event's sequence, 0 where there is none.
@@ -95,14 +97,14 @@ async fn page(
 /// by halving, in about 2·log₂ short reads.
 async fn newest(session: &Session, org: &str) -> Result<u64, CallError> {
     let (mut below, mut above) = (0, 1);
-    while let Some(event) = page(session, org, above, 1).await?.first() {
+    while let Some((event, _)) = page(session, org, above, 1).await?.first() {
         below = event.get("sequence").and_then(Value::as_u64).unwrap_or(above);
         above = below.saturating_mul(2);
     }
     while below < above {
         let middle = below + (above - below) / 2;
         match page(session, org, middle, 1).await?.first() {
-            Some(event) => {
+            Some((event, _)) => {
                 let sequence = event.get("sequence").and_then(Value::as_u64);
                 below = sequence.unwrap_or(middle + 1).max(middle + 1);
             }
@@ -112,9 +114,9 @@ async fn newest(session: &Session, org: &str) -> Result<u64, CallError> {
     Ok(below)
 }
 
-fn line(format: Format, event: &Value) -> String {
+fn line(format: Format, event: &Value, exact: &ExactJson) -> String {
     match format {
-        Format::Json => format!("{event}\n"),
+        Format::Json => format!("{exact}\n"),
         Format::Table => {
             let cells: Vec<String> =
                 COLUMNS.iter().map(|(_, pointer)| output::cell(event.pointer(pointer))).collect();

@@ -13,6 +13,7 @@ use serde_json::Value;
 use thiserror::Error;
 
 use crate::config::Secret;
+use crate::exact_json::ExactJson;
 use crate::exit::Exit;
 use crate::http_client;
 
@@ -88,9 +89,16 @@ pub struct Answer {
     pub body: Value,
     /// Target of the `Link` header with `rel="next"`.
     pub next: Option<String>,
+    /// The body as received.
+    bytes: Vec<u8>,
 }
 
 impl Answer {
+    /// Returns the body with its numbers exactly as received; `body` rounds them to 64 bits.
+    pub(super) fn exact(&self) -> ExactJson {
+        ExactJson::parse(&self.bytes).unwrap_or(ExactJson::Plain(Value::Null))
+    }
+
     /// A query parameter of the next page.
     pub fn next_parameter(&self, name: &str) -> Option<String> {
         let base = Url::parse("http://localhost").ok()?;
@@ -407,7 +415,7 @@ async fn read(base: &Url, response: reqwest::Response) -> Result<Answer, CallErr
         }
     };
     if status.is_success() {
-        return Ok(Answer { body: json, next });
+        return Ok(Answer { body: json, next, bytes: body });
     }
     let text = |field: &str| json.get(field).and_then(Value::as_str).map(str::to_owned);
     Err(CallError::Problem {

@@ -11,13 +11,15 @@ fn path_segments_are_escaped_and_a_base_path_is_kept() {
 #[test]
 fn the_next_page_is_found_in_header_or_body() {
     let answer = Answer {
+        bytes: Vec::new(),
         body: Value::Null,
         next: next_link("</a>; rel=\"prev\", </orgs?cursor=a%20b&limit=2>; rel=\"next\""),
     };
     assert_eq!(next_cursor(&answer).as_deref(), Some("a b"));
-    let answer = Answer { body: serde_json::json!({"next_cursor": "x"}), next: None };
+    let answer =
+        Answer { bytes: Vec::new(), body: serde_json::json!({"next_cursor": "x"}), next: None };
     assert_eq!(next_cursor(&answer).as_deref(), Some("x"));
-    let answer = Answer { body: serde_json::json!([]), next: None };
+    let answer = Answer { bytes: Vec::new(), body: serde_json::json!([]), next: None };
     assert_eq!(next_cursor(&answer), None);
 }
 

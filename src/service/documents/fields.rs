@@ -12,6 +12,7 @@ use utoipa::ToSchema;
 
 use super::history::ChangeOrigin;
 use super::{Form, Loaded};
+use crate::exact_json::ExactJson;
 use crate::service::Error;
 
 /// Most fields that are listed; the answer says that there are more.
@@ -28,7 +29,8 @@ pub(super) struct DocumentField {
     current: FieldValue,
     /// The value that the change replaced; absent where there was none.
     #[serde(skip_serializing_if = "Option::is_none")]
-    before: Option<Value>,
+    #[schema(value_type = Option<Value>)]
+    before: Option<ExactJson>,
     /// Values that were written concurrently and lost the merge to `value`.
     concurrent: Vec<FieldValue>,
 }
@@ -41,7 +43,8 @@ struct FieldValue {
     #[serde(rename = "type")]
     kind: &'static str,
     /// The value as JSON, in the same form as in the document's `content`.
-    value: Value,
+    #[schema(value_type = Value)]
+    value: ExactJson,
     /// The change that last wrote the value; null if that change isn't known.
     change: Option<ChangeOrigin>,
 }
@@ -110,20 +113,20 @@ impl Walk<'_> {
         let change = self.origin(self.last_change(value, id))?;
         Ok(FieldValue {
             kind: stored_kind(value),
-            value: json::value_at(&self.loaded.document, value, id, None),
+            value: ExactJson::Plain(json::value_at(&self.loaded.document, value, id, None)),
             change,
         })
     }
 
     /// Returns what stood at a path before a change. The path is followed from the root, since writers replace whole maps.
-    fn before(&self, change: ChangeHash, path: &[Value]) -> Option<Value> {
+    fn before(&self, change: ChangeHash, path: &[Value]) -> Option<ExactJson> {
         let document = &self.loaded.document;
         let heads = document.get_change_meta_by_hash(&change)?.deps;
         let (value, id) = path.iter().try_fold((Stored::map(), ROOT), |(_, object), step| {
             let prop = step.as_str().map(Prop::from).or_else(|| index(step).map(Prop::Seq))?;
             document.get_at(object, prop, &heads).ok()?
         })?;
-        Some(json::value_at(document, &value, &id, Some(&heads)))
+        Some(ExactJson::Plain(json::value_at(document, &value, &id, Some(&heads))))
     }
 
     /// Counters and objects keep the id of the operation that made them, so their later edits are looked up.
@@ -164,12 +167,12 @@ impl Walk<'_> {
     /// is found by comparing versions.
     fn wrapped(&mut self) -> Result<(), Error> {
         let document = &self.loaded.document;
-        let Some((content, mut change)) = self.loaded.wrapped_at(&document.get_heads()) else {
+        let Some((content, mut change)) = self.version(&document.get_heads()) else {
             return Ok(());
         };
         self.leaves(&content, Vec::new());
         for (value, id) in document.get_all(ROOT, WRAPPING_KEY).map_err(Error::internal)? {
-            let Some(rival) = value.as_bytes().and_then(json::json_in) else { continue };
+            let Some(rival) = value.as_bytes().and_then(ExactJson::parse) else { continue };
             let origin = self.origin(document.hash_for_opid(&id))?;
             for field in &mut self.fields {
                 let lost = at(&rival, &field.path).filter(|lost| **lost != field.current.value);
@@ -180,7 +183,7 @@ impl Walk<'_> {
             let origin = self.origin(Some(change))?;
             let earlier = document
                 .get_change_meta_by_hash(&change)
-                .and_then(|change| self.loaded.wrapped_at(&change.deps));
+                .and_then(|change| self.version(&change.deps));
             for field in self.fields.iter_mut().filter(|field| field.current.change.is_none()) {
                 let before = earlier.as_ref().and_then(|(content, _)| at(content, &field.path));
                 if before != Some(&field.current.value) {
@@ -199,13 +202,18 @@ impl Walk<'_> {
         Ok(())
     }
 
-    fn leaves(&mut self, value: &Value, path: Vec<Value>) {
+    fn version(&self, heads: &[ChangeHash]) -> Option<(ExactJson, ChangeHash)> {
+        let (text, writer) = self.loaded.wrapped_at(heads)?;
+        Some((ExactJson::parse(text.as_bytes())?, writer))
+    }
+
+    fn leaves(&mut self, value: &ExactJson, path: Vec<Value>) {
         match value {
             _ if self.fields.len() > FIELDS_MAX => {}
-            Value::Object(map) if !map.is_empty() => {
+            ExactJson::Object(map) if !map.is_empty() => {
                 map.iter().for_each(|(key, value)| self.leaves(value, below(&path, key.as_str())));
             }
-            Value::Array(list) if !list.is_empty() => {
+            ExactJson::Array(list) if !list.is_empty() => {
                 list.iter()
                     .enumerate()
                     .for_each(|(index, value)| self.leaves(value, below(&path, index)));
@@ -228,22 +236,23 @@ fn index(step: &Value) -> Option<usize> {
     step.as_u64()?.try_into().ok()
 }
 
-fn at<'v>(content: &'v Value, path: &[Value]) -> Option<&'v Value> {
-    path.iter().try_fold(content, |value, step| match step.as_str() {
-        Some(key) => value.get(key),
-        None => value.get(index(step)?),
+fn at<'v>(content: &'v ExactJson, path: &[Value]) -> Option<&'v ExactJson> {
+    path.iter().try_fold(content, |value, step| match value {
+        ExactJson::Object(map) => map.get(step.as_str()?),
+        ExactJson::Array(list) => list.get(index(step)?),
+        ExactJson::Number(_) | ExactJson::Plain(_) => None,
     })
 }
 
-fn plain(value: &Value, change: Option<ChangeOrigin>) -> FieldValue {
+fn plain(value: &ExactJson, change: Option<ChangeOrigin>) -> FieldValue {
     let kind = match value {
-        Value::Null => "null",
-        Value::Bool(_) => "boolean",
-        Value::Number(number) if number.is_f64() => "float",
-        Value::Number(_) => "int",
-        Value::String(_) => "string",
-        Value::Array(_) => "list",
-        Value::Object(_) => "map",
+        ExactJson::Object(_) => "map",
+        ExactJson::Array(_) => "list",
+        ExactJson::Number(number) if number.is_integer() => "int",
+        ExactJson::Number(_) => "float",
+        ExactJson::Plain(Value::Bool(_)) => "boolean",
+        ExactJson::Plain(Value::String(_)) => "string",
+        ExactJson::Plain(_) => "null",
     };
     FieldValue { kind, value: value.clone(), change }
 }
