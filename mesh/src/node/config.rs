@@ -35,6 +35,19 @@ impl Pacing {
     }
 }
 
+/// What a write does to a document's history.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub enum History {
+    /// Whatever the node's [`Habits`] imply.
+    #[default]
+    Default,
+    /// Every write starts an unrelated history, as in peat-protocol's typed collections.
+    Fresh,
+    /// A latest-only document is a single change whose operation counter continues the previous
+    /// one's, as in peat-mesh since 0.9.0-rc.50.
+    OneChange,
+}
+
 /// What a node is told at its start.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
@@ -59,6 +72,11 @@ pub struct NodeConfig {
     pub pacing: Pacing,
     /// Whether the node is patient with its peers, or behaves as a published node does.
     pub habits: Habits,
+    /// What a write does to a document's history.
+    pub history: History,
+    /// Whether a write re-creates a document that has a tombstone, instead of failing. The node
+    /// keeps sending the tombstone.
+    pub writes_after_tombstone: bool,
     /// Whether every frame of a gentle node travels in a batch of its own, as nodes since 0.9.0-rc.25 send them.
     pub batched: bool,
     /// Changes that the node generates by itself, if any.
@@ -87,6 +105,8 @@ impl NodeConfig {
             collections: Collections::default(),
             pacing: Pacing::Stock,
             habits: Habits::default(),
+            history: History::default(),
+            writes_after_tombstone: false,
             batched: false,
             workload: None,
             state_directory: None,

@@ -146,6 +146,27 @@ fn rebased(
     if fields.is_empty() {
         begun.empty_change(CommitOptions::default().with_time(0));
     }
+    renumbered(old, begun)
+}
+
+/// Returns the document with `text` as the bytes of its only root key, `data`.
+pub(super) fn with_text(
+    form: Form,
+    old: &mut AutoCommit,
+    text: &str,
+) -> Result<AutoCommit, AutomergeError> {
+    let mut new = if form == Form::Rebased { AutoCommit::new() } else { old.fork() };
+    let others: Vec<String> = new.keys(ROOT).filter(|key| key != json::WRAPPING_KEY).collect();
+    for key in others {
+        new.delete(ROOT, key)?;
+    }
+    new.put(ROOT, json::WRAPPING_KEY, ScalarValue::Bytes(text.into()))?;
+    new.commit_with(CommitOptions::default().with_time(0));
+    if form == Form::Rebased { renumbered(old, new) } else { Ok(new) }
+}
+
+/// Returns `begun` with operation counters that continue those of `old`.
+fn renumbered(old: &mut AutoCommit, mut begun: AutoCommit) -> Result<AutoCommit, AutomergeError> {
     let heads = old.get_heads();
     let last = heads.iter().filter_map(|head| old.get_change_by_hash(head)?.max_op().into()).max();
     let passed = last.unwrap_or(0);

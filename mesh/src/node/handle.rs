@@ -21,6 +21,19 @@ pub enum Change {
         /// The whole new content of the document's root.
         fields: serde_json::Map<String, Value>,
     },
+    /// Stores JSON text as the bytes of the root key `data`, as peat-protocol's document API does.
+    PutText {
+        /// The document, `<collection>:<id>`.
+        key: String,
+        /// The document's new content.
+        text: String,
+    },
+    /// Removes the document from this node without a tombstone, as peat-node does. The next write
+    /// starts a new history.
+    DeleteLocally {
+        /// The key of the document to remove.
+        key: String,
+    },
     /// Deletes softly: an update with `_deleted`, `_deleted_at` and `_deleted_reason`.
     SoftDelete {
         /// The key of the document to mark as deleted.

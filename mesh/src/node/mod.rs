@@ -45,7 +45,7 @@ use crate::endpoint::{BindError, MeshEndpoint, PeerAddress};
 use crate::formation_key::{FormationKey, FormationKeyError};
 use crate::frame::{FRAME_FIXED_BYTES, Frame};
 use crate::identity;
-pub use config::{NodeConfig, Pacing};
+pub use config::{History, NodeConfig, Pacing};
 use habits::Habits;
 pub use handle::{Change, DocumentState, NodeHandle, Status};
 use replica::Replica;

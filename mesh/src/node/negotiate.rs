@@ -76,7 +76,7 @@ impl Replica {
 
     fn receive_delta(&mut self, from: SessionId, peer: EndpointId, frame: &Frame) {
         let key = &frame.key;
-        if self.tombstones.contains_key(key) {
+        if self.is_deleted(key) {
             return;
         }
         let message = match Message::decode(&frame.payload) {
@@ -90,6 +90,9 @@ impl Replica {
         let state = session.states.entry(key.clone()).or_default();
         let received = document.sync().receive_sync_message(state, message);
         if let Err(error) = received {
+            if document.get_heads().is_empty() {
+                self.documents.remove(key);
+            }
             return self.malformed(key, &error);
         }
         let changed = document.get_heads() != before;
@@ -104,7 +107,7 @@ impl Replica {
 
     fn receive_snapshot(&mut self, from: SessionId, frame: &Frame) {
         let key = &frame.key;
-        if self.tombstones.contains_key(key) {
+        if self.is_deleted(key) {
             return;
         }
         let snapshot = match AutoCommit::load(&frame.payload) {

@@ -12,7 +12,7 @@ use super::event::{EVENTS_MAX, Event};
 use super::habits::Habits;
 use super::published::peers::Peers;
 use super::session::Session;
-use super::{DocumentState, NodeConfig, Pacing, Status};
+use super::{DocumentState, History, NodeConfig, Pacing, Status};
 use crate::frame::{Frame, FrameKind};
 use crate::json;
 use crate::negentropy;
@@ -27,6 +27,8 @@ pub(super) struct Replica {
     pub(super) node_name: String,
     pub(super) collections: Collections,
     pub(super) habits: Habits,
+    pub(super) history: History,
+    pub(super) writes_after_tombstone: bool,
     pacing: Pacing,
     pub(super) batched: bool,
     pub(super) documents: BTreeMap<String, AutoCommit>,
@@ -51,6 +53,8 @@ impl Replica {
             node_name: config.node_name.clone(),
             collections: config.collections.clone(),
             habits: config.habits,
+            history: config.history,
+            writes_after_tombstone: config.writes_after_tombstone,
             pacing: config.pacing,
             batched: config.batched,
             documents: BTreeMap::new(),
@@ -83,6 +87,12 @@ impl Replica {
 
     pub(super) fn count_received(&mut self, bytes: usize) {
         self.counts.bytes_received += bytes as u64;
+    }
+
+    /// Whether a tombstone keeps the node from syncing a document.
+    pub(super) fn is_deleted(&self, key: &str) -> bool {
+        let is_recreated = self.writes_after_tombstone && self.documents.contains_key(key);
+        self.tombstones.contains_key(key) && !is_recreated
     }
 
     /// Stores a tombstone and deletes its document; false if it was known.

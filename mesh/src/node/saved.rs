@@ -66,7 +66,7 @@ impl Saver {
         let frames = frames(&mut node.lock());
         let saver = self.clone();
         let saved = tokio::task::spawn_blocking(move || {
-            frames.iter().try_for_each(|(key, frame)| saver.write(key, frame))
+            frames.iter().try_for_each(|(key, frame)| saver.write(key, frame.as_ref()))
         });
         match saved.await {
             Ok(Ok(())) => {}
@@ -77,10 +77,16 @@ impl Saver {
         }
     }
 
-    /// Replaces a document's file. A crash leaves the old or the new one.
-    fn write(&self, key: &str, frame: &Frame) -> io::Result<()> {
+    /// Replaces a document's file, or removes it if there is no frame. A crash leaves the old or the new one.
+    fn write(&self, key: &str, frame: Option<&Frame>) -> io::Result<()> {
         let name = hex::encode(item_id(key));
         let path = self.directory.join(&name).with_extension(EXTENSION);
+        let Some(frame) = frame else {
+            return match fs::remove_file(path) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+                result => result,
+            };
+        };
         let partial = path.with_extension("partial");
         fs::write(&partial, frame.encode().map_err(invalid)?)?;
         fs::rename(partial, path)
@@ -88,7 +94,7 @@ impl Saver {
 }
 
 /// Takes the frames of all unsaved documents and tombstones, with the key of their document.
-fn frames(replica: &mut Replica) -> Vec<(String, Frame)> {
+fn frames(replica: &mut Replica) -> Vec<(String, Option<Frame>)> {
     let mut frames = Vec::new();
     for key in std::mem::take(&mut replica.unsaved) {
         let frame = match (replica.tombstones.get(&key), replica.documents.get_mut(&key)) {
@@ -101,7 +107,7 @@ fn frames(replica: &mut Replica) -> Vec<(String, Frame)> {
             }),
             (None, None) => None,
         };
-        frames.extend(frame.map(|frame| (key, frame)));
+        frames.push((key, frame));
     }
     frames
 }

@@ -218,6 +218,7 @@ mod tests {
                 Change::Put { key, .. } => ("put", key),
                 Change::SoftDelete { key, .. } => ("soft", key),
                 Change::Delete { key, .. } => ("delete", key),
+                other => panic!("a workload doesn't generate {other:?}"),
             };
             assert!(!deleted.contains(&key), "{kind} {key} after its deletion");
             let collection = key.split(':').next().unwrap_or_default().to_owned();

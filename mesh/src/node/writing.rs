@@ -3,11 +3,11 @@
 use automerge::{AutoCommit, AutomergeError, ChangeHash};
 use serde_json::{Map, Value};
 
-use super::Change;
 use super::collections::{SyncMode, split_key};
-use super::document::{DocumentError, Form};
+use super::document::{DocumentError, Form, with_text};
 use super::event::Event;
 use super::replica::Replica;
+use super::{Change, History};
 use crate::clock::now_ms;
 use crate::tombstone::{Direction, Tombstone};
 
@@ -17,7 +17,15 @@ impl Replica {
         let heads = match change {
             Change::Put { key, fields } => {
                 let form = self.form(key);
-                self.put(key, |old, id| form.written(old, id, fields))?
+                self.replace(key, |old, id| form.written(old, id, fields))?
+            }
+            Change::PutText { key, text } => {
+                let form = self.form(key);
+                self.replace(key, |old, _| with_text(form, old, text))?
+            }
+            Change::DeleteLocally { key } => {
+                self.delete_locally(key)?;
+                Vec::new()
             }
             Change::SoftDelete { key, reason } => {
                 if !self.documents.contains_key(key) {
@@ -42,7 +50,33 @@ impl Replica {
     }
 
     fn form(&self, key: &str) -> Form {
-        self.habits.form(self.collections.mode(key) == SyncMode::LatestOnly)
+        let is_latest_only = self.collections.mode(key) == SyncMode::LatestOnly;
+        match self.history {
+            History::OneChange if is_latest_only => Form::Rebased,
+            _ => self.habits.form(is_latest_only),
+        }
+    }
+
+    /// Like [`Replica::put`] for a write of the whole content, which may discard the history.
+    fn replace(
+        &mut self,
+        key: &str,
+        update: impl FnOnce(&mut AutoCommit, &str) -> Result<AutoCommit, AutomergeError>,
+    ) -> Result<Vec<ChangeHash>, DocumentError> {
+        match self.history {
+            History::Fresh => self.put(key, |_, id| update(&mut AutoCommit::new(), id)),
+            History::Default | History::OneChange => self.put(key, update),
+        }
+    }
+
+    fn delete_locally(&mut self, key: &str) -> Result<(), DocumentError> {
+        self.documents.remove(key).ok_or_else(|| DocumentError::Missing { key: key.to_owned() })?;
+        for session in self.sessions.values_mut() {
+            session.states.remove(key);
+        }
+        self.peers.forget_document(key);
+        self.unsaved.insert(key.to_owned());
+        Ok(())
     }
 
     /// Replaces a document with the result of `update`, which gets the document and its id.
@@ -58,7 +92,7 @@ impl Replica {
         let mut empty = AutoCommit::new();
         let old = match self.documents.get_mut(key) {
             Some(document) => document,
-            None if self.tombstones.contains_key(key) => {
+            None if self.tombstones.contains_key(key) && !self.writes_after_tombstone => {
                 return Err(DocumentError::Deleted { key: key.to_owned() });
             }
             None => &mut empty,
@@ -95,6 +129,8 @@ impl Replica {
             reason,
             direction,
         };
+        // A re-created document still has its previous tombstone.
+        self.tombstones.remove(key);
         if self.bury(tombstone.clone()) {
             self.spread_tombstone(&tombstone, None);
             self.tell(Event::Deleted(tombstone));

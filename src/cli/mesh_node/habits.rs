@@ -2,6 +2,7 @@
 
 use clap::{Args, ValueEnum};
 use peat_gateway_mesh::dialect::Dialect;
+use peat_gateway_mesh::node::History;
 use peat_gateway_mesh::node::habits::{Habits, PeatMesh, PeatProtocol};
 
 use crate::cli::{Exit, Failure};
@@ -19,6 +20,17 @@ pub(super) struct Imitation {
     /// with `--like peat-mesh-0.6` [default: 5]
     #[arg(long, value_name = "N")]
     failures: Option<u32>,
+    /// What a write does to a document's history [default: depends on --like]
+    #[arg(long, value_enum)]
+    history: Option<HistoryOption>,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum HistoryOption {
+    /// Every write starts an unrelated history, as in peat-protocol's typed collections
+    Fresh,
+    /// Latest-only documents are snapshots of a single change, as in peat-mesh since 0.9.0-rc.50
+    OneChange,
 }
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
@@ -44,6 +56,14 @@ enum Spoken {
 }
 
 impl Imitation {
+    pub(super) fn history(&self) -> History {
+        match self.history {
+            None => History::Default,
+            Some(HistoryOption::Fresh) => History::Fresh,
+            Some(HistoryOption::OneChange) => History::OneChange,
+        }
+    }
+
     /// Returns the habits.
     ///
     /// # Errors

@@ -88,6 +88,14 @@ enum Way<'a> {
 }
 
 impl Joining {
+    /// Whether the credentials or the token come from standard input.
+    pub(super) fn reads_stdin(&self) -> bool {
+        [&self.credentials, &self.token_file]
+            .into_iter()
+            .flatten()
+            .any(|path| path.as_os_str() == "-")
+    }
+
     /// Returns the node's membership. Enrols if necessary, and asks until the gateway has decided.
     ///
     /// # Errors

@@ -2,6 +2,7 @@
 
 mod enrolling;
 mod habits;
+mod input;
 mod membership;
 mod over_http;
 
@@ -25,6 +26,7 @@ use crate::clock::unix_ms;
 use crate::config::{Environment, Log, Process};
 use crate::{serve, telemetry};
 use habits::Imitation;
+use input::Input;
 use membership::{Certified, Joining, Member};
 
 /// Shortest time between two lots of writes: below it the timer itself would cost more than the writes.
@@ -47,6 +49,13 @@ pub(super) struct Arguments {
     peers: Vec<String>,
     #[command(flatten)]
     imitation: Imitation,
+    /// Write the documents on standard input instead of generated ones, and keep running at its end
+    ///
+    /// One JSON object per line: `{"key":"units:a","fields":{"speed":3}}` writes Automerge fields,
+    /// `{"key":"units:a","json":{"speed":3}}` writes JSON text, and `{"key":"units:a","delete":"tombstone"}`
+    /// deletes. `"delete":"local"` deletes without telling peers, as peat-node does.
+    #[arg(long, conflicts_with_all = ["rate", "documents", "changes", "seed"])]
+    stdin: bool,
     /// Changes to write each second; 0 writes nothing
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(0..=i64::from(WRITES_PER_SECOND_MAX)))]
     rate: u32,
@@ -92,6 +101,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let filter = Process.variables().get("PEAT_LOG").cloned().unwrap_or_else(|| "warn".into());
     telemetry::start(&Log { filter, format: "text".into() })
         .map_err(|error| Failure::new(Exit::Configuration, error.to_string()))?;
+    if arguments.stdin && arguments.membership.reads_stdin() {
+        let message =
+            "--stdin uses standard input for documents; pass credentials and tokens in files";
+        return Err(Failure::new(Exit::Usage, message));
+    }
     let shutdown = serve::shutdown_on_signals()?;
     let (name, bind) = (&arguments.name, arguments.bind.ip());
     let joining = arguments.membership.member(name, bind, arguments.state.as_deref());
@@ -110,6 +124,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 
     let mut writer = Writer::new(&arguments, &progress);
+    let (mut input, handle) = (Input::new(arguments.stdin), node.handle());
     let mut absence = Absence::new(&arguments);
     let mut status = interval(Duration::from_secs(arguments.status_every));
     let ended = loop {
@@ -123,6 +138,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                     }
                 }
                 progress.written += count as u64;
+            }
+            written = input.write_next(&handle) => {
+                if written.is_err() {
+                    break written;
+                }
             }
             () = absence.due() => {
                 if let Err(error) = node.set_online(absence.turn()).await {
@@ -204,6 +224,7 @@ impl Writer {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let left = match arguments.rate {
             0 => 0,
+            _ if arguments.stdin => 0,
             _ => arguments.changes.map_or(u64::MAX, |all| all.saturating_sub(progress.written)),
         };
         Self { changes, rate: arguments.rate, begin: Instant::now(), given: 0, left, ticks }
@@ -231,6 +252,8 @@ impl Arguments {
         let mut config = NodeConfig::new(self.name.clone(), formation.clone(), secret.clone());
         config.bind = self.bind;
         config.habits = self.imitation.habits()?;
+        config.history = self.imitation.history();
+        config.writes_after_tombstone = self.stdin;
         config.endpoint_key = member.certified.as_ref().map(|certified| certified.key.clone());
         for peer in &self.peers {
             config.peers.push(peer_address(peer, secret.as_slice())?);

@@ -125,7 +125,7 @@ impl Peers {
     }
 
     /// Forgets a document's sync state with every peer.
-    pub(super) fn forget_document(&mut self, key: &str) {
+    pub(in crate::node) fn forget_document(&mut self, key: &str) {
         for peer in self.known.values_mut() {
             peer.states.remove(key);
         }

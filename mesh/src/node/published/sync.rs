@@ -78,7 +78,7 @@ impl Replica {
                 }),
                 Err(error) => self.malformed(&frame.key, &error),
             },
-            // Nothing that the request lists ever matches what a published node has.
+            // Gateways send only the empty list.
             FrameKind::NegentropyInit => return Answer::Everything,
             FrameKind::NegentropyResponse | FrameKind::TombstoneAck => {}
             FrameKind::WindowedHistory | FrameKind::NegentropyRequest | FrameKind::SyncBatch => {
@@ -91,7 +91,7 @@ impl Replica {
     /// Takes a sync message and returns the answer. The document is stored even if nothing changed.
     fn take_message(&mut self, from: &EndpointId, frame: &Frame) -> Option<Frame> {
         let key = &frame.key;
-        if self.tombstones.contains_key(key) {
+        if self.is_deleted(key) {
             return None;
         }
         let message = match Message::decode(&frame.payload) {
@@ -107,6 +107,10 @@ impl Replica {
         let state = states.entry(key.clone()).or_default();
         let received = document.sync().receive_sync_message(state, message);
         if let Err(error) = received {
+            // peat-mesh stores a new document only after the message was applied.
+            if document.get_heads().is_empty() {
+                self.documents.remove(key);
+            }
             self.malformed(key, &error);
             return None;
         }
