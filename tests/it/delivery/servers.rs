@@ -143,3 +143,35 @@ fn postgres_has_each_document_as_it_is_now_and_says_what_a_table_lacks() {
         assert_eq!(postgres.ask(&[query]).lines().count(), 2);
     });
 }
+
+#[test]
+fn postgres_adds_the_provenance_columns_if_permitted_and_delivers_either_way() {
+    play(1, async |scene| {
+        let Some(postgres) = Server::prepare(Kind::Postgres).started("").await else { return };
+        let tables = std::fs::read_to_string(root().join("src/cdc/sinks/postgres/tables.sql"))
+            .expect("the table definitions");
+        for schema in ["owned", "granted"] {
+            postgres.ask(&[&format!(
+                "CREATE SCHEMA {schema}; {}
+                 ALTER TABLE {schema}.events DROP received_from, DROP diverged, DROP versions",
+                tables.replace("{schema}", schema)
+            )]);
+        }
+        postgres.ask(&["CREATE ROLE writer LOGIN; GRANT USAGE ON SCHEMA granted TO writer;
+                        GRANT SELECT, INSERT, UPDATE ON ALL TABLES IN SCHEMA granted TO writer"]);
+        let mut sinks = Vec::new();
+        for (user, schema) in [("postgres", "owned"), ("writer", "granted")] {
+            let url = format!("postgres://{user}@127.0.0.1:{}/postgres", postgres.port);
+            let sink_type = json!({ "Postgres": { "url": url, "schema": schema } });
+            sinks.push(scene.create(json!({ "sink_type": sink_type })).await);
+        }
+        scene.write(3, 1);
+        for sink in &sinks {
+            scene.reaches(sink, 3, 0).await;
+        }
+        let owned = "SELECT count(received_from), count(versions), bool_or(diverged) IS TRUE FROM owned.events";
+        assert_eq!(postgres.ask(&[owned]), "3|0|f\n");
+        let granted = "SELECT count(*), bool_or(to_jsonb(e) ? 'diverged') FROM granted.events e";
+        assert_eq!(postgres.ask(&[granted]), "3|f\n");
+    });
+}

@@ -245,7 +245,7 @@ fn failure(error: Error) -> Failure {
 }
 
 /// Returns the server's message without its detail, which quotes the row.
-fn said(error: &Error) -> String {
+pub(super) fn said(error: &Error) -> String {
     match error.as_db_error() {
         Some(answer) => format!("{} (SQLSTATE {})", answer.message(), answer.code().code()),
         None => chain(error),

@@ -22,13 +22,32 @@ const POSITION: &str = "
 
 const EVENTS: &str = "
     INSERT INTO {schema}.events
-        (sequence, event_id, org_id, app_id, document_id, document_sequence, kind, change_hash, actor_id, observed_at, patches)
+        (sequence, event_id, org_id, app_id, document_id, document_sequence, kind, change_hash, actor_id, observed_at, patches
+         {provenance})
     SELECT sequence, event_id, org_id, app_id, document_id, document_sequence, kind, change_hash, actor_id,
-           to_timestamp(timestamp_ms / 1000), patches
+           to_timestamp(timestamp_ms / 1000), patches {provenance}
     FROM jsonb_to_recordset($1::text::jsonb) AS sent (
         sequence bigint, event_id text, org_id text, app_id text, document_id text, document_sequence bigint, kind text,
-        change_hash text, actor_id text, timestamp_ms float8, patches jsonb)
+        change_hash text, actor_id text, timestamp_ms float8, patches jsonb,
+        received_from text, diverged boolean, versions jsonb)
     ON CONFLICT DO NOTHING";
+
+/// The columns of `events` that tables created by earlier releases lack.
+const PROVENANCE: &str = ", received_from, diverged, versions";
+
+const PROVENANCE_WRITABLE: &str = "
+    SELECT count(*) = 3 FROM pg_attribute
+    WHERE attrelid = $1::text::regclass AND attname IN ('received_from', 'diverged', 'versions')
+      AND has_column_privilege(attrelid, attnum, 'INSERT')";
+
+/// One implicit transaction. While `ALTER TABLE` waits for its lock, it blocks every other query on
+/// the table, so it gives up early.
+const ADD_PROVENANCE: &str = "
+    SET LOCAL lock_timeout = '2s';
+    ALTER TABLE {schema}.events
+        ADD COLUMN IF NOT EXISTS received_from text,
+        ADD COLUMN IF NOT EXISTS diverged boolean,
+        ADD COLUMN IF NOT EXISTS versions jsonb";
 
 const CONTENTS: &str = "
     INSERT INTO {schema}.documents AS kept
@@ -76,10 +95,30 @@ impl Statements {
         if !found.try_get::<_, bool>(1)? {
             client.batch_execute(&in_schema(TABLES)).await?;
         }
+        let insert = |columns| in_schema(&EVENTS.replace("{provenance}", columns));
+        // Prepared first, so that an unrelated table named `events` fails here and isn't altered.
+        let mut events = client.prepare(&insert("")).await?;
+        let has_provenance = async || {
+            let table = in_schema("{schema}.events");
+            client.query_one(PROVENANCE_WRITABLE, &[&table]).await?.try_get::<_, bool>(0)
+        };
+        let mut altered = Ok(());
+        if !has_provenance().await? {
+            altered = client.batch_execute(&in_schema(ADD_PROVENANCE)).await;
+        }
+        if has_provenance().await? {
+            events = client.prepare(&insert(PROVENANCE)).await?;
+        } else {
+            tracing::warn!(
+                schema,
+                error = altered.as_ref().err().map(super::client::said),
+                "can't add or write the columns received_from, diverged and versions of the Postgres table events; writing events without them"
+            );
+        }
         Ok(Self {
             outdated: client.prepare(&in_schema(OUTDATED)).await?,
             position: client.prepare(&in_schema(POSITION)).await?,
-            events: client.prepare(&in_schema(EVENTS)).await?,
+            events,
             contents: client.prepare(&in_schema(CONTENTS)).await?,
             newest_events: client.prepare(&in_schema(NEWEST_EVENTS)).await?,
         })

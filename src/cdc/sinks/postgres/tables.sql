@@ -10,6 +10,9 @@ CREATE TABLE IF NOT EXISTS {schema}.events (
     actor_id          text        NOT NULL,
     observed_at       timestamptz NOT NULL,
     patches           jsonb,
+    received_from     text,
+    diverged          boolean,
+    versions          jsonb,
     -- The sequence comes first, so that new rows go to the end of the index.
     PRIMARY KEY (sequence, event_id)
 );
