@@ -43,6 +43,8 @@ struct SelectionQuery {
     /// Only documents whose key begins with this text; with `collection`, whose id after the `:`
     /// does.
     prefix: Option<String>,
+    /// `true` selects only diverged documents, `false` only the others.
+    diverged: Option<bool>,
 }
 
 impl Parameters for SelectionQuery {
@@ -50,13 +52,19 @@ impl Parameters for SelectionQuery {
         Ok(Self {
             collection: pairs.take("collection").filter(|name| !name.is_empty()),
             prefix: pairs.take("prefix"),
+            diverged: (pairs.take("diverged").map(|word| word.parse()).transpose())
+                .map_err(|_| invalid_parameter("diverged", "is neither false nor true"))?,
         })
     }
 }
 
 impl From<SelectionQuery> for Selection {
     fn from(query: SelectionQuery) -> Self {
-        Self { collection: query.collection, prefix: query.prefix.unwrap_or_default() }
+        Self {
+            collection: query.collection,
+            prefix: query.prefix.unwrap_or_default(),
+            diverged: query.diverged,
+        }
     }
 }
 

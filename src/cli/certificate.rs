@@ -159,6 +159,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let path = super::of_formation(org, app, &["certificates", &node, "revoke"]);
             let body = json!({"reason": reason, "eject": eject, "public_key": public_key});
             let revoked = session.client.call(Call::new(Method::POST, &path).body(body)).await?;
+            eprintln!(
+                "note: a revoked device's writes still arrive if a neighbor relays them; `received_from` then names the neighbor"
+            );
             return Ok(output::write(&session.record(REVOKED_COLUMNS, &revoked.body))?);
         }
     };

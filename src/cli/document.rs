@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use serde_json::Value;
 
-use super::newest::newest;
+use super::newest::{newest, newest_exact};
 use super::output::{Column, Format};
 use super::{Call, Connection, Failure, of_formation, output};
 use crate::config::Process;
@@ -35,7 +35,7 @@ enum Verb {
     },
     /// Count documents and their bytes per collection
     Count(Selection),
-    /// Show a document with its content
+    /// Show a document with its content; if it is diverged, also each version and who holds it
     Get(Version),
     /// List a document's fields: type, who changed each and when, the value before, concurrent values
     Fields(Version),
@@ -61,6 +61,9 @@ struct Selection {
     /// Only keys that begin so; with --collection, only ids that begin so
     #[arg(long, value_name = "TEXT")]
     prefix: Option<String>,
+    /// Only diverged documents: devices hold conflicting versions of them
+    #[arg(long)]
+    diverged: bool,
 }
 
 #[derive(Args, Debug)]
@@ -82,12 +85,14 @@ const COLUMNS: &[Column] = &[
     ("CHANGED", "/last_modified"),
     ("DELETED", "/deleted"),
     ("BYTES", "/bytes"),
+    ("DIVERGED", "/diverged"),
 ];
 const COUNT_COLUMNS: &[Column] = &[
     ("COLLECTION", "/collection"),
     ("DOCUMENTS", "/documents"),
     ("DELETED", "/deleted"),
     ("BYTES", "/bytes"),
+    ("DIVERGED", "/diverged"),
 ];
 const FIELD_COLUMNS: &[Column] = &[
     ("FIELD", "/path"),
@@ -133,19 +138,29 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             "collections",
             COUNT_COLUMNS,
         ),
-        Verb::Get(version) => output::json(&client.call(version.call(org)).await?.body),
+        Verb::Get(version) => format!("{:#}\n", client.call(version.call(org)).await?.exact()),
         Verb::Fields(version) => {
-            let answer = client.call(version.call(org).query("fields", true)).await?.body;
-            if answer["fields_cut"] == true {
+            let answer = client.call(version.call(org).query("fields", true)).await?;
+            if answer.body["fields_cut"] == true {
                 eprintln!(
                     "the document has more fields than are listed; `document get` shows all of its content"
                 );
             }
-            list_in(answer, "fields", FIELD_COLUMNS)
+            match session.format {
+                Format::Table => list_in(answer.body, "fields", FIELD_COLUMNS),
+                Format::Json => format!("{:#}\n", answer.exact()),
+            }
         }
         Verb::Changes { app, document, lines } => {
             let call = Call::get(&of_formation(org, &app, &["documents", &document, "changes"]));
-            session.rows(CHANGE_COLUMNS, &newest(client, call, "before", lines).await?)
+            match session.format {
+                Format::Table => {
+                    session.rows(CHANGE_COLUMNS, &newest(client, call, "before", lines).await?)
+                }
+                Format::Json => {
+                    format!("{:#}\n", newest_exact(client, call, "before", lines).await?)
+                }
+            }
         }
     };
     Ok(output::write(&text)?)
@@ -156,6 +171,7 @@ impl Selection {
         Call::get(&of_formation(org, &self.app, &[list]))
             .query_if("collection", self.collection)
             .query_if("prefix", self.prefix)
+            .query_if("diverged", self.diverged.then_some("true"))
     }
 }
 

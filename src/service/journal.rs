@@ -3,7 +3,7 @@
 use peat_gateway_cluster::{Changes, Consistency};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query::{self, JournalledEvent};
-use peat_gateway_state::record::{AuditAction, EventKind};
+use peat_gateway_state::record::{AuditAction, EventKind, Provenance};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -43,6 +43,12 @@ pub struct Event {
     pub timestamp_ms: u64,
     /// What the event changed in the document, as JSON.
     pub patches: Value,
+    /// The sending device and the document's versions; `None` before cluster version 8.
+    #[serde(skip)]
+    pub provenance: Option<Provenance>,
+    /// `patches` as JSON text, in which numbers keep all their digits.
+    #[serde(skip)]
+    pub patches_text: String,
 }
 
 /// A page of events, with the journal's bounds.
@@ -200,6 +206,8 @@ pub(super) fn shown(
         change_hash: event.change_hash.to_string(),
         actor_id: event.actor,
         timestamp_ms: event.observed_at,
+        provenance: event.provenance,
         patches: serde_json::from_slice(&event.patches).map_err(Error::internal)?,
+        patches_text: String::from_utf8(event.patches).map_err(Error::internal)?,
     })
 }

@@ -2,9 +2,10 @@
 
 use peat_gateway_state::record::EventKind;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
+use crate::service::documents::versions::DocumentVersion;
 use crate::service::journal::Event;
 
 /// What happened to a document.
@@ -66,11 +67,27 @@ pub(crate) struct EventView {
     /// `{"action": "put", "path": ["speed"], "value": 3}`. For a `snapshot`: the whole document.
     /// For a `tombstone`: an empty list.
     #[schema(value_type = Value)]
-    pub(crate) patches: Value,
+    pub(crate) patches: Box<RawValue>,
+    /// The device that sent the change to the gateway, as its writer or as a relay: the node ID of
+    /// its certificate, or else its key. Absent if unknown, as before cluster version 8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    received_from: Option<String>,
+    /// Whether the document is diverged after this event. Absent before cluster version 8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    diverged: Option<bool>,
+    /// The document's versions. Only on the `snapshot` that is written when they change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<DocumentVersion>>)]
+    versions: Option<Box<RawValue>>,
 }
 
 impl From<Event> for EventView {
     fn from(event: Event) -> Self {
+        let diverged = event.provenance.as_ref().map(|provenance| provenance.diverged);
+        let (received_from, versions) = event
+            .provenance
+            .map(|provenance| (provenance.received_from, provenance.versions))
+            .unwrap_or_default();
         Self {
             event_id: event.event_id,
             sequence: event.sequence,
@@ -82,7 +99,11 @@ impl From<Event> for EventView {
             change_hash: event.change_hash,
             actor_id: event.actor_id,
             timestamp_ms: event.timestamp_ms,
-            patches: event.patches,
+            received_from,
+            diverged,
+            versions: versions.and_then(|text| RawValue::from_string(text).ok()),
+            patches: RawValue::from_string(event.patches_text)
+                .expect("the text was parsed when the event was read"),
         }
     }
 }

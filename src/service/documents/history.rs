@@ -8,7 +8,7 @@ use peat_gateway_mesh::{json, patches};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::query;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use super::{Loaded, texts};
@@ -49,7 +49,7 @@ pub(crate) struct DocumentChange {
     heads: Vec<String>,
     /// What the writer changed, as in the journal.
     #[schema(value_type = Vec<Object>)]
-    patches: Value,
+    patches: Box<RawValue>,
 }
 
 impl Service {
@@ -88,7 +88,7 @@ impl Loaded<'_> {
         for (number, change, heads) in wanted {
             let patches = match is_wrapped.then(|| self.wrapped_at(&[change.hash])).flatten() {
                 Some((content, writer)) if writer == change.hash => {
-                    patches::of_whole(&content, json::WRAPPING_KEY)
+                    patches::of_wrapped_text(&content)
                 }
                 _ => patches::to_json(&self.document.diff(&change.deps, &[change.hash])),
             };
@@ -99,7 +99,7 @@ impl Loaded<'_> {
                 message: change.message.as_deref().map(str::to_owned),
                 deps: texts(&change.deps),
                 heads,
-                patches: serde_json::from_str(&patches).map_err(Error::internal)?,
+                patches: RawValue::from_string(patches).map_err(Error::internal)?,
             });
             if bytes >= PAGE_BYTES || began.elapsed() >= PAGE_TIME {
                 break;
@@ -111,15 +111,9 @@ impl Loaded<'_> {
     pub(super) fn origin(&self, change: &ChangeMetadata<'_>) -> Result<ChangeOrigin, Error> {
         let (org, app) = (&self.place.org, &self.place.app);
         let arrival = query::arrival(self.reader, (org, app), &self.key, &Hash32(change.hash.0))?;
-        let mut received_from = None;
-        if let Some(sender) = arrival.map(|arrival| arrival.sender) {
-            let name = match query::node_of_key(self.reader, org, app, &sender)? {
-                None => query::revocation(self.reader, org, app, &sender)?
-                    .map(|revoked| revoked.node_id),
-                name => name,
-            };
-            received_from = Some(name.map_or_else(|| sender.to_string(), |name| name.to_string()));
-        }
+        let received_from = arrival
+            .map(|arrival| query::device_name(self.reader, org, app, &arrival.sender))
+            .transpose()?;
         Ok(ChangeOrigin {
             hash: change.hash.to_string(),
             actor_id: change.actor.to_hex_string(),
@@ -128,9 +122,9 @@ impl Loaded<'_> {
         })
     }
 
-    /// Returns the JSON that a wrapped document held at these heads, and the change that wrote that JSON.
-    pub(super) fn wrapped_at(&self, heads: &[ChangeHash]) -> Option<(Value, ChangeHash)> {
+    /// Returns the JSON text that a wrapped document held at these heads, and the change that wrote that JSON.
+    pub(super) fn wrapped_at(&self, heads: &[ChangeHash]) -> Option<(String, ChangeHash)> {
         let (value, id) = self.document.get_at(ROOT, json::WRAPPING_KEY, heads).ok()??;
-        Some((json::json_in(value.as_bytes()?)?, self.document.hash_for_opid(&id)?))
+        Some((json::text_in(value.as_bytes()?)?, self.document.hash_for_opid(&id)?))
     }
 }

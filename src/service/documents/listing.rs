@@ -24,6 +24,8 @@ pub(crate) struct Selection {
     pub(crate) collection: Option<String>,
     /// How the key begins; with a collection, how the id after the `:` begins.
     pub(crate) prefix: String,
+    /// Selects only the documents that are diverged, or only those that aren't.
+    pub(crate) diverged: Option<bool>,
 }
 
 /// The order of a listing, with the last document of the page before.
@@ -44,6 +46,8 @@ pub(crate) struct SummaryView {
     pub(crate) last_modified: u64,
     /// Whether the document is deleted.
     pub(crate) deleted: bool,
+    /// Whether devices hold conflicting versions of the document.
+    diverged: bool,
     /// The document's stored size in bytes, history included.
     bytes: u64,
     /// The position of the document's newest event in the document's own order.
@@ -75,6 +79,8 @@ struct DocumentCount {
     documents: u64,
     /// The number of documents that are deleted.
     deleted: u64,
+    /// The number of documents that are diverged.
+    diverged: u64,
     /// The documents' stored size in bytes, history included.
     bytes: u64,
 }
@@ -135,6 +141,7 @@ impl Service {
                 {
                     count.documents += 1;
                     count.deleted += u64::from(document.deleted);
+                    count.diverged += u64::from(document.diverged);
                     count.bytes += document.bytes;
                 }
                 if collections.len() > COLLECTIONS_MAX {
@@ -186,10 +193,12 @@ impl Selection {
                     doc_id: key.to_string(),
                     last_modified: record.last_modified,
                     deleted: record.deleted,
+                    diverged: record.divergence.is_some(),
                     bytes: record.bytes,
                     document_sequence: record.document_sequence,
                 };
                 self.collection.as_ref().is_some_and(|name| name != key.collection())
+                    || self.diverged.is_some_and(|wanted| wanted != summary.diverged)
                     || visit(key, summary)
             },
         )?)

@@ -3,6 +3,7 @@
 pub(crate) mod fields;
 pub(crate) mod history;
 pub(crate) mod listing;
+pub(crate) mod versions;
 
 use automerge::{Automerge, ChangeHash, ReadDoc};
 use peat_gateway_mesh::json;
@@ -10,10 +11,11 @@ use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::record::{AuditAction, Document};
 use peat_gateway_state::{Reader, query};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use self::fields::DocumentField;
+use self::versions::DocumentVersion;
 use super::access::{Operation, Resource, authorize};
 use super::place::Place;
 use super::{Call, Error, Reply, Service};
@@ -37,7 +39,13 @@ pub(crate) struct DocumentView {
     changes: u64,
     /// The document's content as JSON; null for a deleted document.
     #[schema(value_type = Object, nullable)]
-    pub(crate) content: Value,
+    pub(crate) content: Box<RawValue>,
+    /// Whether devices hold conflicting versions of the document.
+    diverged: bool,
+    /// For a diverged document: each version, the current one first. `form` and `heads` don't
+    /// affect this list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    versions: Option<Vec<DocumentVersion>>,
     /// With `fields=true`: each value with its type and origin.
     #[serde(skip_serializing_if = "Option::is_none")]
     fields: Option<Vec<DocumentField>>,
@@ -122,6 +130,7 @@ impl Service {
 impl Loaded<'_> {
     fn view(mut self, reading: &Reading) -> Result<DocumentView, Error> {
         let changes = self.document.stats().num_changes;
+        let versions = self.versions()?;
         let mut heads = texts(&self.record.heads);
         if !reading.heads.is_empty() {
             let unknown = |_| {
@@ -135,10 +144,11 @@ impl Loaded<'_> {
         }
         let Document { document_sequence, last_modified, deleted, bytes, .. } = self.record;
         let content = match reading.form {
-            _ if deleted => Value::Null,
-            Form::Said => json::content(&self.document),
-            Form::Stored => json::document(&self.document),
+            _ if deleted => "null".to_owned(),
+            Form::Said => json::content_text(&self.document),
+            Form::Stored => json::document(&self.document).to_string(),
         };
+        let content = RawValue::from_string(content).map_err(Error::internal)?;
         let (fields, fields_cut) =
             reading.with_fields.then(|| fields::list(&self, reading.form)).transpose()?.unzip();
         let doc_id = self.key.to_string();
@@ -151,6 +161,8 @@ impl Loaded<'_> {
             bytes,
             changes,
             content,
+            diverged: versions.is_some(),
+            versions,
             fields,
             fields_cut,
         })

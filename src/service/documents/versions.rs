@@ -1,0 +1,53 @@
+//! The versions of a diverged document, and the devices that hold them.
+
+use peat_gateway_mesh::json;
+use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::{ReadError, query};
+use serde::Serialize;
+use serde_json::value::RawValue;
+use utoipa::ToSchema;
+
+use super::{Loaded, texts};
+use crate::service::Error;
+
+/// One version of a diverged document.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct DocumentVersion {
+    /// The version's Automerge heads, hexadecimal.
+    heads: Vec<String>,
+    /// Whether the gateway serves this version as the document's content.
+    current: bool,
+    /// The devices that hold this version: the node ID of each one's certificate, or else its key.
+    held_by: Vec<String>,
+    /// The version's content as JSON; null for a version that is not current and exceeds 64 KiB.
+    #[schema(value_type = Object, nullable, required)]
+    content: Option<Box<RawValue>>,
+}
+
+impl Loaded<'_> {
+    /// Returns all versions, the current one first, or `None` if the document is not diverged.
+    pub(super) fn versions(&self) -> Result<Option<Vec<DocumentVersion>>, Error> {
+        let Some(divergence) = &self.record.divergence else { return Ok(None) };
+        let raw = |text| RawValue::from_string(text).map_err(Error::internal);
+        let mut versions = vec![DocumentVersion {
+            heads: texts(&self.record.heads),
+            current: true,
+            held_by: self.device_names(&divergence.holders)?,
+            content: Some(raw(json::content_text(&self.document))?),
+        }];
+        for alternative in &divergence.alternatives {
+            versions.push(DocumentVersion {
+                heads: texts(&alternative.heads),
+                current: false,
+                held_by: self.device_names(&alternative.holders)?,
+                content: alternative.content.clone().map(raw).transpose()?,
+            });
+        }
+        Ok(Some(versions))
+    }
+
+    fn device_names(&self, keys: &[PublicKey]) -> Result<Vec<String>, ReadError> {
+        let (org, app) = (&self.place.org, &self.place.app);
+        keys.iter().map(|key| query::device_name(self.reader, org, app, key)).collect()
+    }
+}
