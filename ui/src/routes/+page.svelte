@@ -7,6 +7,7 @@
   import Notice from '$lib/components/Notice.svelte';
   import Part from '$lib/components/Part.svelte';
   import Skeleton from '$lib/components/Skeleton.svelte';
+  import { allCompleteness } from '$lib/formations/completeness';
   import OrganizationTable from '$lib/organizations/OrganizationTable.svelte';
   import FirstSteps from '$lib/overview/FirstSteps.svelte';
   import FlowCharts from '$lib/overview/FlowCharts.svelte';
@@ -24,6 +25,7 @@
     all?.toSorted((one, other) => lag(other) - lag(one)).slice(0, ORGANIZATIONS_MAX) ?? [],
   );
   const known = $derived(all && flow.loaded && (!session.may('cluster:read') || read('/cluster', {}).data));
+  const completeness = $derived(allCompleteness());
 </script>
 
 <h1 class="unseen">Overview</h1>
@@ -36,7 +38,7 @@
   <Part title="Needs you">
     {#if needs.length}
       <Needs {needs} />
-    {:else if known}
+    {:else if known && (!completeness || completeness.data || completeness.problem)}
       <Notice tone="well">Nothing needs you.</Notice>
     {:else}
       <Skeleton />

@@ -684,6 +684,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/completeness": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Lists each active formation's completeness, with the document, device, reason and remedy of
+         *     anything that is missing. The data comes from the leader and is about a second old.
+         */
+        get: operations["list_completeness"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/enrollments": {
         parameters: {
             query?: never;
@@ -2972,6 +2992,11 @@ export interface components {
             /** @description The part of the keys before the first `:`. */
             collection: string;
         };
+        /**
+         * @description Whether the gateway has everything that a formation's devices have offered.
+         * @enum {string}
+         */
+        CompletenessStatus: "complete" | "catching_up" | "unknown" | "incomplete";
         /** @description How many dead letters a redrive or a discard selected. */
         CountView: {
             /**
@@ -3284,6 +3309,11 @@ export interface components {
             deleted: number;
             /**
              * Format: int64
+             * @description The number of documents that are diverged.
+             */
+            diverged: number;
+            /**
+             * Format: int64
              * @description The number of documents, deleted ones included.
              */
             documents: number;
@@ -3302,6 +3332,17 @@ export interface components {
             /** @description Keys of maps and indexes of lists, from the root. */
             path: unknown[];
         };
+        /** @description One version of a diverged document. */
+        DocumentVersion: {
+            /** @description The version's content as JSON; null for a version that is not current and exceeds 64 KiB. */
+            content: Record<string, never> | null;
+            /** @description Whether the gateway serves this version as the document's content. */
+            current: boolean;
+            /** @description The version's Automerge heads, hexadecimal. */
+            heads: string[];
+            /** @description The devices that hold this version: the node ID of each one's certificate, or else its key. */
+            held_by: string[];
+        };
         /** @description A document with its content. */
         DocumentView: {
             /**
@@ -3318,6 +3359,8 @@ export interface components {
             content: Record<string, never> | null;
             /** @description Whether the document is deleted. */
             deleted: boolean;
+            /** @description Whether devices hold conflicting versions of the document. */
+            diverged: boolean;
             /** @description The document's key: `<collection>:<id>`. */
             doc_id: string;
             /**
@@ -3336,6 +3379,11 @@ export interface components {
              * @description Unix time in ms of the document's newest event.
              */
             last_modified: number;
+            /**
+             * @description For a diverged document: each version, the current one first. `form` and `heads` don't
+             *     affect this list.
+             */
+            versions?: components["schemas"]["DocumentVersion"][] | null;
         };
         /**
          * @description A device's enrolment request, with at most one of `token`, `assertion`, `certificate` and
@@ -3486,6 +3534,8 @@ export interface components {
             app_id: string;
             /** @description The Automerge change hash, hexadecimal. */
             change_hash: string;
+            /** @description Whether the document is diverged after this event. Absent before cluster version 8. */
+            diverged?: boolean | null;
             /** @description The document's key. */
             document_id: string;
             /**
@@ -3506,6 +3556,11 @@ export interface components {
              */
             patches: unknown;
             /**
+             * @description The device that sent the change to the gateway, as its writer or as a relay: the node ID of
+             *     its certificate, or else its key. Absent if unknown, as before cluster version 8.
+             */
+            received_from?: string | null;
+            /**
              * Format: int64
              * @description Position in the organisation's journal.
              */
@@ -3515,6 +3570,8 @@ export interface components {
              * @description Unix time in ms at which the gateway observed the event.
              */
             timestamp_ms: number;
+            /** @description The document's versions. Only on the `snapshot` that is written when they change. */
+            versions?: components["schemas"]["DocumentVersion"][] | null;
         };
         /** @description A token request, with the device's proof of its key as in the route `enroll`. */
         ExchangeForm: {
@@ -3672,6 +3729,31 @@ export interface components {
              */
             static_peers?: string[];
         };
+        /** @description The completeness of an active formation. */
+        FormationCompleteness: {
+            /** @description The formation's ID. */
+            app_id: string;
+            /**
+             * Format: int64
+             * @description The number of documents that connected devices have announced and that haven't arrived yet.
+             */
+            documents_behind: number;
+            /**
+             * Format: int64
+             * @description The number of gaps, including those that aren't listed.
+             */
+            gap_count: number;
+            /** @description Up to 100 gaps, fewer if many formations are incomplete. Empty unless the status is `incomplete`. */
+            gaps: components["schemas"]["Gap"][];
+            /** @description The number of gaps by reason. */
+            gaps_by_reason: {
+                [key: string]: number;
+            };
+            /** @description The organization that owns the formation. */
+            org_id: string;
+            /** @description Whether the gateway has everything that the formation's devices have offered. */
+            status: components["schemas"]["CompletenessStatus"];
+        };
         /** @description How many devices wait in a formation. */
         FormationInbox: {
             /** @description The formation's id. */
@@ -3807,6 +3889,29 @@ export interface components {
             /** @description Where the entries go. */
             sink_type: components["schemas"]["SinkType"];
         };
+        /** @description Content that is missing from a formation. */
+        Gap: {
+            /** @description What happened. */
+            detail: string;
+            /** @description The device's endpoint ID, 64 hexadecimal digits; null if no single device is affected. */
+            device?: string | null;
+            /** @description The document's key, abbreviated if it is over the limit; null if no single document is affected. */
+            document?: string | null;
+            /** @description Why the content is missing. */
+            reason: components["schemas"]["GapReason"];
+            /** @description How to fix it. */
+            remedy: string;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the current leader first saw the gap.
+             */
+            since: number;
+        };
+        /**
+         * @description Why content is missing.
+         * @enum {string}
+         */
+        GapReason: "formation_unavailable" | "journal_full" | "handshake_failed" | "device_rejected" | "malformed_frame" | "document_too_large" | "key_too_long" | "nesting_too_deep" | "document_rejected" | "document_quota";
         /** @description A role, and the scope in which the role applies. */
         GrantView: {
             /** @description The only formation in which the role applies; null for the whole organisation. */
@@ -3827,6 +3932,7 @@ export interface components {
         HealthView: {
             /** @description The node's active alarms. A node with alarms may still be ready. */
             alarms?: components["schemas"]["AlarmView"][];
+            completeness?: components["schemas"]["CompletenessStatus"] | null;
             /** @description Problems that don't keep the node from serving. */
             problems?: string[];
             /** @description Why the node isn't ready; absent if it is ready. */
@@ -5284,6 +5390,8 @@ export interface components {
             bytes: number;
             /** @description Whether the document is deleted. */
             deleted: boolean;
+            /** @description Whether devices hold conflicting versions of the document. */
+            diverged: boolean;
             /** @description The document's key: `<collection>:<id>`. */
             doc_id: string;
             /**
@@ -8374,6 +8482,76 @@ export interface operations {
             };
         };
     };
+    list_completeness: {
+        parameters: {
+            query?: {
+                /** @description Only formations of this organisation. */
+                org_id?: string;
+                /** @description Only formations of this id. */
+                app_id?: string;
+                /** @description The maximum number of items on a page: 1 to 1000. */
+                limit?: number;
+                /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
+                cursor?: string;
+                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                min_index?: number;
+                /** @description stale reads what this node has, without asking the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description With stale: contain all that was done this long ago, or refuse */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has: 304 where one is still current */
+                "If-None-Match"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The next page, where there is one */
+                    Link?: string;
+                    /** @description The log index that the answer reflects */
+                    "x-peat-index"?: number;
+                    /** @description Names the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["FormationCompleteness"][];
+                };
+            };
+            /** @description If-None-Match names the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description What went wrong */
+            default: {
+                headers: {
+                    /** @description Seconds until another try may succeed */
+                    "Retry-After"?: number;
+                    /** @description The log index that the answer reflects */
+                    "x-peat-index"?: number;
+                    /** @description Names the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     list_all_enrollments: {
         parameters: {
             query?: {
@@ -11063,6 +11241,8 @@ export interface operations {
                  *     does.
                  */
                 prefix?: string;
+                /** @description `true` selects only diverged documents, `false` only the others. */
+                diverged?: boolean;
                 /** @description Answer only from this log index on: a header x-peat-index seen before */
                 min_index?: number;
                 /** @description stale reads what this node has, without asking the leader */
@@ -11314,6 +11494,8 @@ export interface operations {
                  *     does.
                  */
                 prefix?: string;
+                /** @description `true` selects only diverged documents, `false` only the others. */
+                diverged?: boolean;
                 /** @description The sort order: `key`, the default, or `newest` for the last changed document first. */
                 order?: string;
                 /** @description The maximum number of items on a page: 1 to 1000. */

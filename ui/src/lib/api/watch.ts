@@ -12,7 +12,7 @@ const HELLO_TIMEOUT_MS = 3000;
 const POLL_INTERVAL_MS = 5000;
 const UI_CHECK_INTERVAL_MS = 5 * 60_000;
 /** What is not replicated state, so that the stream can't announce its changes. */
-const POLLED = /^\/(jobs|cluster\/(vitals|backups|keys))$|\/(status|attempts|forwarding)$/;
+const POLLED = /^\/(jobs|completeness|cluster\/(vitals|backups|keys))$|\/(status|attempts|forwarding)$/;
 
 let clusterId: string | undefined;
 let connected = false;

@@ -91,7 +91,7 @@ export function revokeCertificate(
 ): Act {
   const verb = eject ? 'Eject' : 'Revoke';
   const reach =
-    "The gateway closes the device's links and never certifies its key again. This does not reach mesh nodes that hold its certificate already, until they restart, nor nodes that ask for none: the device still has the formation's secret.";
+    "The gateway closes the device's links and never certifies its key again. This does not reach mesh nodes that hold its certificate already, until they restart, nor nodes that ask for none: the device still has the formation's secret. Its writes still arrive if a neighbor relays them; received_from then names the neighbor.";
   return {
     label: `${verb}…`,
     permission: 'certificate:revoke',

@@ -9,9 +9,11 @@
   import Name from '$lib/components/Name.svelte';
   import State from '$lib/components/State.svelte';
   import type { Tone } from '$lib/components/tone';
-  import { formationPage } from '$lib/formations/acts';
+  import { formationName, formationPage } from '$lib/formations/acts';
+  import { allCompleteness, completenessState } from '$lib/formations/completeness';
   import { chosenOrganization } from '$lib/shell/destinations';
   import { isTroubled, sinkName, sinkState } from '$lib/sinks/states';
+  import { inWords } from '$lib/text/names';
   import { amount, counted } from '$lib/text/units';
 
   interface Box {
@@ -36,6 +38,16 @@
       .map(({ org_id }) => ({ org_id, usage: read('/orgs/{org_id}/usage', { org_id }) })),
   );
   const loading = $derived(usages.some(({ usage }) => !usage.data && !usage.problem));
+  const notComplete = $derived(
+    new Map(
+      allCompleteness()
+        ?.data?.filter(({ status }) => status !== 'complete')
+        .map((formation) => [
+          formationName(formation),
+          { tone: completenessState(formation).tone, state: inWords(formation.status) },
+        ]),
+    ),
+  );
   const meshes = $derived(
     usages
       .flatMap(({ org_id, usage }) => usage.data?.by_formation.map((use) => ({ ...use, org_id })) ?? [])
@@ -46,7 +58,9 @@
         tone: use.connected ? 'well' : 'off',
         state: `${amount(use.connected)} connected`,
         note: `${use.org_id} · ${counted(use.documents.used, 'document')}`,
-      })),
+        ...notComplete.get(formationName(use)),
+      }))
+      .sort((one, other) => Number(other.tone === 'bad') - Number(one.tone === 'bad')),
   );
   const nodes = $derived(
     cluster

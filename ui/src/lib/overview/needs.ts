@@ -10,11 +10,12 @@ import { membersByName } from '$lib/cluster/members';
 import type { Tone } from '$lib/components/tone';
 import { renewalIsOverdue } from '$lib/devices/certificates';
 import { formationName, formationPage } from '$lib/formations/acts';
+import { FORMATIONS_MAX, allCompleteness } from '$lib/formations/completeness';
 import type { Act } from '$lib/forms/acts.svelte';
 import { isTroubled, sinkName, sinkState } from '$lib/sinks/states';
 import { inWords, withMarks } from '$lib/text/names';
 import { relativeTime } from '$lib/text/time';
-import { DAY_MS, counted, duration } from '$lib/text/units';
+import { DAY_MS, amount, counted, duration } from '$lib/text/units';
 
 export interface Need {
   tone: Tone;
@@ -78,6 +79,37 @@ function sinkNeeds(): Need[] {
   });
 }
 
+function completenessNeeds(): Need[] {
+  const source = allCompleteness();
+  const formations = source?.data ?? [];
+  const needs = formations
+    .filter(({ status }) => status === 'incomplete')
+    .map((formation): Need => ({
+      tone: 'bad',
+      text: `Formation ${formationName(formation)} is incomplete`,
+      detail: [counted(formation.gap_count, 'gap'), formation.gaps[0]?.detail].filter(Boolean).join(' · '),
+      since: Math.min(...formation.gaps.map(({ since }) => since)),
+      href: formationPage(formation),
+    }));
+  const unknown = formations.filter(({ status }) => status === 'unknown');
+  if (unknown.length)
+    needs.push({
+      tone: 'warn',
+      text: `The completeness of ${counted(unknown.length, 'formation')} is unknown`,
+      detail: unknown.map(formationName).join(', '),
+      href: formationPage(unknown[0]),
+    });
+  if (source?.problem && !source.problem.needsUpgrade)
+    needs.push({ tone: 'warn', text: 'Failed to read the completeness of formations', href: to`/orgs` });
+  if (source?.hasMore)
+    needs.push({
+      tone: 'warn',
+      text: `Completeness is shown for the first ${amount(FORMATIONS_MAX)} formations only`,
+      href: to`/orgs`,
+    });
+  return needs;
+}
+
 function inboxNeeds(): Need[] {
   const counts = session.maySomewhere('enrollment:read') && read('/enrollments/counts', {}).data;
   if (!counts || !counts.waiting) return [];
@@ -130,7 +162,7 @@ function backupNeeds(): Need[] {
 
 /** Returns all needs, the gravest first. */
 export function currentNeeds(): Need[] {
-  return [clusterNeeds, sinkNeeds, inboxNeeds, certificateNeeds, backupNeeds]
+  return [clusterNeeds, completenessNeeds, sinkNeeds, inboxNeeds, certificateNeeds, backupNeeds]
     .flatMap((gather) => gather())
     .sort((one, other) => Number(other.tone === 'bad') - Number(one.tone === 'bad'));
 }

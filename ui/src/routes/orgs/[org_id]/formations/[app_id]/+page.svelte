@@ -8,6 +8,7 @@
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
   import { devicePage } from '$lib/devices/certificates';
+  import Completeness from '$lib/formations/Completeness.svelte';
   import { MESH_ACCESS, POLICIES, changeFormation } from '$lib/formations/acts';
   import { commandLine, shellWord } from '$lib/text/shell';
   import { duration } from '$lib/text/units';
@@ -28,6 +29,7 @@
     used={use?.waiting}
   /><Figure label="Devices" {...use?.certificates} /><Figure label="Documents" {...use?.documents} />
 </div>
+{#if formation?.status === 'active'}<Completeness org_id={params.org_id} app_id={params.app_id} />{/if}
 {#if formation}
   {const { mesh_access, certificate_validity_ms, shares_secret } = $derived(formation.enrollment)}
   <Part title="Settings" offers={[changeFormation(formation)]}>

@@ -5,13 +5,17 @@
   import { urlOf } from '$lib/api/routes';
   import Filter from '$lib/components/Filter.svelte';
   import Name from '$lib/components/Name.svelte';
+  import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
   import { documentPage } from '$lib/documents/address';
-  import { byteSize, counted } from '$lib/text/units';
+  import { amount, byteSize, counted } from '$lib/text/units';
 
   let { params, children } = $props();
-  const filter = $derived(pickParams('collection', 'prefix'));
+  const filter = $derived({
+    ...pickParams('collection', 'prefix'),
+    diverged: param('diverged') ? true : undefined,
+  });
   const collections = $derived(
     read('/orgs/{org_id}/formations/{app_id}/collections', params)
       .data?.collections.map(({ collection }) => collection)
@@ -40,10 +44,22 @@
       ['newest', 'newest first'],
     ]}
   />
+  {#if matching?.diverged || param('diverged')}
+    <Filter
+      name="diverged"
+      label="Show"
+      choices={[
+        ['', 'all'],
+        ['true', 'diverged only'],
+      ]}
+    />
+  {/if}
   <span class="grow wide-only"></span>
   {#if matching}
     <p class="quiet">
-      {counted(matching.documents, 'document')}, {byteSize(matching.bytes)}
+      {counted(matching.documents, 'document')}, {byteSize(matching.bytes)}{matching.diverged
+        ? `, ${amount(matching.diverged)} diverged`
+        : ''}
     </p>
   {/if}
 </div>
@@ -54,19 +70,24 @@
       sliding={!!param('order')}
       {source}
       key={({ doc_id }) => doc_id}
-      filters={['collection', 'prefix']}
+      filters={['collection', 'prefix', 'diverged']}
       columns={['Document', 'Changed']}
       numeric={['Changed']}
       empty="No document yet. Documents appear when a mesh node connects and shares them."
     >
-      {#snippet cells({ doc_id, deleted, last_modified })}
+      {#snippet cells({ doc_id, deleted, diverged, last_modified })}
         <td>
           <a
-            href={urlOf(documentPage(params, doc_id), {}, pickParams('collection', 'prefix', 'order'))}
+            href={urlOf(
+              documentPage(params, doc_id),
+              {},
+              pickParams('collection', 'prefix', 'diverged', 'order'),
+            )}
             aria-current={doc_id === chosen || undefined}
           >
             <Name text={doc_id} />
           </a>
+          {#if diverged}<small><State tone="warn" text="Diverged" /></small>{/if}
         </td>
         <td class="quiet">
           {#if deleted}deleted{:else}<Time at={last_modified} only="age" />{/if}

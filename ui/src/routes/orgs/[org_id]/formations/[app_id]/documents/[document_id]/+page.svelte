@@ -16,6 +16,7 @@
   import Deliveries from '$lib/documents/Deliveries.svelte';
   import Origin from '$lib/documents/Origin.svelte';
   import Timeline from '$lib/documents/Timeline.svelte';
+  import Versions from '$lib/documents/Versions.svelte';
   import { saveFile } from '$lib/download';
   import { patchSummary, prettyJson } from '$lib/text/json';
   import { amount } from '$lib/text/units';
@@ -42,7 +43,11 @@
       : current,
   );
   const view = (tab: string) =>
-    urlOf(page.url.pathname, {}, { ...pickParams('collection', 'prefix', 'order', 'change'), tab });
+    urlOf(
+      page.url.pathname,
+      {},
+      { ...pickParams('collection', 'prefix', 'diverged', 'order', 'change'), tab },
+    );
 </script>
 
 <div class="row">
@@ -58,7 +63,8 @@
   </div>
 </div>
 <Loaded source={current}>
-  {#snippet children({ changes, deleted, last_modified })}
+  {#snippet children({ changes, deleted, last_modified, versions })}
+    {#if versions}<Versions {versions} />{/if}
     <Tabs
       label="Document"
       current={view(param('tab'))}

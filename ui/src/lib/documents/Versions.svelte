@@ -1,0 +1,29 @@
+<!-- @component The conflicting versions of a diverged document, and the devices that hold each. -->
+<script lang="ts">
+  import type { Schemas } from '$lib/api/routes';
+  import Code from '$lib/components/Code.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Notice from '$lib/components/Notice.svelte';
+  import { prettyJson } from '$lib/text/json';
+
+  let { versions }: { versions: Schemas['DocumentVersion'][] } = $props();
+</script>
+
+<Notice tone="warn">
+  Diverged: devices hold conflicting versions of this document, and the gateway can't tell which is the
+  latest. The mark clears when the devices agree.
+</Notice>
+{#each versions as { current, held_by, content }, index (index)}
+  {const title = $derived(current ? 'Current version' : `Version ${index + 1}`)}
+  <section aria-label={title}>
+    <p>
+      <strong>{title}</strong>
+      , held by <Name text={held_by.join(', ') || 'no known device'} />
+    </p>
+    {#if content === null}
+      <p class="quiet">No content to show: this version is deleted or larger than 64 KiB.</p>
+    {:else}
+      <Code label="JSON" text={prettyJson(content)} />
+    {/if}
+  </section>
+{/each}

@@ -1,0 +1,56 @@
+<!-- @component Whether the gateway has everything that a formation's devices offer, and if not, what is missing and why. -->
+<script lang="ts">
+  import { read } from '$lib/api/cache';
+  import type { InFormation } from '$lib/api/routes';
+  import Id from '$lib/components/Id.svelte';
+  import Loaded from '$lib/components/Loaded.svelte';
+  import Name from '$lib/components/Name.svelte';
+  import Notice from '$lib/components/Notice.svelte';
+  import Part from '$lib/components/Part.svelte';
+  import Table from '$lib/components/Table.svelte';
+  import Time from '$lib/components/Time.svelte';
+  import { completenessState } from '$lib/formations/completeness';
+  import { asSentence } from '$lib/text/names';
+  import { amount } from '$lib/text/units';
+
+  let { org_id, app_id }: InFormation = $props();
+</script>
+
+<Part title="Completeness">
+  <Loaded source={read('/completeness', {}, { org_id, app_id })}>
+    {#snippet children(formations)}
+      {#each formations as formation (formation.app_id)}
+        {const { tone, text } = $derived(completenessState(formation))}
+        <Notice {tone}>{text}</Notice>
+        {#if formation.gaps.length}
+          <Table
+            label="Gaps"
+            rows={formation.gaps}
+            key={({ reason, document, device, detail }) => JSON.stringify([reason, document, device, detail])}
+            columns={['Problem', 'Document', 'Device', 'Since']}
+            empty="No gaps."
+          >
+            {#snippet cells({ detail, remedy, document, device, since })}
+              <td>
+                <p>{asSentence(detail)}</p>
+                <p class="quiet">{asSentence(remedy)}</p>
+              </td>
+              <td>
+                {#if document}<Name text={document} />{:else}–{/if}
+              </td>
+              <td>
+                {#if device}<Id value={device} />{:else}–{/if}
+              </td>
+              <td><Time at={since} /></td>
+            {/snippet}
+          </Table>
+          {#if formation.gap_count > formation.gaps.length}
+            <p class="quiet">
+              Showing {amount(formation.gaps.length)} of {amount(formation.gap_count)} gaps.
+            </p>
+          {/if}
+        {/if}
+      {/each}
+    {/snippet}
+  </Loaded>
+</Part>

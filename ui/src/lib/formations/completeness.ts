@@ -1,0 +1,32 @@
+import { read } from '$lib/api/cache';
+import type { Schemas } from '$lib/api/routes';
+import { session } from '$lib/api/session.svelte';
+import type { Tone } from '$lib/components/tone';
+import { counted } from '$lib/text/units';
+
+/** The API's largest page. */
+export const FORMATIONS_MAX = 1000;
+
+/** Returns the completeness of the active formations, if the user may read any. */
+export function allCompleteness() {
+  return session.maySomewhere('formation:read')
+    ? read('/completeness', {}, { limit: FORMATIONS_MAX })
+    : undefined;
+}
+
+export function completenessState({
+  status,
+  documents_behind,
+  gap_count,
+}: Schemas['FormationCompleteness']): { tone: Tone; text: string } {
+  switch (status) {
+    case 'complete':
+      return { tone: 'well', text: 'Complete' };
+    case 'catching_up':
+      return { tone: 'off', text: `Catching up: ${counted(documents_behind, 'document')} behind` };
+    case 'incomplete':
+      return { tone: 'bad', text: `Incomplete: ${counted(gap_count, 'gap')}` };
+    default:
+      return { tone: 'warn', text: 'Unknown: the leader is unreachable or not observing this formation yet' };
+  }
+}

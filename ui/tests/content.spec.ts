@@ -1,0 +1,100 @@
+import { writeFileSync } from 'node:fs';
+import { BINARY, end, eventually, freePort } from './support/cluster';
+import type { Site } from './support/site';
+import { expect, test } from './support/test';
+
+/** Creates a formation that dials the named devices. A started device writes what the test gives it. */
+async function formationOf(site: Site, org_id: string, names: string[]) {
+  const path = `/orgs/${org_id}/formations/hill`;
+  const addresses = new Map<string, string>();
+  for (const name of names) addresses.set(name, `127.0.0.1:${await freePort()}`);
+  const static_peers = [...addresses].map((peer) => peer.join('@'));
+  await site.api('POST', `/orgs/${org_id}/formations`, { app_id: 'hill', static_peers });
+  const file = `${site.directory}/${org_id}.credentials`;
+  writeFileSync(file, (await site.api('GET', `${path}/credentials`)).credentials, { mode: 0o600 });
+  const start = (name: string) => {
+    const options = ['--name', name, '--bind', addresses.get(name)!, '--credentials', file];
+    const node = site.run(name, [BINARY, 'mesh-node', ...options, '--stdin', '--history', 'fresh']);
+    const write = (key: string, json: string) => node.stdin!.write(`{"key":"${key}","json":${json}}\n`);
+    return { write, stop: () => end(node) };
+  };
+  return { path, start };
+}
+
+test('a diverged document is marked and shows each version until the devices agree', async ({
+  user,
+  site,
+  page,
+}) => {
+  const org = await site.organization();
+  const { path, start } = await formationOf(site, org, ['north', 'south']);
+  const north = start('north');
+  north.write('cells:alpha', '{"weight":73314510714175489}');
+  north.write('cells:beta', '{"weight":1}');
+  await user.enter(site, `${path}/documents`);
+  await expect(user.row('cells:')).toHaveCount(2);
+  const south = start('south');
+  south.write('cells:alpha', '{"weight":73314510714175491}');
+  await expect(user.row('cells:alpha')).toContainText('Diverged');
+  await expect(user.row('cells:beta')).not.toContainText('Diverged');
+  await user.fill('Show', 'diverged only');
+  await expect(user.row('cells:')).toHaveCount(1);
+  await user.sees('1 diverged');
+
+  const command = async (words: string) =>
+    (await site.shell(`peat-gateway document ${words} --org ${org}`)).stdout;
+  expect(await command('list hill --diverged')).toMatch(/^DOCUMENT .* DIVERGED\ncells:alpha .*\n$/);
+  const printed = await command('get hill cells:alpha');
+  const versions: { current: boolean; held_by: string[] }[] = JSON.parse(printed).versions;
+  expect(versions.map(({ current, held_by }) => [current, held_by.length])).toEqual([
+    [true, 1],
+    [false, 1],
+  ]);
+  expect((await site.api('GET', `/orgs/${org}/journal`)).at(-1)).toMatchObject({ diverged: true, versions });
+
+  await user.click(user.link('cells:alpha'));
+  await expect(page.getByRole('region', { name: 'Current version' })).toContainText(versions[0].held_by[0]);
+  await expect(page.getByRole('region', { name: 'Version 2' })).toContainText(versions[1].held_by[0]);
+  for (const weight of ['73314510714175489', '73314510714175491']) {
+    expect(printed).toContain(weight);
+    await expect(page.locator('pre', { hasText: weight })).toBeVisible();
+  }
+
+  for (const device of [north, south]) device.write('cells:alpha', '{"weight":2}');
+  await expect(page.getByRole('region', { name: 'Current version' })).toHaveCount(0);
+  await expect(user.row('cells:')).toHaveCount(0);
+  await Promise.all([north.stop(), south.stop()]);
+});
+
+test('a formation over its document quota shows as incomplete, also on the overview', async ({
+  user,
+  site,
+  page,
+}) => {
+  const org_id = site.name('team');
+  await site.api('POST', '/orgs', {
+    org_id,
+    display_name: org_id,
+    quotas: { max_documents_per_formation: 1 },
+  });
+  const { path, start } = await formationOf(site, org_id, ['north']);
+  const north = start('north');
+  try {
+    north.write('cells:alpha', '{}');
+    await eventually(async () => expect(await site.api('GET', `${path}/documents`)).toHaveLength(1));
+    await user.enter(site, path);
+    const completeness = page.getByRole('region', { name: 'Completeness' });
+    await expect(completeness.getByText('Complete', { exact: true })).toBeVisible();
+    north.write('cells:beta', '{}');
+    await expect(completeness).toContainText('Incomplete: 1 gap');
+    await expect(user.row('cells:beta')).toContainText('quota');
+
+    await user.enter(site);
+    await user.sees(`Formation ${org_id}/hill is incomplete`);
+    await expect(page.getByText('Nothing needs you.')).toHaveCount(0);
+  } finally {
+    // An incomplete formation would show on the overview of later tests.
+    await north.stop();
+    await site.api('DELETE', `/orgs/${org_id}`);
+  }
+});
