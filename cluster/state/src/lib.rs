@@ -44,4 +44,4 @@ pub use space::{Family, ReadError, Reader, Space};
 ///
 /// A command newer than the cluster's version is never proposed, and that is never above the lowest
 /// member's; a data directory of a newer cluster is refused at start. [`command::version`] says more.
-pub const VERSION: u16 = 7;
+pub const VERSION: u16 = 8;

@@ -7,7 +7,7 @@ use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 use crate::keys;
 use crate::outcome::{RefusalKind, code};
 use crate::query;
-use crate::record::{Arrival, ChangeRow, Document, StoredChange};
+use crate::record::{Arrival, ChangeRow, Divergence, Document, StoredChange};
 use crate::space::{Reader, Space};
 
 /// Bytes of one part of a base; the last may have fewer.
@@ -191,6 +191,31 @@ impl<'d> OpenDocument<'d> {
         self.drop_bytes(work)?;
         self.record.base_sequence = sequence;
         self.record.deleted = true;
+        self.record.divergence = None;
+        Ok(Some(sequence))
+    }
+
+    /// Records which device holds which version, as the next event. Returns `None` if the event is
+    /// known, or if the document has no content to disagree on.
+    pub(super) fn record_versions(
+        &mut self,
+        work: &mut Work<'_>,
+        event_id: &Hash32,
+        hashes: &[Hash32],
+        divergence: Divergence,
+    ) -> Decided<Option<u64>> {
+        let is_empty = self.record.deleted || self.record.heads.is_empty();
+        if is_empty || !self.index_event(work, event_id)? {
+            return Ok(None);
+        }
+        // The changes in one row have consecutive sequences, and this event takes a sequence.
+        self.write_changes(work);
+        let sequence = self.next_event(work);
+        for hash in hashes {
+            self.index_change(work, hash)?;
+        }
+        self.record.holder = divergence.holders.first().copied();
+        self.record.divergence = (!divergence.alternatives.is_empty()).then_some(divergence);
         Ok(Some(sequence))
     }
 
@@ -278,6 +303,7 @@ impl<'d> OpenDocument<'d> {
     /// In a document that has only grown change by change, every known change is a head or a head's
     /// ancestor. So a change that builds on a head must be new, which is the usual case.
     fn surely_new(&self, deps: &[Hash32]) -> bool {
+        // The changes of an alternative are known too, but the observer never sends those as changes.
         let only_grown = self.record.base_sequence == 0;
         only_grown && deps.iter().any(|dep| self.record.heads.binary_search(dep).is_ok())
     }

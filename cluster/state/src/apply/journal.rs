@@ -13,14 +13,15 @@ use super::version;
 use super::work::{Decided, Work, refuse};
 use crate::codec;
 use crate::command::{
-    AppendChanges, DELIVERY_FROM, DocumentBatch, EventBody, NewEvent, RowForm, SequencedEvent,
+    AppendChanges, DELIVERY_FROM, DIVERGENCE_FROM, DocumentBatch, EventBody, NewEvent, RowForm,
+    SequencedEvent,
 };
 use crate::ids::{AppId, OrgId};
 use crate::keys;
 use crate::outcome::{Outcome, RefusalKind, code};
 use crate::query;
 use crate::record::{
-    Arrival, EventRun, Formation, FormationStatus, JournalRow, Organization, RunEvent,
+    Arrival, EventRun, Formation, FormationStatus, JournalRow, Organization, Provenance, RunEvent,
     StoredChange, event_id,
 };
 use crate::space::Space;
@@ -35,6 +36,8 @@ struct Batch {
     /// Sequence of the newest event so far; `None` before the cluster version in which documents
     /// record a sequence.
     newest: Option<u64>,
+    /// Whether the cluster version records where events came from.
+    has_provenance: bool,
 }
 
 /// A formation, and whether its record must be written.
@@ -48,11 +51,14 @@ pub(super) fn append(work: &mut Work<'_>, command: AppendChanges) -> Decided {
     let AppendChanges { org_id, batches, rows: RowForm::Shared, .. } = command;
     let organization = work.parent_organization(&org_id)?;
     let formations = BTreeMap::new();
-    let newest = match version::current(&work.rows)? >= DELIVERY_FROM {
+    let version = version::current(&work.rows)?;
+    let has_provenance = version >= DIVERGENCE_FROM;
+    let newest = match version >= DELIVERY_FROM {
         true => Some(query::counters(&work.rows, &org_id)?.journal_last),
         false => None,
     };
-    let mut batch = Batch { organization, formations, runs: Vec::new(), known: 0, newest };
+    let mut batch =
+        Batch { organization, formations, runs: Vec::new(), known: 0, newest, has_provenance };
     for events in batches {
         append_document(work, &mut batch, &org_id, events)?;
     }
@@ -84,6 +90,9 @@ fn append_document(
     if let Some(sender) = sender {
         open.note_arrival(Arrival { at: work.entry.now, sender });
     }
+    let sender = sender.filter(|_| batch.has_provenance);
+    let received_from =
+        sender.map(|key| query::device_name(&work.rows, org, &app_id, &key)).transpose()?;
     for event in events {
         let event = match event {
             SequencedEvent::Inline(event) => event,
@@ -101,6 +110,7 @@ fn append_document(
         let kind = event.kind();
         let NewEvent { change_hash, actor, patches, body } = event;
         let id = || event_id(org, &app_id, &document, kind, &change_hash);
+        let mut versions = None;
         let added = match body {
             EventBody::Change { deps, bytes } => {
                 open.add_change(work, change_hash, &deps, bytes)?
@@ -113,6 +123,10 @@ fn append_document(
                 let change = StoredChange { hash: change_hash, bytes: changes };
                 open.extend(work, &id(), Extension { heads, deps, hashes, change })?
             }
+            EventBody::Versions { hashes, divergence, summary } => {
+                versions = Some(summary);
+                open.record_versions(work, &id(), &hashes, divergence)?
+            }
         };
         let Some(document_sequence) = added else {
             batch.known = batch.known.saturating_add(1);
@@ -120,9 +134,19 @@ fn append_document(
         };
         batch.newest = batch.newest.map(|newest| newest + 1);
         open.record.sequence = batch.newest;
+        if versions.is_none() {
+            open.record.holder = sender;
+        }
+        let provenance = batch.has_provenance.then(|| Provenance {
+            received_from: received_from.clone(),
+            diverged: open.record.divergence.is_some(),
+            versions,
+        });
         let event = RunEvent { change_hash, patches };
         match runs.last_mut() {
-            Some(run) if run.kind == kind && run.actor == actor => run.events.push(event),
+            Some(run) if run.kind == kind && run.actor == actor && run.provenance == provenance => {
+                run.events.push(event)
+            }
             _ => runs.push(EventRun {
                 app_id: app_id.clone(),
                 document: document.clone(),
@@ -131,6 +155,7 @@ fn append_document(
                 observed_at: work.entry.now,
                 document_sequence,
                 events: vec![event],
+                provenance,
             }),
         }
     }

@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::leader::Fence;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
-use crate::record::EventKind;
+use crate::record::{Divergence, EventKind};
 
 /// Most bytes of one part of an event or saved form that is too large for one command.
 pub const PART_BYTES_MAX: usize = 900 << 10;
@@ -103,7 +103,9 @@ impl NewEvent {
     pub fn kind(&self) -> EventKind {
         match self.body {
             EventBody::Change { .. } => EventKind::Change,
-            EventBody::Snapshot { .. } | EventBody::Extension { .. } => EventKind::Snapshot,
+            EventBody::Snapshot { .. }
+            | EventBody::Extension { .. }
+            | EventBody::Versions { .. } => EventKind::Snapshot,
             EventBody::Tombstone => EventKind::Tombstone,
         }
     }
@@ -158,6 +160,20 @@ pub enum EventBody {
         /// The new changes: Automerge chunks, one after the other.
         #[cbor(n(3), with = "minicbor::bytes")]
         changes: Vec<u8>,
+    },
+    /// Records which device holds which version, and leaves the content as it is. To sinks it is a
+    /// snapshot of the current content. Needs cluster version 8.
+    #[n(4)]
+    Versions {
+        /// Hashes of a new alternative's changes, so that they count as known.
+        #[n(0)]
+        hashes: Vec<Hash32>,
+        /// Replaces the document's record. Without alternatives, it clears the diverged mark.
+        #[n(1)]
+        divergence: Divergence,
+        /// The versions as JSON text, for sinks.
+        #[n(2)]
+        summary: String,
     },
 }
 

@@ -64,7 +64,9 @@ pub use settings::{
     RefusalRecord, UpdateSettings,
 };
 pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
-pub use version::{ACCESS_FROM, DELIVERY_FROM, FIRST_VERSION, IDENTITY_FROM, RELEASE_FROM};
+pub use version::{
+    ACCESS_FROM, DELIVERY_FROM, DIVERGENCE_FROM, FIRST_VERSION, IDENTITY_FROM, RELEASE_FROM,
+};
 
 use crate::ids::Hash32;
 

@@ -14,12 +14,13 @@
 //!   version 7   identity providers, roles, API tokens, sessions, approvals, how an actor signed in,
 //!               details of audit entries, audited reads, checkpoints, forwarding, jobs, senders of changes,
 //!               response headers of dead letters
+//!   version 8   diverged documents, the sending device in events
 //! ```
 //!
 //! # How to add a command, or a form of one
 //!
 //! 1. A new variant of [`Command`] gets the next free number, and its arm in
-//!    [`Command::minimum_version`]: the version of the release that brings it, today 7. The match has no
+//!    [`Command::minimum_version`]: the version of the release that brings it, today 8. The match has no
 //!    `_`, so that the compiler asks for the arm. A variant that the first release doesn't have and that claims its
 //!    version fails the test `commands_that_the_first_release_does_not_know_need_more`.
 //! 2. A new *form* of a variant (an optional field that is set, a new variant of an enum inside it, such
@@ -54,6 +55,8 @@ pub const RELEASE_FROM: u16 = 6;
 pub const DELIVERY_FROM: u16 = 6;
 /// The cluster's version from which on there are identity providers, roles, API tokens and sessions.
 pub const IDENTITY_FROM: u16 = 7;
+/// The first cluster version in which documents can be diverged and events name their sender.
+pub const DIVERGENCE_FROM: u16 = 8;
 
 impl Command {
     /// Returns the version that a cluster must have for this command, and a build to understand it.
@@ -137,12 +140,11 @@ impl Command {
             | Command::CancelJob(_)
             | Command::ReportForwarding(_)
             | Command::ReportJob(_) => IDENTITY_FROM,
-            Command::AppendChanges(c) if c.batches.iter().any(|batch| batch.sender.is_some()) => {
-                IDENTITY_FROM
-            }
             Command::AppendChanges(c) => {
+                let names_sender = c.batches.iter().any(|batch| batch.sender.is_some());
+                let least = if names_sender { IDENTITY_FROM } else { FIRST_VERSION };
                 let events = c.batches.iter().flat_map(|batch| &batch.events);
-                events.map(SequencedEvent::minimum_version).fold(FIRST_VERSION, u16::max)
+                events.map(SequencedEvent::minimum_version).fold(least, u16::max)
             }
             Command::RememberPeers(c) if c.peers.iter().any(|peer| peer.link.is_some()) => {
                 IDENTITY_FROM
@@ -194,6 +196,7 @@ impl NewEvent {
                 FIRST_VERSION
             }
             EventBody::Extension { .. } => 5,
+            EventBody::Versions { .. } => DIVERGENCE_FROM,
         }
     }
 }

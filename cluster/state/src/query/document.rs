@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{damaged, decode, formations, record, records, scan_records};
-use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
+use super::{damaged, decode, formations, node_of_key, record, records, revocation, scan_records};
+use crate::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use crate::keys;
 use crate::record::{Arrival, ChangeRow, Document, DocumentSummary, StoredChange};
 use crate::space::{ReadError, Reader, Space};
@@ -85,6 +85,20 @@ pub fn arrival(
     let row = reader.get(Space::ChangeIndex, &key)?.unwrap_or_default();
     let encoded = row.get(size_of::<u64>()..).filter(|rest| !rest.is_empty());
     encoded.map(|bytes| decode(Space::ChangeIndex, bytes)).transpose()
+}
+
+/// Returns the node id under which a device's key is or was certified, or else the key in hexadecimal.
+pub fn device_name(
+    reader: &dyn Reader,
+    org: &OrgId,
+    app: &AppId,
+    key: &PublicKey,
+) -> Result<String, ReadError> {
+    let name = match node_of_key(reader, org, app, key)? {
+        None => revocation(reader, org, app, key)?.map(|revoked| revoked.node_id),
+        name => name,
+    };
+    Ok(name.map_or_else(|| key.to_string(), |name| name.to_string()))
 }
 
 /// Returns the documents of an organisation whose newest event is above sequence `after`, by that sequence: the first `limit`

@@ -32,7 +32,7 @@ pub use audit::{
 };
 pub use cluster::{clock, epoch, idempotency_record, is_initialized, origin, settings};
 pub use document::{
-    DocumentContent, arrival, change_hashes, document, document_content, documents,
+    DocumentContent, arrival, change_hashes, device_name, document, document_content, documents,
     documents_changed_after, has_change, scan_documents,
 };
 pub use enrollment::{

@@ -3,6 +3,7 @@
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
+use super::Divergence;
 use crate::ids::{DocumentKey, Hash32, PublicKey};
 
 /// A document's head record. Its bytes are a base (saved form, in parts) and changes after it.
@@ -37,6 +38,12 @@ pub struct Document {
     /// one from cluster version 6 on.
     #[n(8)]
     pub sequence: Option<u64>,
+    /// A device that holds the current version, usually the one that sent it. Since cluster version 8.
+    #[n(9)]
+    pub holder: Option<PublicKey>,
+    /// Set while devices hold versions that the gateway can't order. Since cluster version 8.
+    #[n(10)]
+    pub divergence: Option<Divergence>,
 }
 
 /// What one event has added after the base: an Automerge change, or several.

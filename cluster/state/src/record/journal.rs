@@ -54,6 +54,22 @@ pub struct JournalEvent {
     pub actor: String,
     /// What changed: a JSON text, made once by the observing leader.
     pub patches: Vec<u8>,
+    /// Where the event came from; `None` for an event from before cluster version 8.
+    pub provenance: Option<Provenance>,
+}
+
+/// Which device sent an event, and whether the devices agreed on the document afterwards.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Provenance {
+    /// The name that the sending device had at the time; see [`crate::query::device_name`].
+    #[n(0)]
+    pub received_from: Option<String>,
+    /// Whether the document is diverged after the event.
+    #[n(1)]
+    pub diverged: bool,
+    /// The document's versions as JSON text, on an event that changes them or their holders.
+    #[n(2)]
+    pub versions: Option<String>,
 }
 
 /// One journal row: the events of one command, in sequence.
@@ -94,6 +110,9 @@ pub struct EventRun {
     /// The run's events in order; never empty.
     #[n(6)]
     pub events: Vec<RunEvent>,
+    /// See [`JournalEvent::provenance`]; the same for all.
+    #[n(7)]
+    pub provenance: Option<Provenance>,
 }
 
 /// What an event of a run has for itself. Its id follows from it and the run (see [`event_id`]).
@@ -118,6 +137,7 @@ impl JournalRow {
             observed_at: event.observed_at,
             document_sequence: event.document_sequence,
             events: vec![RunEvent { change_hash: event.change_hash, patches: event.patches }],
+            provenance: event.provenance,
         };
         Self { first_sequence: sequence, unused: [], runs: vec![run] }
     }
@@ -136,6 +156,7 @@ impl JournalRow {
                     kind: run.kind,
                     actor: run.actor.clone(),
                     observed_at: run.observed_at,
+                    provenance: run.provenance.clone(),
                 };
                 return Some(JournalRow { first_sequence: sequence, unused: [], runs: vec![run] });
             }
@@ -160,7 +181,16 @@ impl JournalRow {
 impl EventRun {
     /// Returns the single events without the first `skipped`.
     pub fn into_events(self, org: &OrgId, skipped: u64) -> impl Iterator<Item = JournalEvent> {
-        let Self { app_id, document, kind, actor, observed_at, document_sequence, events } = self;
+        let Self {
+            app_id,
+            document,
+            kind,
+            actor,
+            observed_at,
+            document_sequence,
+            events,
+            provenance,
+        } = self;
         let numbered = (document_sequence..).zip(events);
         let left = numbered.skip(usize::try_from(skipped).unwrap_or(usize::MAX));
         left.map(move |(document_sequence, event)| {
@@ -175,6 +205,7 @@ impl EventRun {
                 observed_at,
                 actor: actor.clone(),
                 patches,
+                provenance: provenance.clone(),
             }
         })
     }

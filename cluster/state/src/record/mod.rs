@@ -7,6 +7,7 @@ mod checkpoint;
 mod cluster;
 mod credential;
 mod delivery;
+mod divergence;
 mod document;
 mod enrollment;
 mod formation;
@@ -40,6 +41,9 @@ pub use credential::{
     Session, TimedHash,
 };
 pub use delivery::{ATTEMPTS_KEPT, Attempt, Halt, HaltCause, SinkHistory, Trouble};
+pub use divergence::{
+    ALTERNATIVE_BYTES_MAX, ALTERNATIVES_MAX, Alternative, Divergence, HOLDERS_MAX,
+};
 pub use document::{Arrival, ChangeRow, Document, DocumentSummary, StoredChange};
 pub use enrollment::{
     DENIED_PER_FORMATION_MAX, Due, EnrollmentCounters, EnrollmentMinute, EnrollmentRequest,
@@ -55,7 +59,7 @@ pub use formation::{
 pub use forwarding::{Forwarding, ForwardingSettings};
 pub use idempotency::IdempotencyRecord;
 pub use job::{JOBS_KEPT, Job, JobProgress, JobState, JobTask};
-pub use journal::{EventKind, EventRun, JournalEvent, JournalRow, RunEvent, event_id};
+pub use journal::{EventKind, EventRun, JournalEvent, JournalRow, Provenance, RunEvent, event_id};
 pub use last_change::LastChange;
 pub use letter::{
     ANSWER_BYTES_MAX, AnswerHeader, DeadLetter, LETTER_BYTES_MAX, LETTERS_MAX, LetterChoice,

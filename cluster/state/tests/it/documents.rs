@@ -1,8 +1,9 @@
 //! Documents: heads, base, changes and index follow the events.
 
 use peat_gateway_state::command::*;
+use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::query::{self, DocumentContent};
-use peat_gateway_state::record::{Document, EventKind};
+use peat_gateway_state::record::{Alternative, Divergence, Document, EventKind};
 use peat_gateway_state::space::Space;
 use peat_gateway_state::{Command, Outcome};
 
@@ -67,6 +68,8 @@ fn a_snapshot_replaces_the_bytes_and_later_changes_build_on_its_heads() {
         last_modified: cluster.now,
         base_sequence: 2,
         sequence: Some(2),
+        holder: None,
+        divergence: None,
     };
     assert_eq!(now, DocumentContent { document: expected, base: saved, changes: vec![] });
     assert!(has(&cluster, "1") && has(&cluster, "s") && has(&cluster, "s before"));
@@ -278,4 +281,37 @@ fn a_compaction_that_covers_nothing_new_or_too_much_is_refused() {
     assert_eq!(cluster.refused(compact(&cluster, "a", 2, empty)), "invalid_saved_form");
     append(&mut cluster, vec![make::tombstone("t")]);
     assert_eq!(cluster.refused(compact(&cluster, "a", 2, saved())), "document_deleted");
+}
+
+#[test]
+fn versions_mark_a_document_diverged_and_leave_its_changes_intact() {
+    let mut cluster = Cluster::with_acme();
+    let (one, other) = (PublicKey([1; 32]), PublicKey([2; 32]));
+    let alternative = Alternative { heads: sorted(&["x"]), holders: vec![other], content: None };
+    let divergence = Divergence { holders: vec![one], alternatives: vec![alternative] };
+    let versions = |name: &str, divergence: Divergence| NewEvent {
+        body: EventBody::Versions { hashes: sorted(&["x"]), divergence, summary: "[]".into() },
+        ..make::change(name, &[])
+    };
+    let marked = versions("v1", divergence.clone());
+    append(&mut cluster, vec![make::change("1", &[]), marked, make::change("2", &["1"])]);
+    let head = content(&cluster).document;
+    assert_eq!((head.heads, head.divergence), (sorted(&["2"]), Some(divergence)));
+    assert!(has(&cluster, "x"));
+
+    // A saved form through the second event covers only the first change.
+    cluster.done(Command::CompactDocument(CompactDocument {
+        fence: cluster.fence(),
+        org_id: org("acme"),
+        app_id: app("alpha"),
+        document: doc("a"),
+        through: 2,
+        saved: SavedForm::Inline(b"saved".to_vec()),
+    }));
+    assert_eq!(content(&cluster).changes.len(), 1);
+
+    let agreed = Divergence { holders: vec![other], alternatives: Vec::new() };
+    append(&mut cluster, vec![versions("v2", agreed)]);
+    let head = content(&cluster).document;
+    assert_eq!((head.holder, head.divergence), (Some(other), None));
 }

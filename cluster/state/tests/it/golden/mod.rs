@@ -7,6 +7,7 @@
 mod callers;
 mod coverage;
 mod delivery;
+mod divergence;
 mod enrollment;
 mod evidence;
 mod letters;
@@ -416,7 +417,7 @@ fn records(samples: &mut Samples) {
             deleted: false,
             last_modified: 9,
             base_sequence: 3,
-            sequence: None,
+            ..Document::default()
         },
     );
     samples.add("full", &StoredChange { hash: hash("c1"), bytes: vec![1, 2] });
@@ -434,8 +435,10 @@ fn records(samples: &mut Samples) {
         observed_at: 9,
         document_sequence: 5,
         events: vec![event],
+        provenance: None,
     };
     samples.add("full", &run);
+    divergence::add(samples, &run);
     samples.add("runs", &JournalRow { first_sequence: 300, unused: [], runs: vec![run] });
 }
 
