@@ -7,6 +7,7 @@
 //! | `atomic` | what belongs to a tenant goes with it, at once |
 //! | `tokens` | a token admits as many devices as it is made for, and no use is lost |
 //! | `delivery` | every change of a mesh node is in every sink, per document in order, repeated only byte for byte |
+//! | `content` | a latest-only document ends as its device has it, or is marked diverged; a replay of each sink gives the same |
 //! | `cursors` | a cursor never goes back, and never passes what its sink has acknowledged |
 //! | `leaders` | one leader a term, one node an epoch, and a deposed leader's late work counts for nothing |
 //! | `audit` | each mutation has exactly one entry, in chains whose hashes are computed again, the same on all nodes |
@@ -21,6 +22,7 @@
 mod atomic;
 mod audit;
 mod cbor;
+mod content;
 mod coverage;
 mod cursors;
 mod delivery;
@@ -138,6 +140,7 @@ pub fn all(events: &[Event], demands: &Demands) -> Vec<Finding> {
         atomic::check(&operations),
         tokens::check(&operations),
         delivery::check(events),
+        content::check(events),
         cursors::check(events),
         leaders::check(events),
         audit::check(events, &operations),

@@ -15,8 +15,13 @@ use crate::history::Written;
 const FIRST_PORT: u16 = 11_300;
 /// Collections whose every change counts; of others only the latest state travels.
 const FULL_HISTORY: [&str; 2] = ["sensors:", "messages:"];
+/// The latest-only collection whose documents are never deleted.
+const LATEST_ONLY: [&str; 1] = ["platforms:"];
 /// A saved frame that is a whole document.
 const WHOLE_DOCUMENT: u8 = 1;
+
+/// A mesh node's name, a key, and that node's document.
+type Saved = (String, String, AutoCommit);
 
 /// Mesh nodes of one formation.
 pub struct Field {
@@ -119,23 +124,39 @@ impl Field {
     /// # Errors
     /// A document can't be read.
     pub fn truth(&self) -> Result<Vec<Written>> {
-        let mut truth = Vec::new();
+        let written = |(node, document, mut saved): Saved| {
+            let changes = saved.get_changes(&[]).iter().map(|one| one.hash().to_string()).collect();
+            Written { node, document, changes }
+        };
+        Ok(self.saved(&FULL_HISTORY)?.into_iter().map(written).collect())
+    }
+
+    /// Returns the key and the sorted heads of each latest-only document.
+    ///
+    /// # Errors
+    /// A document can't be read.
+    pub fn latest(&self) -> Result<Vec<(String, Vec<String>)>> {
+        let heads = |(_, document, mut saved): Saved| {
+            (document, saved.get_heads().iter().map(ToString::to_string).collect())
+        };
+        Ok(self.saved(&LATEST_ONLY)?.into_iter().map(heads).collect())
+    }
+
+    /// Loads the saved documents whose keys have one of the prefixes, ordered by key.
+    fn saved(&self, prefixes: &[&str]) -> Result<Vec<Saved>> {
+        let mut saved = Vec::new();
         for node in &self.nodes {
             for entry in std::fs::read_dir(node.state.join("documents"))?.flatten() {
                 let path = entry.path();
                 if path.extension().is_some_and(|extension| extension == "frame") {
-                    let bytes = std::fs::read(&path)?;
-                    let read = document(&bytes);
+                    let read = document(&std::fs::read(&path)?, prefixes);
                     let read = read.with_context(|| format!("read {}", path.display()))?;
-                    truth.extend(read.map(|(document, changes)| {
-                        let node = node.name.clone();
-                        Written { node, document, changes }
-                    }));
+                    saved.extend(read.map(|(key, document)| (node.name.clone(), key, document)));
                 }
             }
         }
-        truth.sort_by(|left, right| left.document.cmp(&right.document));
-        Ok(truth)
+        saved.sort_by(|left, right| left.1.cmp(&right.1));
+        Ok(saved)
     }
 }
 
@@ -149,16 +170,14 @@ impl Drop for Field {
 }
 
 /// `u16 BE key length │ key │ u8 kind │ u32 BE length │ saved Automerge document`; `None` for what doesn't count.
-fn document(bytes: &[u8]) -> Result<Option<(String, Vec<String>)>> {
+fn document(bytes: &[u8], prefixes: &[&str]) -> Result<Option<(String, AutoCommit)>> {
     let Some((length, rest)) = bytes.split_first_chunk::<2>() else { bail!("it is too short") };
     let length = usize::from(u16::from_be_bytes(*length));
     let (key, rest) = rest.split_at_checked(length).context("it ends in its key")?;
     let key = String::from_utf8(key.to_vec())?;
     let (head, saved) = rest.split_at_checked(5).context("it ends in its head")?;
-    if head[0] != WHOLE_DOCUMENT || !FULL_HISTORY.iter().any(|begin| key.starts_with(begin)) {
+    if head[0] != WHOLE_DOCUMENT || !prefixes.iter().any(|begin| key.starts_with(begin)) {
         return Ok(None);
     }
-    let mut document = AutoCommit::load(saved).context("read a document")?;
-    let changes = document.get_changes(&[]);
-    Ok(Some((key, changes.iter().map(|change| change.hash().to_string()).collect())))
+    Ok(Some((key, AutoCommit::load(saved).context("read a document")?)))
 }

@@ -187,6 +187,12 @@ fn request(stream: &mut BufReader<TcpStream>) -> Option<(Headers, Vec<u8>)> {
     Some((headers, body))
 }
 
+/// Returns a short hash of a document's content.
+#[must_use]
+pub fn content_hash(content: &Value) -> String {
+    hex::encode(&Sha256::digest(content.to_string())[..12])
+}
+
 /// Reads an event as sinks get it.
 ///
 /// # Errors
@@ -203,6 +209,7 @@ pub fn delivery(body: &[u8]) -> Result<Delivery> {
         sequence: number("sequence")?,
         document_sequence: number("document_sequence")?,
         body: hex::encode(&Sha256::digest(body)[..12]),
+        content: (event["kind"] == "snapshot").then(|| content_hash(&event["patches"])),
         ..Delivery::default()
     })
 }

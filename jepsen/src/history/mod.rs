@@ -21,8 +21,8 @@ use serde::{Deserialize, Serialize};
 
 pub use edn::edn;
 pub use observed::{
-    AuditEntry, AuditPage, CanaryScan, CursorSeen, Delivery, Enrollment, EntitySeen, FaultSeen,
-    MemberSeen, ProcessSeen, Written,
+    AuditEntry, AuditPage, CanaryScan, ContentSeen, CursorSeen, Delivery, Enrollment, EntitySeen,
+    FaultSeen, MemberSeen, ProcessSeen, Written,
 };
 pub use pairs::{Operation, Outcome, operations};
 
@@ -83,6 +83,8 @@ pub enum What {
     Cursor(CursorSeen),
     /// What a mesh node wrote into one document.
     Written(Written),
+    /// A latest-only document at the end, on its device and in the API.
+    Content(ContentSeen),
     /// What a node says of a member.
     Member(MemberSeen),
     /// Entries of an audit chain.

@@ -55,6 +55,9 @@ pub struct Delivery {
     pub document_sequence: u64,
     /// Hash of the delivered bytes.
     pub body: String,
+    /// Hash of a snapshot's content.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub content: Option<String>,
     /// The leader's epoch, where the sink is told.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<u64>,
@@ -92,6 +95,21 @@ pub struct Written {
     pub document: String,
     /// The hashes of the changes, oldest first.
     pub changes: Vec<String>,
+}
+
+/// A latest-only document after all writes, on its device and in the API.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ContentSeen {
+    /// The document's key.
+    pub document: String,
+    /// The heads on the device, sorted.
+    pub held: Vec<String>,
+    /// The heads in the API, sorted.
+    pub shown: Vec<String>,
+    /// Hash of the content in the API.
+    pub content: String,
+    /// Whether the API marks the document diverged.
+    pub diverged: bool,
 }
 
 /// What a node says of itself.

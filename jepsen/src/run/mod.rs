@@ -9,6 +9,7 @@
 //! Longer modes are many runs, each in processes of its own: a run's leaks end with the run.
 
 mod collect;
+mod content;
 mod recovery;
 pub(crate) mod setup;
 

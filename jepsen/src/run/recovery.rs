@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 
 use super::setup::{ORG, Parts};
-use super::{Settings, phase};
+use super::{Settings, content, phase};
 use crate::harness::patience::until;
 use crate::history::{Event, Kind, What};
 use crate::load::{Crew, watch};
@@ -42,6 +42,11 @@ pub(super) fn wait(parts: &Parts, clients: Crew, world: &World, settings: &Setti
     })?;
     // The mesh nodes' last changes are saved a moment later.
     std::thread::sleep(Duration::from_millis(600));
+    let converged = until(DRAIN_LIMIT, PAUSE, || converged(parts));
+    for seen in content::read(parts)? {
+        parts.recorder.saw("mesh", What::Content(seen));
+    }
+    converged?;
     until(DRAIN_LIMIT, PAUSE, || delivered(parts))?;
     // Nobody writes any more: now all must have the same state.
     until(WELL_LIMIT, PAUSE, || equal(parts, world))
@@ -81,6 +86,14 @@ fn whole(parts: &Parts, settings: &Settings) -> Result<()> {
         bail!("{}", seen.join(", "));
     }
     Ok(())
+}
+
+/// The API has the last version of every latest-only document.
+fn converged(parts: &Parts) -> Result<()> {
+    match content::read(parts)?.into_iter().find(|seen| seen.shown != seen.held) {
+        Some(seen) => bail!("the API lacks the last version of {}", seen.document),
+        None => Ok(()),
+    }
 }
 
 /// Every change of every document is at the webhook, and no sink lacks anything.

@@ -1,0 +1,44 @@
+//! After the last write, a document is what its device has, or is marked diverged, and a consumer
+//! that replays a sink has the same content as the API.
+
+use std::collections::{BTreeSet, HashMap};
+
+use super::Finding;
+use crate::history::{Delivery, Event, What, phase};
+
+pub(super) fn check(events: &[Event]) -> Finding {
+    let mut finding = Finding::new("content", "documents");
+    let mut sinks = BTreeSet::new();
+    let mut newest: HashMap<(&str, &str), &Delivery> = HashMap::new();
+    for event in events {
+        if let What::Delivery(delivery) = &event.what {
+            sinks.insert(delivery.sink.as_str());
+            let known = newest.entry((&delivery.sink, &delivery.document)).or_insert(delivery);
+            if delivery.document_sequence > known.document_sequence {
+                *known = delivery;
+            }
+        }
+    }
+    let drained = What::Phase(phase::DRAINED.to_owned());
+    let is_drained = events.iter().any(|event| event.what == drained);
+    for event in events {
+        let What::Content(seen) = &event.what else { continue };
+        finding.checked += 1;
+        let document = seen.document.as_str();
+        if seen.shown != seen.held && !seen.diverged {
+            let says = format!("{document} differs from its device and isn't marked diverged");
+            finding.wrong(says, &[event.index]);
+        }
+        for sink in sinks.iter().filter(|_| is_drained) {
+            let replayed = newest.get(&(*sink, document)).and_then(|last| last.content.as_ref());
+            if replayed != Some(&seen.content) {
+                let says = format!("{sink}: a replay of {document} differs from the API");
+                finding.wrong(says, &[event.index]);
+            }
+        }
+    }
+    if !is_drained {
+        finding.unknown("sinks were not given the time to get everything");
+    }
+    finding.needs_something()
+}
