@@ -256,6 +256,8 @@ enum Greeted {
     Member(Connection, Dialect),
     /// A device that asks to be enrolled.
     Applicant(Connection),
+    /// A peer that connected and failed to authenticate.
+    Failed(EndpointId, LinkError),
 }
 
 impl Acceptor {
@@ -279,14 +281,20 @@ impl Acceptor {
     /// Returns the next peer that is authenticated, or that failed; none once the endpoint is closed.
     /// Enrolments go on meanwhile. Cancel-safe.
     pub async fn accept(&mut self) -> Option<Result<Link, LinkError>> {
-        let accepted = self.accept_connection().await?;
+        Some(self.accept_identified().await?.map_err(|(_, error)| error))
+    }
+
+    /// As [`Acceptor::accept`], but an error comes with the peer's endpoint ID if the QUIC connection was established.
+    pub async fn accept_identified(
+        &mut self,
+    ) -> Option<Result<Link, (Option<EndpointId>, LinkError)>> {
+        let accepted = self.next_handshake().await?;
         Some(accepted.map(|(connection, dialect)| Link::start(connection, dialect)))
     }
 
-    /// As [`Acceptor::accept`], without reading what comes after the handshake.
-    pub(crate) async fn accept_connection(
+    async fn next_handshake(
         &mut self,
-    ) -> Option<Result<(Connection, Dialect), LinkError>> {
+    ) -> Option<Result<(Connection, Dialect), (Option<EndpointId>, LinkError)>> {
         loop {
             let has_room = self.places.are_left();
             tokio::select! {
@@ -299,7 +307,8 @@ impl Acceptor {
                             return Some(Ok((connection, dialect)));
                         }
                         Ok(Greeted::Applicant(connection)) => self.admit(connection),
-                        Err(error) => return Some(Err(error)),
+                        Ok(Greeted::Failed(peer, error)) => return Some(Err((Some(peer), error))),
+                        Err(error) => return Some(Err((None, error))),
                     }
                 }
                 Some(_) = self.enrollments.join_next() => {}
@@ -363,7 +372,10 @@ async fn greet(
         Ok(())
     };
     let greeted = greeted.await;
-    settle(connection, greeted).map(|connection| Greeted::Member(connection, dialect))
+    Ok(match settle(connection, greeted) {
+        Ok(connection) => Greeted::Member(connection, dialect),
+        Err(error) => Greeted::Failed(peer, error),
+    })
 }
 
 /// Returns the sockets that serve an address: for an unspecified one, one of each family that the machine has.

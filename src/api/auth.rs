@@ -21,6 +21,7 @@ const LOCAL: &[&str] = &[
     "/cluster",
     "/cluster/backups",
     "/cluster/vitals",
+    "/completeness",
     "/flow",
     "/metrics",
     "/openapi.json",

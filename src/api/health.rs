@@ -61,6 +61,7 @@ impl Api {
 #[utoipa::path(get, path = "/health", tag = "health", responses((status = 200, body = HealthView)))]
 async fn health(State(api): State<Api>) -> Json<HealthView> {
     let mut health = HealthView::of(api.ready(), api.service.node_health().alarms);
+    health.completeness = api.service.worst_completeness();
     health.problems = api.notices.all();
     health.problems.extend(api.service.key_problems());
     health.problems.extend(api.service.admin_token_notice().await);

@@ -1,4 +1,4 @@
-//! Routes for search, the flow of events, and the usage of quotas.
+//! Routes for search, the flow of events, completeness, and the usage of quotas.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
@@ -6,10 +6,11 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::reach::paged;
+use super::reach::{ReachQuery, paged};
 use super::request::{Ask, Ids, PageQuery, Pairs, Parameters};
 use super::response::{Answer, Shown};
 use crate::service::Error;
+use crate::service::completeness::FormationCompleteness;
 use crate::service::flow::FlowSeries;
 use crate::service::reach::Reach;
 use crate::service::search::SearchHit;
@@ -19,6 +20,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
         .routes(routes!(search))
         .routes(routes!(get_flow))
+        .routes(routes!(list_completeness))
         .routes(routes!(get_usage))
 }
 
@@ -81,6 +83,25 @@ async fn get_flow(
     let reply =
         api.service.flow(&ask.call, reach, since.unwrap_or(0), cursor.as_deref(), limit).await?;
     Ok(paged(&uri, reply, |series| series.org_id.clone(), |series| series))
+}
+
+/// Lists each active formation's completeness, with the document, device, reason and remedy of
+/// anything that is missing. The data comes from the leader and is about a second old.
+#[utoipa::path(
+    get,
+    path = "/completeness",
+    tag = "overview",
+    params(ReachQuery, PageQuery),
+    responses((status = 200, body = [FormationCompleteness]))
+)]
+async fn list_completeness(
+    State(api): State<Api>,
+    uri: Uri,
+    ask: Ask<(ReachQuery, PageQuery)>,
+) -> Answer<Vec<FormationCompleteness>> {
+    let (reach, PageQuery { limit, cursor }) = ask.parameters;
+    let reply = api.service.completeness(&ask.call, reach.into(), cursor.as_deref(), limit).await?;
+    Ok(paged(&uri, reply, |one| format!("{}/{}", one.org_id, one.app_id), |one| one))
 }
 
 /// Shows what an organisation uses of each quota.

@@ -154,6 +154,11 @@ enum Verb {
         #[command(flatten)]
         dry_run: DryRun,
     },
+    /// Show whether content is missing, why, and how to fix it. Without --org, covers all organizations
+    Completeness {
+        /// Only this formation
+        app: Option<String>,
+    },
     /// List the mesh nodes that were met
     Peers {
         /// Id of the formation
@@ -206,6 +211,9 @@ const PEER_COLUMNS: &[Column] = &[
 /// The gateway refuses a request or can't be reached.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
+    if let Verb::Completeness { app } = &arguments.verb {
+        return super::completeness::show(&session, arguments.org.as_deref(), app.as_deref()).await;
+    }
     let org = super::required_org(arguments.org.as_deref())?;
     let all = ["orgs", org, "formations"];
     let patch = |target: &Target, body: Value| {
@@ -221,6 +229,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::List => {
             let formations = session.client.list(Call::get(&all)).await?;
             return Ok(output::write(&session.rows(COLUMNS, &formations))?);
+        }
+        Verb::Completeness { .. } => {
+            unreachable!("handled above, because it needs no organization")
         }
         Verb::Peers { app } => {
             let call = Call::get(&["orgs", org, "formations", &app, "peers"]);

@@ -15,6 +15,7 @@ mod audit;
 mod certificate;
 mod client;
 mod cluster;
+mod completeness;
 mod connection;
 mod document;
 mod enrollment;

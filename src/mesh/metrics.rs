@@ -2,6 +2,8 @@
 
 use prometheus::{IntCounter, IntGauge, Registry};
 
+use super::gaps::Gaps;
+
 /// The `peat_mesh_*` counters and gauges. Registered once per process, across changes of leader.
 /// Cheap to clone.
 #[derive(Clone, Debug)]
@@ -38,6 +40,8 @@ pub struct Metrics {
     pub restarts: IntCounter,
     /// Times a batch had to wait because the journal was full or the cluster had no leader.
     pub journal_waits: IntCounter,
+    /// The input that was skipped, from which each formation's completeness is derived.
+    pub gaps: Gaps,
 }
 
 impl Metrics {
@@ -57,6 +61,7 @@ impl Metrics {
             Ok(gauge)
         };
         Ok(Self {
+            gaps: Gaps::default(),
             frames: counter("peat_mesh_frames_total", "Frames received from mesh nodes.")?,
             frames_ignored: counter(
                 "peat_mesh_frames_ignored_total",

@@ -16,6 +16,7 @@
 mod answer;
 mod document;
 mod formation;
+mod gaps;
 mod journal;
 mod link;
 mod metrics;
@@ -42,6 +43,7 @@ use journal::leader::LeaderJournal;
 use journal::proposer::Proposer;
 use organization::Organization;
 
+pub use gaps::Gaps;
 pub use link::peers::{ConnectedPeer, Peers};
 pub use link::ports::Ports;
 pub use link::troubles::Troubles;

@@ -10,6 +10,7 @@
 
 mod check;
 mod chores;
+mod completeness;
 mod expiry;
 mod held;
 mod http;
@@ -176,7 +177,10 @@ where
         AbortOnDropHandle::new(tokio::spawn(following))
     });
     let backups = backup::start(&config, &handle, &registry);
-    let _respondent = respondent::start(&handle, &api_settings, &backups);
+    let observer = observer(&config, &registry, &service, notices.clone())?;
+    let _respondent = respondent::start(&handle, &api_settings, &backups, &observer);
+    let completeness = completeness::watch(service.clone(), registry.clone(), notices.clone());
+    let _completeness = AbortOnDropHandle::new(tokio::spawn(completeness));
     let _flow = AbortOnDropHandle::new(tokio::spawn(service.clone().record_flow()));
     let reload = Reload::new(&config, &handle, &api_settings);
     let reload = reload.run(Duration::from_millis(config.gateway.reload_check_ms));
@@ -189,7 +193,6 @@ where
     let _sink_watch = AbortOnDropHandle::new(tokio::spawn(sink_watch));
     let (sink_settings, sink_registry) = (sink_settings(&config), registry.clone());
     let chores = chores::Chores::new(&config, &service, &notices);
-    let observer = observer(&config, &registry, &service, notices)?;
     let providers = service.clone();
     let leadership = Leadership {
         handle: handle.clone(),

@@ -1,4 +1,4 @@
-//! Answers other members' questions about this node's vitals and backups.
+//! Answers other members' questions about this node's vitals, backups and observed formations.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -7,6 +7,7 @@ use peat_gateway_cluster::{Handle, Respondent};
 
 use crate::api::{ApiSettings, ServerCertificate, Ui};
 use crate::backup::{BackupControl, Backups};
+use crate::mesh::{Gaps, Observer, Peers};
 use crate::service::vitals::{Question, Vitals};
 
 struct ThisNode {
@@ -15,16 +16,25 @@ struct ThisNode {
     certificate: Option<ServerCertificate>,
     ui: Ui,
     backups: Option<Arc<BackupControl>>,
+    gaps: Gaps,
+    peers: Peers,
 }
 
 /// Starts answering other members' questions, until the returned value is dropped.
-pub(super) fn start(handle: &Handle, api: &ApiSettings, backups: &Backups) -> Arc<dyn Respondent> {
+pub(super) fn start(
+    handle: &Handle,
+    api: &ApiSettings,
+    backups: &Backups,
+    observer: &Observer,
+) -> Arc<dyn Respondent> {
     let respondent: Arc<dyn Respondent> = Arc::new(ThisNode {
         handle: handle.clone(),
         started: Instant::now(),
         certificate: api.certificate.clone(),
         ui: api.ui.clone(),
         backups: backups.control.clone(),
+        gaps: observer.metrics.gaps.clone(),
+        peers: observer.peers.clone(),
     });
     handle.respond_with(&respondent);
     respondent
@@ -34,6 +44,9 @@ impl Respondent for ThisNode {
     fn answer(&self, question: &str) -> Option<String> {
         match serde_json::from_str(question).ok()? {
             Question::Vitals => return serde_json::to_string(&self.vitals()).ok(),
+            Question::Completeness => {
+                return serde_json::to_string(&self.gaps.report(&self.peers)).ok();
+            }
             Question::BackUpNow => self.backups.iter().for_each(|backups| backups.order()),
             Question::Backups => {}
         }

@@ -19,6 +19,7 @@ pub mod access;
 pub mod audit;
 mod busy;
 pub mod cluster;
+pub mod completeness;
 pub mod documents;
 pub mod enrollment;
 mod error;
@@ -99,6 +100,7 @@ pub struct Service {
     keyring: Keyring,
     settings: Arc<Settings>,
     flow: Arc<flow::Recorder>,
+    completeness: Arc<completeness::Cache>,
     watchers: Arc<watch::Hub>,
     busy: busy::BusyThreads<enrollment::Opened>,
     rulebooks: Arc<enrollment::Rulebooks>,
@@ -186,6 +188,7 @@ impl Service {
             keyring,
             settings: Arc::new(settings),
             flow: Arc::default(),
+            completeness: Arc::default(),
             watchers: Arc::default(),
             busy: busy::BusyThreads::default(),
             rulebooks: Arc::default(),

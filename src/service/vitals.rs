@@ -23,6 +23,8 @@ pub enum Question {
     Backups,
     /// Orders a snapshot, and is answered like [`Question::Backups`].
     BackUpNow,
+    /// Returns the completeness of the formations that the node observes; none unless it is the leader.
+    Completeness,
 }
 
 /// A node's uptime, disk space, clock offset and certificate expiries.

@@ -5,6 +5,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::cluster::AlarmView;
+use crate::service::completeness::CompletenessStatus;
 
 /// The health of the node that answers.
 #[derive(Serialize, ToSchema)]
@@ -22,6 +23,10 @@ pub(crate) struct HealthView {
     /// Problems that don't keep the node from serving.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) problems: Vec<String>,
+    /// The worst completeness status of any active formation. Only in `/health`, and absent if
+    /// there is no active formation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) completeness: Option<CompletenessStatus>,
 }
 
 /// Whether the node is healthy or degraded.
@@ -39,6 +44,13 @@ impl HealthView {
         let status = if ready.is_ok() { HealthStatus::Ok } else { HealthStatus::Degraded };
         let alarms = alarms.into_iter().map(AlarmView::from).collect();
         let version = env!("CARGO_PKG_VERSION");
-        Self { status, version, reason: ready.err(), alarms, problems: Vec::new() }
+        Self {
+            status,
+            version,
+            reason: ready.err(),
+            alarms,
+            problems: Vec::new(),
+            completeness: None,
+        }
     }
 }

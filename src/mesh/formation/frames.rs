@@ -43,6 +43,9 @@ pub(in crate::mesh) fn observe<J: Journal>(
     {
         let (link, mut said, share) = match arrival {
             Arrival::Frame { link, frame, is_listed, share } => {
+                if frame.kind == FrameKind::WindowedHistory {
+                    observation.skip_windowed_history(link, &frame.key);
+                }
                 (link, VecDeque::from(sightings(frame, is_listed, metrics)), share)
             }
             Arrival::Begun { link, said, share } => (link, said, share),

@@ -55,6 +55,7 @@ pub(in crate::mesh) async fn run<J: Journal>(
     around: Surroundings<J>,
     formation: Formation,
 ) -> Result<(), Broken> {
+    let _tracked = around.proposer.metrics.gaps.track(&around.proposer.org, &formation.app_id);
     let Some((endpoint, key, secret)) = begin(&around, &formation).await else {
         return Ok(());
     };
@@ -95,7 +96,7 @@ pub(in crate::mesh) async fn run<J: Journal>(
     );
     let certifying_ends = links_shutdown.clone();
     tokio::spawn(async move { certifying_ends.run_until_cancelled(certifying).await });
-    let troubles = around.observer.troubles.of(&org, &app);
+    let troubles = around.observer.troubles.of(&org, &app, metrics.gaps.of(&org, &app));
     let access = Access::new(
         around.proposer.journal.clone(),
         around.observer.service.clone(),
@@ -103,10 +104,15 @@ pub(in crate::mesh) async fn run<J: Journal>(
         (org.clone(), app.clone()),
         endpoint.id(),
     );
+    let mut entrance = Entrance::new(arrivals);
+    // Documents count too, because a leader may have died before it remembered its peers.
+    if !remembered.is_empty() || formation.documents > 0 {
+        entrance.note_failover();
+    }
     let dialling = Dialling {
         endpoint: endpoint.clone(),
         key: Arc::new(key),
-        entrance: Entrance::new(arrivals),
+        entrance,
         troubles: troubles.clone(),
         certificate: certificate.clone(),
         access: access.clone(),

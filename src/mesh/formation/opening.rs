@@ -13,6 +13,7 @@ use zeroize::Zeroizing;
 use super::surroundings::Surroundings;
 use crate::causes::chain;
 use crate::mesh::journal::Journal;
+use crate::service::completeness::GapReason;
 
 /// First wait before a formation that could not begin is tried again; doubles.
 const BEGIN_DELAY_MIN: Duration = Duration::from_millis(200);
@@ -29,10 +30,15 @@ pub(super) async fn begin<J: Journal>(
     let (org, app) = (&around.proposer.org, &formation.app_id);
     let mut delay = BEGIN_DELAY_MIN;
     let mut last_reason = None;
+    let gaps = around.proposer.metrics.gaps.of(org, app);
     loop {
         match around.shutdown.run_until_cancelled(open(around, formation)).await? {
-            Ok(opened) => return Some(opened),
+            Ok(opened) => {
+                gaps.opened();
+                return Some(opened);
+            }
             Err(reason) => {
+                gaps.record(GapReason::FormationUnavailable, None, None, &reason);
                 if last_reason.as_ref() != Some(&reason) {
                     tracing::error!(%org, %app, reason, "a formation can't be observed; trying on");
                     last_reason = Some(reason);

@@ -15,6 +15,7 @@ use peat_gateway_state::command::{
     AppendChanges, DocumentBatch, IDENTITY_FROM, NewEvent, RowForm, SequencedEvent,
 };
 use peat_gateway_state::ids::{AppId, DocumentKey, PublicKey};
+use peat_gateway_state::outcome::code;
 use peat_gateway_state::{Command, Outcome, Refusal, codec};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -22,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::Journal;
 use super::proposer::{Broken, Proposer};
 use crate::mesh::document::event;
+use crate::service::completeness::GapReason;
 
 /// Most events of one item, and of one command.
 pub(in crate::mesh) const ITEM_EVENTS_MAX: usize = 500;
@@ -151,6 +153,7 @@ impl<J: Journal> Pipeline<J> {
                 Err(_) if jobs.len() > 1 => self.append(&[&job.item]).await?,
                 verdict => verdict.clone(),
             };
+            self.update_gaps(&job.item, verdict.as_ref().err());
             let document = job.item.document.clone();
             let notice = match verdict {
                 Ok(()) => Notice::Journalled {
@@ -171,6 +174,25 @@ impl<J: Journal> Pipeline<J> {
             }
         }
         Ok(())
+    }
+
+    /// Records the gap that a rejected item leaves, or clears the gap that an accepted one fills.
+    fn update_gaps(&self, item: &Item, refusal: Option<&Refusal>) {
+        let gaps = self.proposer.metrics.gaps.of(&self.proposer.org, &item.app);
+        let document = item.document.as_str();
+        let Some(refusal) = refusal else {
+            return gaps.clear_document(document, |reason, _| reason == GapReason::DocumentQuota);
+        };
+        let reason = match &*refusal.code {
+            // The links are reopened, and the devices resend the document.
+            "missing_ancestor" => return,
+            code::DOCUMENT_QUOTA_EXCEEDED => GapReason::DocumentQuota,
+            _ => GapReason::DocumentRejected,
+        };
+        // Every device of a mesh offers the same document, which is still only one gap.
+        if !gaps.has(reason, document) {
+            gaps.record(reason, Some(document), item.sender, &refusal.detail);
+        }
     }
 
     /// Proposes items as one command, waiting while the cluster can't take it.

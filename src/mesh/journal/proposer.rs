@@ -99,6 +99,10 @@ impl<J: Journal> Proposer<J> {
         is_divisible: bool,
     ) -> Result<Outcome, Broken> {
         let mut delay = RETRY_DELAY_MIN;
+        let mut stall = None;
+        let mut report_stall = |detail: &str| {
+            stall.get_or_insert_with(|| self.metrics.gaps.stall(&self.org, detail));
+        };
         loop {
             match self.journal.propose(command.clone()).await {
                 Ok(Outcome::Refused(refusal)) if refusal.kind == RefusalKind::Fenced => {
@@ -109,13 +113,13 @@ impl<J: Journal> Proposer<J> {
                 {
                     return Ok(refusal.into());
                 }
+                Ok(Outcome::Refused(refusal)) if refusal.code == code::JOURNAL_FULL => {
+                    report_stall(&refusal.detail);
+                }
                 Ok(Outcome::Refused(refusal)) if refusal.kind == RefusalKind::Unavailable => {}
                 Ok(outcome) => return Ok(outcome),
-                Err(
-                    ProposeError::Unavailable(_)
-                    | ProposeError::Overloaded
-                    | ProposeError::NoSpace(_),
-                ) => {}
+                Err(ProposeError::NoSpace(_)) => report_stall("the cluster is out of disk space"),
+                Err(ProposeError::Unavailable(_) | ProposeError::Overloaded) => {}
                 Err(error) => return Err(Broken(error.to_string())),
             }
             self.metrics.journal_waits.inc();

@@ -92,11 +92,15 @@ impl Access {
         self.troubles.refused(peer, advice);
         let (org, app) = &self.place;
         let source = address.map_or_else(String::new, |from| from.ip().to_canonical().to_string());
-        let code = match standing {
-            Standing::Revoked => "key_revoked",
-            Standing::Expired => "certificate_expired",
-            _ => "certificate_required",
+        let (code, detail) = match standing {
+            Standing::Revoked => ("key_revoked", "the device's certificate is revoked"),
+            Standing::Expired => ("certificate_expired", "the device's certificate has expired"),
+            _ => ("certificate_required", "the device has no certificate"),
         };
+        // Excluding a revoked device is intended, so its content isn't missing.
+        if standing != Standing::Revoked {
+            self.troubles.excluded(peer, detail, advice);
+        }
         let target = format!("mesh link {org}/{app}");
         self.service.refusals().count(&source, &Caller::Anonymous, target, code.to_owned());
     }

@@ -29,6 +29,7 @@ use super::access::Access;
 use super::connection::{Entrance, GivenUp, refuse};
 use super::credentials::OwnCertificate;
 use super::troubles::FormationTroubles;
+use crate::causes::chain;
 
 /// First wait before a node is dialled again; doubles.
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(200);
@@ -172,7 +173,7 @@ pub(in crate::mesh) async fn run(dialling: Dialling, targets: Targets, desk: Arc
     loop {
         let accepted = tokio::select! {
             () = shutdown.cancelled() => break,
-            accepted = acceptor.accept() => accepted,
+            accepted = acceptor.accept_identified() => accepted,
         };
         match accepted {
             None => break,
@@ -190,13 +191,17 @@ pub(in crate::mesh) async fn run(dialling: Dialling, targets: Targets, desk: Arc
             // A mute peer is an old node that must be dialled, or a stranger. A dialled peer gets
             // the answer to a challenge of its choice, which would let a stranger into the mesh. So
             // only an operator can have the peer dialled.
-            Some(Err(error @ LinkError::Mute { peer, .. }))
+            Some(Err((_, error @ LinkError::Mute { peer, .. })))
                 if !dialled.contains(&peer) && silent.len() < SILENT_NAMED_MAX =>
             {
                 silent.insert(peer);
                 dialling.troubles.note(peer, &error);
             }
-            Some(Err(error)) => tracing::debug!(%error, "a mesh node could not be accepted"),
+            // Old nodes can only be dialed, so their own attempts always fail.
+            Some(Err((Some(peer), error))) if !matches!(error, LinkError::Mute { .. }) => {
+                dialling.troubles.handshake_failed(peer, &error);
+            }
+            Some(Err((_, error))) => tracing::debug!(%error, "a mesh node could not be accepted"),
         }
         while tasks.try_join_next().is_some() {}
     }
@@ -240,6 +245,9 @@ async fn keep_dialling(dialling: Dialling, callers: Callers, id: EndpointId, mut
                 {
                     dialling.certificate.is_demanded();
                 }
+                if target.is_named && has_other_identity(&error) {
+                    dialling.troubles.handshake_failed(id, &error);
+                }
                 dialling.troubles.note(id, &error);
             }
         }
@@ -254,6 +262,12 @@ async fn connect(dialling: &Dialling, id: EndpointId, target: &Target) -> Result
         Some(dialect) => dialling.endpoint.connect(&peer, &dialling.key, dialect).await,
         None => dialling.endpoint.connect_guessing(&peer, &dialling.key, target.is_named).await,
     }
+}
+
+/// Whether a node responded with another endpoint ID than the one dialed. IDs are derived from the
+/// secret, so this is how a named peer with the wrong secret fails. QUIC reports it only as text.
+fn has_other_identity(error: &LinkError) -> bool {
+    matches!(error, LinkError::Connection(_)) && chain(error).contains("invalid peer certificate")
 }
 
 /// Whether the error suggests that the node speaks another dialect.

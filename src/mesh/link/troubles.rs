@@ -8,10 +8,13 @@ use peat_gateway_mesh::endpoint::{
 };
 use peat_gateway_mesh::handshake::HandshakeError;
 use peat_gateway_mesh::identity::EndpointId;
-use peat_gateway_state::ids::{AppId, OrgId};
+use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use prometheus::IntGauge;
 
+use crate::causes::chain;
+use crate::mesh::gaps::FormationGaps;
 use crate::notices::Notices;
+use crate::service::completeness::GapReason;
 
 /// Most nodes that are named in one notice.
 const NAMED_MAX: usize = 3;
@@ -41,6 +44,7 @@ pub(in crate::mesh) struct FormationTroubles {
     all: Troubles,
     org: OrgId,
     app: AppId,
+    gaps: FormationGaps,
 }
 
 impl Troubles {
@@ -49,8 +53,13 @@ impl Troubles {
         Self { known: Arc::default(), twins: Arc::default(), notices, count }
     }
 
-    pub(in crate::mesh) fn of(&self, org: &OrgId, app: &AppId) -> FormationTroubles {
-        FormationTroubles { all: self.clone(), org: org.clone(), app: app.clone() }
+    pub(in crate::mesh) fn of(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        gaps: FormationGaps,
+    ) -> FormationTroubles {
+        FormationTroubles { all: self.clone(), org: org.clone(), app: app.clone(), gaps }
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut ByNode) -> T) -> T {
@@ -70,10 +79,26 @@ impl FormationTroubles {
             tracing::debug!(%error, %peer, "a mesh node can't be reached; trying on");
             return;
         };
+        let reason = GapReason::HandshakeFailed;
+        self.gaps.record_connection(reason, key(peer), &chain(error), Some(advice));
         if self.remember(peer, advice) {
             let (org, app) = (&self.org, &self.app);
             tracing::warn!(%org, %app, %peer, %error, advice, "a mesh node can't be joined; trying on");
         }
+    }
+
+    /// Records a failed handshake for which there is no specific advice, and logs it once per device.
+    pub(in crate::mesh) fn handshake_failed(&self, peer: EndpointId, error: &LinkError) {
+        let error = chain(error);
+        if self.gaps.record_connection(GapReason::HandshakeFailed, key(peer), &error, None) {
+            let (org, app) = (&self.org, &self.app);
+            tracing::warn!(%org, %app, %peer, error, "handshake failed; check the device's app ID and secret");
+        }
+    }
+
+    /// Records that a device's content is missing because the device isn't admitted.
+    pub(in crate::mesh) fn excluded(&self, peer: EndpointId, detail: &str, advice: &'static str) {
+        self.gaps.record_connection(GapReason::DeviceRejected, key(peer), detail, Some(advice));
     }
 
     /// Records that a node isn't admitted, and logs each reason once.
@@ -121,6 +146,7 @@ impl FormationTroubles {
 
     /// Notes that a node is connected.
     pub(in crate::mesh) fn solved(&self, peer: EndpointId) {
+        self.gaps.connected(key(peer));
         let node = (self.org.clone(), self.app.clone(), peer);
         self.all.change(|known| known.remove(&node));
     }
@@ -132,6 +158,10 @@ impl FormationTroubles {
         });
         self.in_two_places(&BTreeSet::new());
     }
+}
+
+fn key(peer: EndpointId) -> PublicKey {
+    PublicKey(*peer.as_bytes())
 }
 
 /// Says what to do about a node that was reached and can't be joined.

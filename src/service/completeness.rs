@@ -1,0 +1,235 @@
+//! Whether each formation has everything that its devices hold, and if not, what is missing.
+//!
+//! Only the leader observes meshes, so only the leader knows. Every node polls it and caches the
+//! report. A formation that is missing from a fresh report is `unknown`, never `complete`.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use peat_gateway_state::query;
+use peat_gateway_state::record::{Formation, FormationStatus};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::access::Operation;
+use super::reach::{Bookmark, Reach};
+use super::vitals::Question;
+use super::{Call, Error, Page, Reply, Service};
+
+/// Maximum age of a cached report. Longer than a poll that waits for an unreachable member.
+const REPORT_AGE_MAX: Duration = Duration::from_secs(5);
+
+/// Whether the gateway has everything that a formation's devices have offered.
+// The variants are ordered by severity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum CompletenessStatus {
+    /// Nothing is known to be missing.
+    Complete,
+    /// Documents are still arriving; no action is needed.
+    CatchingUp,
+    /// The leader is unreachable, or isn't observing the formation yet.
+    Unknown,
+    /// Input was skipped or is blocked; see `gaps`.
+    Incomplete,
+}
+
+impl CompletenessStatus {
+    /// All statuses.
+    pub const ALL: [Self; 4] = [Self::Complete, Self::CatchingUp, Self::Unknown, Self::Incomplete];
+
+    /// Returns the status as the API spells it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Complete => "complete",
+            Self::CatchingUp => "catching_up",
+            Self::Unknown => "unknown",
+            Self::Incomplete => "incomplete",
+        }
+    }
+}
+
+/// Why content is missing.
+// The variants are ordered by scope, widest first, which is the order in which gaps are listed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum GapReason {
+    /// The formation's genesis or UDP port can't be opened.
+    FormationUnavailable,
+    /// The organization's journal is at its quota, or the disk is full.
+    JournalFull,
+    /// A device failed to authenticate.
+    HandshakeFailed,
+    /// A device has no valid certificate.
+    DeviceRejected,
+    /// A device sent a frame that is invalid or over the frame limit.
+    MalformedFrame,
+    /// A document or change is over a size limit.
+    DocumentTooLarge,
+    /// A document's key is over the limit.
+    KeyTooLong,
+    /// A document is nested too deeply; the deeper levels read as `null`.
+    NestingTooDeep,
+    /// A document can't be decoded or stored.
+    DocumentRejected,
+    /// The formation is at its document quota.
+    DocumentQuota,
+}
+
+impl GapReason {
+    /// Returns the reason as the API spells it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::FormationUnavailable => "formation_unavailable",
+            Self::JournalFull => "journal_full",
+            Self::HandshakeFailed => "handshake_failed",
+            Self::DeviceRejected => "device_rejected",
+            Self::MalformedFrame => "malformed_frame",
+            Self::DocumentTooLarge => "document_too_large",
+            Self::KeyTooLong => "key_too_long",
+            Self::NestingTooDeep => "nesting_too_deep",
+            Self::DocumentRejected => "document_rejected",
+            Self::DocumentQuota => "document_quota",
+        }
+    }
+}
+
+/// Content that is missing from a formation.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Gap {
+    /// Why the content is missing.
+    pub reason: GapReason,
+    /// The document's key, abbreviated if it is over the limit; null if no single document is affected.
+    pub document: Option<String>,
+    /// The device's endpoint ID, 64 hexadecimal digits; null if no single device is affected.
+    pub device: Option<String>,
+    /// What happened.
+    pub detail: String,
+    /// How to fix it.
+    pub remedy: String,
+    /// Unix time in ms at which the current leader first saw the gap.
+    pub since: u64,
+}
+
+/// The completeness of an active formation.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct FormationCompleteness {
+    /// The organization that owns the formation.
+    pub org_id: String,
+    /// The formation's ID.
+    pub app_id: String,
+    /// Whether the gateway has everything that the formation's devices have offered.
+    pub status: CompletenessStatus,
+    /// The number of documents that connected devices have announced and that haven't arrived yet.
+    pub documents_behind: u64,
+    /// The number of gaps, including those that aren't listed.
+    pub gap_count: u64,
+    /// The number of gaps by reason.
+    #[schema(value_type = BTreeMap<String, u64>)]
+    pub gaps_by_reason: BTreeMap<GapReason, u64>,
+    /// Up to 100 gaps, fewer if many formations are incomplete. Empty unless the status is `incomplete`.
+    pub gaps: Vec<Gap>,
+}
+
+/// The leader's last report, by organization and formation, with the time of its arrival.
+#[derive(Default)]
+pub(super) struct Cache(Mutex<Option<(Instant, Report)>>);
+
+type Report = BTreeMap<(String, String), FormationCompleteness>;
+
+impl Cache {
+    fn replace(&self, report: Vec<FormationCompleteness>) {
+        let report = report.into_iter().map(|one| ((one.org_id.clone(), one.app_id.clone()), one));
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some((Instant::now(), report.collect()));
+    }
+
+    /// Applies `read` to the report, unless it is missing or stale.
+    fn read<T>(&self, read: impl FnOnce(&Report) -> Option<T>) -> Option<T> {
+        let cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (_, report) = cached.as_ref().filter(|(at, _)| at.elapsed() <= REPORT_AGE_MAX)?;
+        read(report)
+    }
+
+    fn of(&self, formation: &Formation) -> FormationCompleteness {
+        let key = (formation.org_id.as_str().to_owned(), formation.app_id.as_str().to_owned());
+        self.read(|report| report.get(&key).cloned()).unwrap_or_else(|| unknown(key))
+    }
+}
+
+fn unknown((org_id, app_id): (String, String)) -> FormationCompleteness {
+    FormationCompleteness {
+        org_id,
+        app_id,
+        status: CompletenessStatus::Unknown,
+        documents_behind: 0,
+        gap_count: 0,
+        gaps_by_reason: BTreeMap::new(),
+        gaps: Vec::new(),
+    }
+}
+
+impl Service {
+    /// Lists the completeness of the active formations visible to the caller, starting after `after`.
+    ///
+    /// # Errors
+    /// The caller may not read any formation in `reach`, or the organization doesn't exist.
+    pub async fn completeness(
+        &self,
+        call: &Call,
+        reach: Reach,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Reply<Page<FormationCompleteness>>, Error> {
+        reach.authorize(&call.caller, Operation::ReadFormation)?;
+        let (after, cache) = (Bookmark::read(after), self.completeness.clone());
+        // A local read, because a node without a quorum must still be able to report `unknown`.
+        let snapshot = self.read_since(call.consistency.min_index).await?;
+        let caller = call.caller.clone();
+        snapshot
+            .read_long(move |reader| {
+                let formations = reach.formations(reader, &caller, Operation::ReadFormation)?;
+                let listed = formations.iter().filter(|formation| {
+                    formation.status == FormationStatus::Active
+                        && (&formation.org_id, &formation.app_id) > (&after.org, &after.app)
+                });
+                Ok(Page::cut(listed.take(limit + 1).map(|one| cache.of(one)).collect(), limit))
+            })
+            .await
+    }
+
+    /// Returns the worst status of any active formation; `None` if there is no such formation.
+    pub fn worst_completeness(&self) -> Option<CompletenessStatus> {
+        self.completeness.read(|report| report.values().map(|one| one.status).max())
+    }
+
+    /// Polls the leader, and returns the completeness of every active formation.
+    ///
+    /// # Errors
+    /// This node's state can't be read.
+    pub async fn refresh_completeness(&self) -> Result<Vec<FormationCompleteness>, Error> {
+        let active = self.read_here().await?.read_long(|view| Ok(query::active_formations(view)?));
+        let active = active.await?.value;
+        let mut reported = if active.is_empty() { Report::new() } else { self.poll_leader().await };
+        let all = active.iter().map(|formation| {
+            let key = (formation.org_id.as_str().to_owned(), formation.app_id.as_str().to_owned());
+            reported.remove(&key).unwrap_or_else(|| unknown(key))
+        });
+        let all: Vec<_> = all.collect();
+        self.completeness.replace(all.clone());
+        Ok(all)
+    }
+
+    /// Returns the leader's report, which is empty if the leader doesn't respond.
+    async fn poll_leader(&self) -> Report {
+        let survey = self.ask_members::<Vec<FormationCompleteness>>(Question::Completeness).await;
+        let leader = self.cluster.leader();
+        let members = survey.into_iter().flat_map(|survey| survey.value);
+        members
+            .filter(|member| Some(member.node_id) == leader)
+            .flat_map(|member| member.answer.unwrap_or_default())
+            .map(|one| ((one.org_id.clone(), one.app_id.clone()), one))
+            .collect()
+    }
+}
