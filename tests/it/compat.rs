@@ -56,6 +56,18 @@ fn has_all_of(path: &str, expected: &Value, found: &Value) {
     }
 }
 
+/// Checks a response against the recorded one. Audit logs may have grown, through audited reads and checkpoints.
+async fn is_unchanged(api: &Api, path: &str, expected: &Value) {
+    if path.ends_with("/audit?limit=1000") {
+        let before = expected[0]["number"].as_u64().expect("an entry") + 1;
+        has_all_of(path, expected, &api.read(&format!("{path}&before={before}")).await);
+    } else if path.ends_with("/audit/verify") {
+        assert_eq!(api.read(path).await["intact"], true, "{path}");
+    } else {
+        has_all_of(path, expected, &api.read(path).await);
+    }
+}
+
 /// Returns variables that set a process's clock to a minute after the newest event of these answers.
 fn clock_of(answers: &Map<String, Value>) -> [(&'static str, String); 3] {
     let events = answers["/orgs/acme/journal?limit=1000"].as_array().expect("events");
@@ -112,8 +124,7 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             // Reading credentials writes an audit entry, so they are read once, at the end.
             let is_silent = |path: &str| !path.ends_with("/credentials");
             for (path, expected) in answers.iter().filter(|(path, _)| is_silent(path)) {
-                let found = api.read(path).await;
-                has_all_of(path, expected, &found);
+                is_unchanged(&api, path, expected).await;
             }
 
             let admission =
@@ -176,19 +187,8 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             cluster.wait_equal().await;
             let joined = cluster.api(2);
             for (path, expected) in answers {
-                if path.ends_with("/audit?limit=1000") {
-                    // Reads and checkpoints have added entries since the upgrade.
-                    let before = expected[0]["number"].as_u64().expect("an entry") + 1;
-                    has_all_of(
-                        path,
-                        expected,
-                        &joined.read(&format!("{path}&before={before}")).await,
-                    );
-                } else if path.ends_with("/audit/verify") {
-                    assert_eq!(joined.read(path).await["intact"], true);
-                } else if !CHANGED.iter().any(|changed| path.ends_with(changed)) {
-                    let found = joined.read(path).await;
-                    has_all_of(path, expected, &found);
+                if !CHANGED.iter().any(|changed| path.ends_with(changed)) {
+                    is_unchanged(&joined, path, expected).await;
                 }
             }
         }

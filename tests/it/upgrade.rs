@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use peat_gateway_state::VERSION;
+use peat_gateway_state::command::FIRST_VERSION;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -15,7 +16,7 @@ use crate::support::random::Random;
 use crate::support::{self, previous, wait_for};
 
 /// The cluster version of the previous build.
-const FORMER: u16 = 4;
+const FORMER: u16 = 7;
 /// Writers while nodes are exchanged.
 const WRITERS: usize = 6;
 /// How long a step may take on a busy machine.
@@ -29,7 +30,7 @@ struct Rolling {
     load: Load,
     random: Random,
     old: PathBuf,
-    /// How many formations were created. From the new version on each has a slot, and a row that says so.
+    /// How many formations were created. Each has a slot, whichever build applied the entry.
     formations: u64,
 }
 
@@ -193,7 +194,7 @@ impl Rolling {
     /// upgrade back.
     async fn waits_for(&self, node: usize, held_back_by: &[&str]) {
         let api = self.cluster.api(node);
-        let (old, new) = (json!([1, FORMER]), json!([FORMER, VERSION]));
+        let (old, new) = (json!([FIRST_VERSION, FORMER]), json!([FIRST_VERSION, VERSION]));
         wait_for("all nodes to say what they support", STEP_LIMIT, || async {
             let shown = api.get_json("/cluster").await?;
             assert_eq!(shown["version"], FORMER, "{shown}");
@@ -215,10 +216,9 @@ impl Rolling {
             let code = answer.json()["code"].clone();
             assert_eq!((answer.status, &code), (409, &json!("upgrade_held_back")), "{answer:?}");
         }
-        assert_eq!(self.slots(node), 0, "only the new version has slots");
     }
 
-    /// Finishes the upgrade through some node, and checks the new version's features.
+    /// Finishes the upgrade through some node, and waits until every node has the new version.
     async fn finish(&mut self) {
         let node = self.random.between(0, 3) as usize;
         let raised = wait_for("the upgrade to be finished", STEP_LIMIT, || async {
@@ -229,11 +229,9 @@ impl Rolling {
         .await;
         assert_eq!(raised, json!({ "from": FORMER, "to": VERSION }));
         for node in 0..3 {
-            wait_for("each formation to have a slot", STEP_LIMIT, || async {
-                match self.slots(node) {
-                    slots if slots == self.formations => Ok(()),
-                    slots => Err(format!("{slots} of {}", self.formations)),
-                }
+            wait_for("the node to have the new version", STEP_LIMIT, || async {
+                let shown = self.cluster.api(node).get_json("/cluster").await?;
+                if shown["version"] == VERSION { Ok(()) } else { Err(shown.to_string()) }
             })
             .await;
         }
