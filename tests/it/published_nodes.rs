@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -25,6 +25,8 @@ const PATIENCE: Duration = Duration::from_secs(90);
 /// How long the node believes in a dead connection: long enough for the next leader to link first. Published ones take
 /// twice as long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The longest pause in delivery when a node drops the new leader's connection.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// The name under which gateways join meshes unless they are told another.
 const GATEWAY_NAME: &str = "peat-gateway";
 
@@ -81,8 +83,10 @@ fn node_that_forgets_the_new_leader_s_connection_with_the_dead_one_is_heard_agai
             if unit.status().links == 0 { Ok(()) } else { Err(unit.status().to_string()) }
         })
         .await;
+        let dropped = Instant::now();
         put(&unit, "reports:after");
         is_delivered(&cluster.sinks, "reports:after").await;
+        assert!(dropped.elapsed() <= PAUSE_MAX, "delivery paused for {:?}", dropped.elapsed());
         unit.stop().await;
     });
 }

@@ -24,6 +24,9 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// A formation that is at least this many documents behind says so in the log.
 const BEHIND_NOTED: u64 = 100;
 
+/// A device that still has this many documents to send isn't probed for suppressed writes.
+const CATCHING_UP_MIN: u64 = 100;
+
 /// The open links, as other tasks see them.
 pub(super) type Roster = HashMap<LinkId, Ours>;
 
@@ -138,15 +141,23 @@ impl Links {
         let mut behind = 0;
         for (link, open) in &mut self.open {
             let Ours { outbox, close, pulse, .. } = &open.ours;
+            // Read first, because the device would still be working on this round's probes.
+            open.left_out |= outbox.take_left_out() || takes_again;
+            let owed = observation.incomplete(*link);
+            let signs = pulse.signs(open.left_out, owed > 0, outbox.taken());
             if let Some(frame) = &announcement
                 && open.told.as_ref() != Some(&frame.payload)
             {
                 open.told = Some(frame.payload.clone());
                 outbox.request(frame.clone());
             }
-            open.left_out |= outbox.take_left_out() || takes_again;
-            let owed = observation.incomplete(*link);
-            match open.vigil.look(now, pulse.signs(open.left_out, owed > 0, outbox.taken())) {
+            let left = pulse.entries_left() + owed;
+            // Probes wait for the previous round's, so that they don't pile up for a stalled device.
+            if !outbox.has_requests() {
+                let probes = observation.due_probes(*link, now.into_std(), left >= CATCHING_UP_MIN);
+                probes.into_iter().for_each(|probe| outbox.request(probe));
+            }
+            match open.vigil.look(now, signs) {
                 None => {}
                 Some(Care::Ask) => {
                     open.left_out = false;
@@ -154,6 +165,10 @@ impl Links {
                     outbox.request(negentropy::empty_init());
                 }
                 Some(Care::Question) => due.questioned.push(*link),
+                Some(Care::Probe) => match observation.liveness_probe(*link) {
+                    Some(probe) => outbox.request(probe),
+                    None => open.vigil.has_no_probe(),
+                },
                 Some(Care::Remind) => due.reminded.push(*link),
                 Some(Care::Unheard) => close.close(GivenUp::Unheard),
                 Some(Care::Unanswered) => {
@@ -161,7 +176,6 @@ impl Links {
                     close.close(GivenUp::Unanswered);
                 }
             }
-            let left = pulse.entries_left() + owed;
             self.observer.peers.note_behind(&self.org, &self.app, *link, left);
             behind += left;
         }

@@ -167,6 +167,8 @@ pub(in crate::mesh) struct Entrance {
     arrivals: mpsc::Sender<Arrival>,
     in_flight: Arc<Semaphore>,
     next_link: Arc<AtomicU64>,
+    /// When this node took the formation over from a leader that had devices connected.
+    failover: Option<Instant>,
 }
 
 impl Entrance {
@@ -175,7 +177,13 @@ impl Entrance {
             arrivals,
             in_flight: Arc::new(Semaphore::new(IN_FLIGHT_BYTES_MAX / PERMIT_BYTES)),
             next_link: Arc::new(AtomicU64::new(1)),
+            failover: None,
         }
+    }
+
+    /// Records that devices may still hold connections to the previous leader.
+    pub(in crate::mesh) fn note_failover(&mut self) {
+        self.failover = Some(Instant::now());
     }
 
     /// Serves a link until its end or `shutdown`. Returns the reason where the formation gave the
@@ -200,7 +208,7 @@ impl Entrance {
         // Devices with peat-protocol don't forget connections, and offer a document to all their peers whenever
         // somebody asks for it.
         let questions = link.dialect() != Dialect::Named;
-        let vigil = Box::new(Vigil::new(Instant::now(), questions, renews));
+        let vigil = Box::new(Vigil::new(Instant::now(), questions, renews).after(self.failover));
         let ours = Box::new(Ours {
             outbox: outbox.clone(),
             close: close.clone(),

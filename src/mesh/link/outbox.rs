@@ -27,6 +27,11 @@ const COURTESIES_AT_ONCE: u32 = 32;
 /// and, where it runs peat-protocol, offer it to all its peers. Nodes that offer 100 documents
 /// every five seconds must be told of all in time.
 const COURTESY_INTERVAL: Duration = Duration::from_millis(10);
+/// Queue length at which courtesies wait so long that the observation no longer recognizes their echoes. Devices offer
+/// whatever they store, so each confirmation would then cause another.
+const COURTESIES_CONGESTED: usize = 100;
+/// How soon after a courtesy an offer of the same document is taken for its echo.
+const ECHO_WINDOW: Duration = Duration::from_millis(500);
 
 /// The queue of frames for one mesh node, with a single reader. Cheap to clone.
 #[derive(Clone)]
@@ -48,6 +53,8 @@ struct Queue {
     /// changed urgency.
     now: VecDeque<DocumentKey>,
     courtesies: VecDeque<DocumentKey>,
+    /// Courtesies that were sent from a congested queue, oldest first.
+    echoing: VecDeque<(DocumentKey, Instant)>,
     courtesies_at_once: u32,
     next_courtesy: Instant,
     left_out: bool,
@@ -63,6 +70,7 @@ impl Default for Outbox {
             bytes: 0,
             now: VecDeque::new(),
             courtesies: VecDeque::new(),
+            echoing: VecDeque::new(),
             courtesies_at_once: COURTESIES_AT_ONCE,
             next_courtesy: Instant::now(),
             left_out: false,
@@ -79,10 +87,19 @@ impl Outbox {
         self.inner.filled.notify_one();
     }
 
+    /// Whether frames from [`Outbox::request`] are still queued.
+    pub(in crate::mesh) fn has_requests(&self) -> bool {
+        !self.queue().requests.is_empty()
+    }
+
     /// Queues a document's answer. A waiting answer for the same document is replaced, and the
     /// higher urgency applies.
     pub(in crate::mesh) fn answer(&self, document: DocumentKey, payload: Bytes, urgency: Urgency) {
         let mut queue = self.queue();
+        let is_echo = |(sent, at): &(_, Instant)| *sent == document && at.elapsed() < ECHO_WINDOW;
+        if urgency == Urgency::Courtesy && queue.echoing.iter().any(is_echo) {
+            return;
+        }
         let bytes = payload.len() + document.as_str().len();
         let before = queue.remove(&document);
         let urgency = before.map_or(urgency, |before| before.min(urgency));
@@ -158,7 +175,11 @@ impl Queue {
                 self.courtesies.push_front(document);
                 return Next::Later(self.next_courtesy);
             }
-            if let Some(frame) = self.take(document, Urgency::Courtesy) {
+            if let Some(frame) = self.take(document.clone(), Urgency::Courtesy) {
+                self.echoing.retain(|(_, at)| now - *at < ECHO_WINDOW);
+                if self.courtesies.len() >= COURTESIES_CONGESTED {
+                    self.echoing.push_back((document, now));
+                }
                 self.courtesies_at_once = self.courtesies_at_once.saturating_sub(1);
                 self.next_courtesy = now + COURTESY_INTERVAL;
                 return Next::Frame(frame);
@@ -223,6 +244,17 @@ mod tests {
         assert_eq!(pop(&outbox), None);
         assert!(outbox.take_left_out());
         assert!(!outbox.take_left_out());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn echo_of_a_courtesy_from_a_congested_queue_is_not_confirmed() {
+        let outbox = Outbox::default();
+        (0..300).for_each(|number| outbox.answer(key(number), Bytes::new(), Urgency::Courtesy));
+        for number in 0..200 {
+            assert_eq!(outbox.pop().await.key, key(number).as_str());
+            outbox.answer(key(number), Bytes::new(), Urgency::Courtesy);
+        }
+        assert_eq!(outbox.queue().answers.len(), 100);
     }
 
     #[tokio::test(start_paused = true)]

@@ -12,6 +12,10 @@
 //! something be missing. That costs a node work for each document that it has, so the pauses grow with their number,
 //! and a node where nothing happens isn't asked at all. Whether it still speaks to us is found out by a question
 //! about one document. A node that doesn't answer is dialled anew, which mends it.
+//!
+//! Two cases can't wait that long. A suppressed second change is fetched by a probe for that document, which the
+//! observation schedules. And after a failover, a silent node is probed every second until its connection to the previous
+//! leader must have timed out.
 
 use std::time::Duration;
 
@@ -51,6 +55,13 @@ const LIST_TIMEOUT_PER_DOCUMENT: Duration = Duration::from_millis(30);
 /// A node that has never said anything can't be questioned: it may have no documents. Its link is made anew once,
 /// when it must have noticed that an older one is dead.
 const RENEWED_AFTER: Duration = Duration::from_secs(35);
+/// How long after a failover a node may still drop the connection: its idle timeout of 30 s starts with its first
+/// unacknowledged packet, up to 5 s after the previous leader died.
+const FAILOVER_WINDOW: Duration = Duration::from_secs(40);
+/// Silence after which a node is probed in the failover window.
+const FAILOVER_SILENCE: Duration = Duration::from_millis(250);
+/// How long a response may take in the failover window, provided that the node has finished processing the probe.
+const FAILOVER_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// A link's current activity, from which the vigil decides.
 #[derive(Clone, Copy, Debug)]
@@ -87,6 +98,8 @@ pub(in crate::mesh) enum Care {
     Ask,
     /// Probe the node with a question about one document.
     Question,
+    /// Send a liveness probe, in the failover window.
+    Probe,
     /// Ask again for changes that the node has announced and not sent: an answer was lost, on either side.
     Remind,
     /// Close the link and dial anew: the node doesn't answer.
@@ -124,6 +137,10 @@ pub(in crate::mesh) struct Vigil {
     /// one could ask about.
     asks_instead: bool,
     renews: bool,
+    /// The end of the failover window, while it lasts.
+    failover_ends: Option<Instant>,
+    /// When the oldest liveness probe without a response was sent.
+    probed: Option<Instant>,
 }
 
 impl Vigil {
@@ -147,7 +164,15 @@ impl Vigil {
             remind_pause: REMIND_PAUSE_MIN,
             asks_instead: false,
             renews,
+            failover_ends: None,
+            probed: None,
         }
+    }
+
+    /// Sets the time of the failover that preceded this link, if any.
+    pub(in crate::mesh) fn after(self, failover: Option<Instant>) -> Self {
+        let failover_ends = failover.filter(|_| self.questions).map(|at| at + FAILOVER_WINDOW);
+        Self { failover_ends, ..self }
     }
 
     /// Records the number of new changes that the node sent.
@@ -187,6 +212,13 @@ impl Vigil {
         let frames = signs.frames - std::mem::replace(&mut self.frames_before, signs.frames);
         self.has_burst |= self.has_paused && frames >= BURST;
         self.has_paused |= has_listed && frames == 0;
+        self.failover_ends.take_if(|end| *end <= now);
+        if self.failover_ends.is_some()
+            && self.asked.is_some()
+            && let Some(heard) = signs.heard
+        {
+            return self.look_after_failover(now, heard, signs);
+        }
         if self.asking_is_due(now, signs) || std::mem::take(&mut self.asks_instead) {
             self.asked = Some(now);
             self.listed_before = signs.listed;
@@ -194,11 +226,7 @@ impl Vigil {
             (self.has_paused, self.has_burst) = (false, false);
             return Some(Care::Ask);
         }
-        if !signs.owes {
-            self.remind_pause = REMIND_PAUSE_MIN;
-        } else if is_calm(now, signs) && now - self.reminded > self.remind_pause {
-            self.reminded = now;
-            self.remind_pause = (self.remind_pause * 2).min(SILENCE_MAX);
+        if self.reminds(now, signs.owes, is_calm(now, signs)) {
             return Some(Care::Remind);
         }
         if !self.questions {
@@ -220,6 +248,45 @@ impl Vigil {
             }
             Some(_) => None,
         }
+    }
+
+    /// Returns the next action in the failover window. Further requests for everything wait until it ends, because a
+    /// node that prepares a list can't be told from one that dropped the connection.
+    fn look_after_failover(&mut self, now: Instant, heard: Instant, signs: Signs) -> Option<Care> {
+        self.probed.take_if(|probed| heard > *probed);
+        if signs.works {
+            // A slow node or network keeps the probe's stream open. A node that dropped the connection closes it.
+            self.probed = self.probed.map(|_| now);
+            return None;
+        }
+        if let Some(probed) = self.probed {
+            return (now - probed > FAILOVER_TIMEOUT).then_some(Care::Unanswered);
+        }
+        if now - heard <= FAILOVER_SILENCE {
+            return None;
+        }
+        if self.reminds(now, signs.owes, true) {
+            return Some(Care::Remind);
+        }
+        self.probed = Some(now);
+        Some(Care::Probe)
+    }
+
+    /// Records that no probe was sent, because the node has no document to probe.
+    pub(in crate::mesh) fn has_no_probe(&mut self) {
+        self.probed = None;
+    }
+
+    /// Returns whether a reminder is due, and if so backs off the next one.
+    fn reminds(&mut self, now: Instant, owes: bool, is_calm: bool) -> bool {
+        let is_due = owes && is_calm && now - self.reminded > self.remind_pause;
+        if is_due {
+            self.reminded = now;
+            self.remind_pause = (self.remind_pause * 2).min(SILENCE_MAX);
+        } else if !owes {
+            self.remind_pause = REMIND_PAUSE_MIN;
+        }
+        is_due
     }
 
     /// Falls back to a request for everything when there is no document to ask about. Such requests
@@ -322,6 +389,36 @@ mod tests {
         let after = link.watch(30..60, false);
         let (second, _) = after.iter().find(|(_, care)| *care == Care::Unanswered).unwrap();
         assert!(*second < 50, "{after:?}");
+    }
+
+    fn after_failover() -> Watched {
+        let mut link = Watched::new(true, 3);
+        link.vigil = Vigil::new(link.began, true, true).after(Some(link.began));
+        link
+    }
+
+    #[test]
+    fn connection_dropped_after_a_failover_is_closed_within_three_seconds() {
+        for dropped in 25..36 {
+            let mut link = after_failover();
+            link.vigil.has_news(1);
+            link.watch(0..dropped, true);
+            let expected = [(dropped, Care::Probe), (dropped + 2, Care::Unanswered)];
+            assert_eq!(link.watch(dropped..dropped + 3, false), expected);
+        }
+    }
+
+    #[test]
+    fn slow_node_keeps_its_link_after_a_failover_and_probing_ends() {
+        let mut link = after_failover();
+        link.watch(0..10, true);
+        assert_eq!(link.watch(10..11, false), [(10, Care::Probe)]);
+        link.signs.works = true;
+        assert_eq!(link.watch(11..20, false), []);
+        link.signs.works = false;
+        link.signs.heard = Some(link.began + SECOND * 20);
+        let later = link.watch(20..100, true);
+        assert!(later.iter().all(|(second, care)| (*care == Care::Probe) == (*second < 40)));
     }
 
     #[test]

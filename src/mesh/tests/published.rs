@@ -8,13 +8,18 @@ use peat_gateway_mesh::endpoint::PeerAddress;
 use peat_gateway_mesh::identity;
 use peat_gateway_mesh::node::habits::{Habits, PeatMesh, PeatProtocol};
 use peat_gateway_mesh::node::{MeshNode, NodeConfig};
+use peat_gateway_state::ids::DocumentKey;
 use tokio::time::{Instant, sleep};
 
 use super::fake_journal::{FakeJournal, Mode, SECRET};
 use super::observer::{Observer, PATIENCE, app, node, org, put, static_peer};
+use crate::mesh::document::replica::materialize;
+use crate::mesh::journal::Journal as _;
 
 /// More documents than a node may have streams open, and than a former queue of answers held.
 const BACKLOG: u64 = 3_000;
+/// How soon a write must arrive that its device didn't push.
+const SUPPRESSED_WRITE_LIMIT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 fn peat_mesh(dialect: Dialect) -> Habits {
@@ -51,6 +56,50 @@ async fn backlog_larger_than_all_queues_arrives_and_its_progress_is_shown() {
     observer.holds(&node, "a large backlog").await;
     wait("the end of the backlog", || behind() == Some(0)).await;
     assert_eq!(observer.metrics.links_unanswered.get(), 0, "one link was enough");
+    observer.stop().await;
+    node.stop().await;
+}
+
+/// Returns the field `n` of one document, without materializing all the others.
+fn number_in(observer: &Observer, key: &str) -> Option<u64> {
+    let key = DocumentKey::from_trusted(key);
+    let stored = observer.journal.stored_document(&org(), &app(), &key).unwrap()?;
+    peat_gateway_mesh::json::content(&materialize(&stored).ok()?)["n"].as_u64()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn write_that_a_device_suppresses_arrives_within_seconds() {
+    let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
+    let observer = Observer::start_at(bind, FakeJournal::new(), Vec::new());
+    let gateway =
+        PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };
+    let habits = PeatMesh { pushes: true, polls: false, ..PeatMesh::default() };
+    let node = node("node-a", |config| {
+        config.habits = Habits::PeatMesh(habits);
+        config.peers = vec![gateway];
+    })
+    .await;
+    put_all(&node, 300);
+    observer.holds(&node, "the backlog").await;
+
+    for key in ["docs:twice", "platforms:twice"] {
+        // A busy machine may stretch the 50 ms beyond the device's cooldown.
+        for attempt in 0.. {
+            assert!(attempt < 10, "the device pushed every second write of {key}");
+            let last = 2 * attempt + 1;
+            put(&node, key.into(), last - 1);
+            sleep(Duration::from_millis(50)).await;
+            put(&node, key.into(), last);
+            let written = Instant::now();
+            wait(key, || number_in(&observer, key) == Some(last)).await;
+            let delay = written.elapsed();
+            assert!(delay <= SUPPRESSED_WRITE_LIMIT, "{key} arrived after {delay:?}");
+            if delay > Duration::from_secs(2) {
+                break;
+            }
+            sleep(Duration::from_millis(200)).await;
+        }
+    }
     observer.stop().await;
     node.stop().await;
 }
@@ -161,7 +210,8 @@ async fn mesh_where_nothing_happens_costs_its_nodes_next_to_nothing() {
     observer.holds(&node, "everything").await;
     let mut quiet = node.status();
     loop {
-        sleep(Duration::from_secs(1)).await;
+        // Longer than the delay of the probes that follow the last change.
+        sleep(Duration::from_millis(3500)).await;
         let before = std::mem::replace(&mut quiet, node.status());
         if before == quiet {
             break;
