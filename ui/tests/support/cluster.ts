@@ -66,7 +66,7 @@ export class Cluster {
     await this.found(3, PREVIOUS);
     await this.kill(({ name }) => name !== 'node-3');
     await this.startMissing();
-    // The build before has no UI, and knows no cookies.
+    // The previous build would serve its own UI.
     this.balancer.ports.pop();
   }
 
