@@ -11,13 +11,14 @@ use std::collections::BTreeMap;
 
 use automerge::Automerge;
 use peat_gateway_mesh::json;
-use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::query::{self, DocumentContent, JournalledEvent};
-use peat_gateway_state::record::{Document, EventKind, JournalEvent, Sink, event_id};
+use peat_gateway_state::record::{Document, EventKind, JournalEvent, Provenance, Sink, event_id};
 use peat_gateway_state::{ReadError, Reader, Space};
 use sha2::{Digest, Sha256};
 
 use super::journal::{READ_BYTES_MAX, READ_EVENTS_MAX};
+use super::versions::summary;
 
 /// Most documents that are listed at once; for more, the head records are read again.
 const LISTED_MAX: usize = 100_000;
@@ -73,12 +74,18 @@ pub(crate) fn document(
 ) -> Result<Option<JournalledEvent>, ReadError> {
     let Some(stored) = query::document_content(view, org, app, key)? else { return Ok(None) };
     let head = &stored.document;
-    let patches =
-        if head.deleted { "[]".to_owned() } else { json::content(&load(&stored)?).to_string() };
+    let patches = if head.deleted { "[]".to_owned() } else { json::content_text(&load(&stored)?) };
     // The position counts too: a document that was deleted and came back has the heads that it had before.
     let heads = head.heads.iter().fold(Sha256::new(), |all, one| all.chain_update(one.0));
     let change_hash =
         Hash32(heads.chain_update(head.document_sequence.to_be_bytes()).finalize().into());
+    let name = |device: &PublicKey| query::device_name(view, org, app, device);
+    let versions = head.divergence.as_ref().map(|all| summary((&head.heads, &patches), all, name));
+    let provenance = Provenance {
+        received_from: head.holder.as_ref().map(name).transpose()?,
+        diverged: versions.is_some(),
+        versions: versions.transpose()?,
+    };
     let event = JournalEvent {
         event_id: event_id(org, app, key, kind(head), &change_hash),
         app_id: app.clone(),
@@ -89,6 +96,8 @@ pub(crate) fn document(
         observed_at: head.last_modified,
         actor: String::new(),
         patches: patches.into_bytes(),
+        // A document whose newest event is from before cluster version 8 keeps its bytes.
+        provenance: Some(provenance).filter(|known| *known != Provenance::default()),
     };
     Ok(Some(JournalledEvent { sequence: head.sequence.unwrap_or(0), event }))
 }

@@ -3,7 +3,8 @@
 //! ```json
 //! {"org_id":"acme","app_id":"alpha","document_id":"units:7","change_hash":"<64 hex>",
 //!  "actor_id":"…","timestamp_ms":1763912345678,"patches":[…],
-//!  "event_id":"<64 hex>","kind":"change","sequence":12,"document_sequence":3}
+//!  "event_id":"<64 hex>","kind":"change","sequence":12,"document_sequence":3,
+//!  "received_from":"unit-7","diverged":false}
 //! ```
 //!
 //! The bytes depend on the journalled event alone: a redelivery, by whichever leader, gives the same.
@@ -37,6 +38,16 @@ struct Tail<'a> {
     kind: &'a str,
     sequence: u64,
     document_sequence: u64,
+    /// Absent in events from before cluster version 8, whose bytes must stay the same.
+    #[serde(flatten)]
+    provenance: Option<ProvenanceFields<'a>>,
+}
+
+/// Where an event came from, and whether the devices agree on the document.
+#[derive(Serialize)]
+struct ProvenanceFields<'a> {
+    received_from: Option<&'a str>,
+    diverged: bool,
 }
 
 /// Returns an event's JSON object.
@@ -58,6 +69,10 @@ pub(crate) fn encode(org: &OrgId, journalled: &JournalledEvent) -> Bytes {
         kind: event.kind.word(),
         sequence: *sequence,
         document_sequence: event.document_sequence,
+        provenance: event.provenance.as_ref().map(|provenance| ProvenanceFields {
+            received_from: provenance.received_from.as_deref(),
+            diverged: provenance.diverged,
+        }),
     });
     let patches = one_line(&event.patches);
     let mut body = Vec::with_capacity(head.len() + tail.len() + patches.len() + 16);
@@ -65,6 +80,10 @@ pub(crate) fn encode(org: &OrgId, journalled: &JournalledEvent) -> Bytes {
     body.extend_from_slice(&head[..head.len() - 1]);
     body.extend_from_slice(b",\"patches\":");
     body.extend_from_slice(&patches);
+    if let Some(versions) = event.provenance.as_ref().and_then(|from| from.versions.as_ref()) {
+        body.extend_from_slice(b",\"versions\":");
+        body.extend_from_slice(&one_line(versions.as_bytes()));
+    }
     body.push(b',');
     body.extend_from_slice(&tail[1..]);
     body.into()

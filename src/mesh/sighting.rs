@@ -26,6 +26,8 @@ pub(super) enum Sighting {
         key: String,
         /// Automerge's saved form.
         payload: Bytes,
+        /// Whether the document came in a list of several documents.
+        is_listed: bool,
     },
     /// A tombstone, which says that the document was deleted.
     Tombstone {
@@ -72,7 +74,7 @@ fn single(frame: Frame, is_listed: bool, metrics: &Metrics) -> Vec<Sighting> {
     let Frame { key, kind, payload } = frame;
     match kind {
         FrameKind::DeltaSync => vec![Sighting::Sync { key, payload, is_listed }],
-        FrameKind::StateSnapshot => vec![Sighting::Snapshot { key, payload }],
+        FrameKind::StateSnapshot => vec![Sighting::Snapshot { key, payload, is_listed }],
         FrameKind::Tombstone => match Tombstone::decode(&payload) {
             Ok(tombstone) => vec![Sighting::Tombstone {
                 key: tombstone.document_key(),

@@ -6,6 +6,8 @@ mod bench;
 mod capture;
 mod commit_order;
 mod fake_journal;
+mod fleet;
+mod histories;
 mod limits;
 mod live;
 mod membership;

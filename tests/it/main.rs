@@ -20,6 +20,7 @@ mod bad_input;
 mod bench;
 mod certificates;
 mod compat;
+mod completeness;
 mod delivery;
 mod dev_command;
 mod durability;
@@ -45,6 +46,7 @@ mod storage_faults;
 mod support;
 mod surroundings;
 mod tools;
+mod true_content;
 mod upgrade;
 #[cfg(feature = "vault")]
 mod vault_login;

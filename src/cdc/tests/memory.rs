@@ -123,6 +123,7 @@ impl MemoryJournal {
                 observed_at: 1_700_000_000_000 + sequence,
                 actor: "a1".into(),
                 patches: format!("[{{\n\t\"op\": \"set {sequence}\"}}]").into_bytes(),
+                provenance: None,
             };
             state.events.push(JournalledEvent { sequence, event });
         }

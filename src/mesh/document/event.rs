@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use automerge::{Automerge, Change, ChangeHash, Patch};
 use peat_gateway_mesh::{json, patches};
+use peat_gateway_state::codec;
 use peat_gateway_state::command::{EventBody, NewEvent};
 use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::record::Divergence;
 use sha2::{Digest, Sha256};
 
 /// An event's overhead in a command, besides its bytes and patches: hashes, actor and framing.
@@ -17,15 +19,10 @@ pub(in crate::mesh) fn of_change(
     change: &Change,
     patches: &[Patch],
 ) -> NewEvent {
-    // The document API of peat-protocol writes the whole document as bytes into a single field.
-    let patches = match json::wrapped(document) {
-        Some(content) => patches::of_whole(&content, json::WRAPPING_KEY),
-        None => patches::to_json(patches),
-    };
     NewEvent {
         change_hash: Hash32(change.hash().0),
         actor: change.actor_id().to_hex_string(),
-        patches: patches.into_bytes(),
+        patches: patches::of_change(document, change, patches).into_bytes(),
         body: EventBody::Change {
             deps: change.deps().iter().map(|dep| Hash32(dep.0)).collect(),
             bytes: change.raw_bytes().to_vec(),
@@ -68,13 +65,28 @@ fn of_state(document: &Automerge, hash: Hash32, body: EventBody) -> NewEvent {
     NewEvent {
         change_hash: hash,
         actor: String::new(),
-        patches: json::content(document).to_string().into_bytes(),
+        patches: json::content_text(document).into_bytes(),
         body,
     }
 }
 
 fn heads(document: &Automerge) -> Vec<Hash32> {
     document.get_heads().iter().map(|head| Hash32(head.0)).collect()
+}
+
+/// Returns the event that records who holds which version; `content` is that of the current version.
+pub(in crate::mesh) fn of_versions(
+    content: String,
+    hashes: Vec<Hash32>,
+    divergence: Divergence,
+    summary: String,
+) -> NewEvent {
+    NewEvent {
+        change_hash: unique_hash(),
+        actor: String::new(),
+        patches: content.into_bytes(),
+        body: EventBody::Versions { hashes, divergence, summary },
+    }
 }
 
 /// Returns the event of a deletion; `payload` is the tombstone as received.
@@ -98,13 +110,17 @@ pub(in crate::mesh) fn snapshot_hash(heads: &[ChangeHash]) -> Hash32 {
     Hash32(hasher.finalize().into())
 }
 
-/// Returns the hash of a snapshot that brings a deleted document back. The heads may equal those
-/// from before the deletion, so the deleting event's `sequence` is hashed in.
-pub(in crate::mesh) fn revival_hash(heads: &[ChangeHash], sequence: u64) -> Hash32 {
-    let mut hasher = Sha256::new();
-    hasher.update(snapshot_hash(heads).0);
-    hasher.update(sequence.to_be_bytes());
-    Hash32(hasher.finalize().into())
+/// Returns the change hash for an event whose heads may have had an event before, such as a return
+/// to an earlier version. `apply` and consumers would drop an event whose id they have seen.
+pub(in crate::mesh) fn unique_hash() -> Hash32 {
+    Hash32(Sha256::digest(ulid::Ulid::generate().to_bytes()).into())
+}
+
+/// Returns hashes as the state stores them.
+pub(in crate::mesh) fn sorted(hashes: &[ChangeHash]) -> Vec<Hash32> {
+    let mut sorted: Vec<Hash32> = hashes.iter().map(|hash| Hash32(hash.0)).collect();
+    sorted.sort_unstable();
+    sorted
 }
 
 /// Returns the change hash for a tombstone's event: the SHA-256 of the payload.
@@ -121,6 +137,9 @@ pub(in crate::mesh) fn encoded_bytes(event: &NewEvent) -> usize {
         }
         EventBody::Extension { heads, deps, hashes, changes } => {
             (heads.len() + deps.len() + hashes.len()) * 40 + changes.len()
+        }
+        EventBody::Versions { hashes, divergence, summary } => {
+            hashes.len() * 40 + codec::encode(divergence).len() + summary.len()
         }
         EventBody::Tombstone => 0,
     };

@@ -3,4 +3,5 @@
 pub(super) mod chunks;
 pub(super) mod event;
 pub(super) mod replica;
+pub(super) mod rule;
 pub(super) mod stored;

@@ -1,5 +1,7 @@
 //! A document as the committed state holds it.
 
+use peat_gateway_state::record::Divergence;
+
 /// A document as it is committed.
 #[derive(Clone, Debug, Default)]
 pub(in crate::mesh) struct StoredDocument {
@@ -11,8 +13,8 @@ pub(in crate::mesh) struct StoredDocument {
     pub deleted: bool,
     /// Position of its newest event.
     pub document_sequence: u64,
-    /// Unix time in ms of its newest event, by the leader's clock.
-    pub last_modified: u64,
+    /// The recorded holders of the current version, and the alternatives if the document is diverged.
+    pub versions: Divergence,
     /// Bytes of the base and of the changes after it.
     pub bytes: u64,
 }

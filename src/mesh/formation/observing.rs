@@ -160,8 +160,7 @@ impl<J: Journal> Observing<J> {
         while let Some(arrival) = next {
             match arrival {
                 Arrival::Connected { link, peer, ours, vigil } => {
-                    self.observation.connect(link);
-                    self.observation.identify(link, PublicKey(*ours.id.as_bytes()));
+                    self.observation.connect(link, PublicKey(*ours.id.as_bytes()));
                     self.links.add(link, peer, *ours, *vigil);
                 }
                 Arrival::Closed { .. } if !frames.is_empty() => {

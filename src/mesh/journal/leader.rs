@@ -3,7 +3,7 @@
 use peat_gateway_cluster::ProposeError;
 use peat_gateway_state::command::Fence;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
-use peat_gateway_state::record::{Peer, Revocation};
+use peat_gateway_state::record::{Divergence, Document, Peer, Revocation};
 use peat_gateway_state::space::{ReadError, Reader, Space};
 use peat_gateway_state::{Actor, Command, Outcome, keys, query};
 use zeroize::Zeroizing;
@@ -52,12 +52,19 @@ impl Journal for LeaderJournal {
         let Some(content) = query::document_content(&view, org, app, document)? else {
             return Ok(None);
         };
+        let head = &content.document;
+        let mut holder = head.holder;
+        // A document from before cluster version 8 has the sender in its change index.
+        if let (None, Some(newest)) = (holder, head.heads.first()) {
+            holder = query::arrival(&view, (org, app), document, newest)?.map(|came| came.sender);
+        }
+        let agreed = || Divergence { holders: Vec::from_iter(holder), alternatives: Vec::new() };
         Ok(Some(StoredDocument {
             base: content.base,
             changes: content.changes.into_iter().map(|change| change.bytes).collect(),
             deleted: content.document.deleted,
             document_sequence: content.document.document_sequence,
-            last_modified: content.document.last_modified,
+            versions: content.document.divergence.unwrap_or_else(agreed),
             bytes: content.document.bytes,
         }))
     }
@@ -77,20 +84,27 @@ impl Journal for LeaderJournal {
         app: &AppId,
         document: &DocumentKey,
         hashes: &[Hash32],
-    ) -> Result<Option<bool>, ReadError> {
+    ) -> Result<bool, ReadError> {
         let view = self.work.handle.local_view();
-        match query::document(&view, org, app, document)? {
-            None => Ok(Some(false)),
-            Some(head) if head.deleted => Ok(None),
-            Some(_) => {
-                for hash in hashes {
-                    if !query::has_change(&view, org, app, document, hash)? {
-                        return Ok(Some(false));
-                    }
-                }
-                Ok(Some(true))
+        for hash in hashes {
+            if !query::has_change(&view, org, app, document, hash)? {
+                return Ok(false);
             }
         }
+        Ok(true)
+    }
+
+    fn document_head(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        document: &DocumentKey,
+    ) -> Result<Option<Document>, ReadError> {
+        query::document(&self.work.handle.local_view(), org, app, document)
+    }
+
+    fn device_name(&self, org: &OrgId, app: &AppId, key: &PublicKey) -> Result<String, ReadError> {
+        query::device_name(&self.work.handle.local_view(), org, app, key)
     }
 
     fn knows_event(&self, org: &OrgId, app: &AppId, event_id: &Hash32) -> Result<bool, ReadError> {

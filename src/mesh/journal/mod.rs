@@ -11,7 +11,7 @@ use std::future::Future;
 use peat_gateway_cluster::ProposeError;
 use peat_gateway_state::command::Fence;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
-use peat_gateway_state::record::{Peer, Revocation};
+use peat_gateway_state::record::{Document, Peer, Revocation};
 use peat_gateway_state::space::ReadError;
 use peat_gateway_state::{Actor, Command, Outcome};
 use zeroize::Zeroizing;
@@ -56,14 +56,25 @@ pub(in crate::mesh) trait Journal: Clone + Send + Sync + 'static {
         document: &DocumentKey,
     ) -> Result<Vec<Hash32>, ReadError>;
 
-    /// Returns whether all these changes of a document are committed; `None` where it is deleted.
+    /// Reads a document's head record.
+    fn document_head(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        document: &DocumentKey,
+    ) -> Result<Option<Document>, ReadError>;
+
+    /// Returns the name of a device, as events show it.
+    fn device_name(&self, org: &OrgId, app: &AppId, key: &PublicKey) -> Result<String, ReadError>;
+
+    /// Returns whether all these changes of a document were ever committed.
     fn knows_changes(
         &self,
         org: &OrgId,
         app: &AppId,
         document: &DocumentKey,
         hashes: &[Hash32],
-    ) -> Result<Option<bool>, ReadError>;
+    ) -> Result<bool, ReadError>;
 
     /// Whether a snapshot or tombstone of this event id is committed.
     fn knows_event(&self, org: &OrgId, app: &AppId, event_id: &Hash32) -> Result<bool, ReadError>;

@@ -25,7 +25,7 @@ use automerge::sync::{ChunkList, Have, Message, MessageVersion};
 use automerge::{Change, ChangeHash};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::mesh::document::replica::Replica;
+use crate::mesh::document::replica::{AbsorbError, Replica, causal_order};
 
 /// After this many fruitless answers in a row, the next answer asks the node to start over.
 const FRUITLESS_BEFORE_RESET: u32 = 2;
@@ -43,6 +43,11 @@ const LINK_ORPHAN_BYTES_MAX: usize = 32 << 20;
 const FORMATION_ORPHAN_BYTES_MAX: usize = 128 << 20;
 /// The unit in which orphaned changes are counted, because a semaphore has 32-bit requests.
 const PERMIT_BYTES: usize = 1 << 10;
+
+/// Bytes that aren't an Automerge chunk, sent in a probe's list of changes. Devices store an empty document for any
+/// valid sync message with an unknown key, which would undo a silent deletion or an expiry. Automerge skips an invalid
+/// chunk if the document has content and returns an error if it is empty, so the device then stores nothing.
+const EXISTENCE_GUARD: &[u8] = b"probe";
 
 /// The memory budget for a link's changes whose ancestors are missing. Cheap to clone.
 #[derive(Clone)]
@@ -94,6 +99,8 @@ pub(super) struct Announcement {
     /// Whether the message came in a list of several documents: the node doesn't wait for an
     /// answer.
     pub is_listed: bool,
+    /// Whether the version is needed as a whole, even if its heads are known.
+    pub is_wanted: bool,
 }
 
 /// The sync state of one document on one link.
@@ -112,6 +119,8 @@ pub(super) struct Exchange {
     fruitless: u32,
     /// Whether the node was probed with this document, in which case its reply needs no answer.
     is_questioned: bool,
+    /// Whether the next report is the response to a recheck.
+    is_rechecked: bool,
 }
 
 impl Exchange {
@@ -134,6 +143,30 @@ impl Exchange {
         }
     }
 
+    /// Builds the node's version from the replica and the waiting changes; `None` while a change is missing.
+    pub(super) fn assemble(
+        &self,
+        replica: &Replica,
+        heads: &[ChangeHash],
+    ) -> Option<Result<Replica, AbsorbError>> {
+        let (mut base, mut changes) = (Vec::new(), Vec::new());
+        let (mut visited, mut path) = (BTreeSet::new(), heads.to_vec());
+        while let Some(hash) = path.pop() {
+            if !visited.insert(hash) {
+                continue;
+            }
+            if replica.holds(&hash) {
+                base.push(hash);
+            } else {
+                let change = &self.orphans.get(&hash)?.change;
+                path.extend(change.deps());
+                changes.push(change.clone());
+            }
+        }
+        let (ordered, _) = causal_order(changes, |hash| replica.holds(hash));
+        Some(replica.branch(&base, ordered))
+    }
+
     /// Whether this link waits for the ancestors of `hash`.
     pub(super) fn has_orphan(&self, hash: &ChangeHash) -> bool {
         self.orphans.contains_key(hash)
@@ -149,7 +182,20 @@ impl Exchange {
         self.is_questioned = true;
         // A node answers empty heads with its own heads. The filter lists all known changes, so
         // that none is sent again.
-        message(Vec::new(), Vec::new(), vec![replica.filter_since(&[], Some(replica.replaced()))])
+        let have = vec![replica.filter_since(&[], Some(replica.replaced()))];
+        Message { have, ..Self::probe() }
+    }
+
+    /// Has the next report confirmed, however recent the last confirmation is. A device that polls counts each
+    /// unconfirmed document as a failure, and a few in a row open its circuit breaker.
+    pub(super) fn expect_recheck(&mut self) {
+        self.is_rechecked = true;
+    }
+
+    /// Returns a message to which a device responds with only its heads, and only if it has the document.
+    pub(super) fn probe() -> Message {
+        let changes = ChunkList::from(EXISTENCE_GUARD.to_vec());
+        Message { changes, ..message(Vec::new(), Vec::new(), Vec::new()) }
     }
 
     /// Returns what to answer, `None` where the node knows already or asking again is of no use yet.
@@ -163,7 +209,7 @@ impl Exchange {
         now: Instant,
     ) -> Option<Message> {
         self.note_shared(replica, said);
-        let needs = self.needs(replica, &said.heads);
+        let needs = self.needs(replica, said);
         if needs.hashes.is_empty() {
             return self.confirm(replica, said, now);
         }
@@ -219,6 +265,11 @@ impl Exchange {
         self.fruitless = 0;
         self.orphans.clear();
         let is_questioned = std::mem::take(&mut self.is_questioned);
+        if std::mem::take(&mut self.is_rechecked) {
+            // The device's next poll may follow immediately, and must be confirmed as well.
+            self.answered = None;
+            return Some(message(self.shared.clone(), Vec::new(), vec![self.have(replica)]));
+        }
         let was_told = self.answered.as_ref().is_some_and(|(heads, at)| {
             *heads == said.heads && now.duration_since(*at) < TELL_AGAIN_AFTER
         });
@@ -237,22 +288,24 @@ impl Exchange {
     }
 
     /// The first missing hash on each path back from the node's heads.
-    fn needs(&self, replica: &Replica, heads: &[ChangeHash]) -> Needs {
+    fn needs(&self, replica: &Replica, said: &Announcement) -> Needs {
+        let Announcement { heads, is_wanted, .. } = said;
+        if !is_wanted && heads.iter().all(|head| replica.knows(head)) {
+            return Needs { hashes: Vec::new(), replaced: false };
+        }
         let mut hashes = BTreeSet::new();
         let mut replaced = false;
         let mut visited = BTreeSet::new();
-        let mut path: Vec<(ChangeHash, bool)> = heads.iter().map(|head| (*head, true)).collect();
-        while let Some((hash, is_head)) = path.pop() {
+        let mut path = heads.clone();
+        while let Some(hash) = path.pop() {
             if !visited.insert(hash) || replica.holds(&hash) {
                 continue;
             }
             if let Some(orphan) = self.orphans.get(&hash) {
-                path.extend(orphan.change.deps().iter().map(|dep| (*dep, false)));
-            } else if !replica.knows(&hash) {
-                hashes.insert(hash);
-            } else if !is_head {
-                // This change was replaced by a snapshot, and now something builds on it.
-                replaced = true;
+                path.extend(orphan.change.deps());
+            } else {
+                // Only the hash of a replaced change is kept, so the node must send the change again.
+                replaced |= replica.knows(&hash);
                 hashes.insert(hash);
             }
         }

@@ -2,22 +2,28 @@
 
 use std::time::Instant;
 
+use automerge::Change;
 use automerge::sync::Message;
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;
 
 use super::exchange::{Announcement, Exchange};
+use super::versions::{OVERTAKING_MAX, Origin, Transport, VersionError};
 use super::{Answer, LinkId, LinkState, Observation};
 use crate::mesh::answer::Urgency;
 use crate::mesh::document::chunks;
 use crate::mesh::document::replica::{AbsorbError, Replica, causal_order};
 use crate::mesh::journal::Journal;
+use crate::service::completeness::GapReason;
 
 /// Most documents whose exchange is remembered per link. At the limit the link's are forgotten, which costs
 /// larger filters in the next answers.
 const EXCHANGES_MAX: usize = 200_000;
 /// Most documents of which a node is reminded at once.
 const REMINDED_MAX: usize = 256;
+/// Describes a device that ignores requests for a deleted document, as the peat-mesh library does.
+const WITHHELD: &str = "the device wrote the document after its deletion, but won't send it while it has the \
+                        tombstone; it arrives when the tombstone expires, or write it under another key";
 
 impl<J: Journal> Observation<J> {
     /// Probes a node with a question about one document; returns `false` if no document is
@@ -26,7 +32,10 @@ impl<J: Journal> Observation<J> {
     /// # Errors
     /// The committed state can't be read: the formation must begin again.
     pub(in crate::mesh) fn question(&mut self, link: LinkId) -> Result<bool, ReadError> {
-        let known = self.links.get(&link).and_then(|state| state.known.clone());
+        let known = self.links.get(&link).and_then(|state| {
+            let known = state.known.as_ref().filter(|key| !state.rechecks.has_tombstone(key));
+            state.rechecks.lasting_anchor().or(known).cloned()
+        });
         match known {
             Some(document) => self.question_about(link, document),
             None => Ok(false),
@@ -50,8 +59,12 @@ impl<J: Journal> Observation<J> {
     fn question_about(&mut self, link: LinkId, document: DocumentKey) -> Result<bool, ReadError> {
         let Some(mut replica) = self.replica(&document, Instant::now())? else { return Ok(false) };
         if replica.is_deleted() {
-            self.replicas.put(document, replica, self.committed);
-            return Ok(false);
+            let exchanges = self.links.get(&link).map(|state| &state.exchanges);
+            if !exchanges.and_then(|all| all.get(&document)).is_some_and(Exchange::is_incomplete) {
+                self.replicas.put(document, replica, self.committed);
+                return Ok(false);
+            }
+            self.record_gap(GapReason::DocumentRejected, link, Some(document.as_str()), WITHHELD);
         }
         self.complete(&document, &mut replica)?;
         let mut exchange = self.take_exchange(link, &document);
@@ -60,8 +73,9 @@ impl<J: Journal> Observation<J> {
         let urgency = Urgency::Now;
         let answer = Answer { link, document: document.clone(), payload, urgency };
         self.answer_when_committed(replica.newest_ticket, answer);
+        let expects_response = !replica.is_deleted();
         self.replicas.put(document, replica, self.committed);
-        Ok(true)
+        Ok(expects_response)
     }
 
     /// Returns the number of documents for which the node still owes requested changes.
@@ -82,23 +96,24 @@ impl<J: Journal> Observation<J> {
         Ok(())
     }
 
+    /// Handles a sync message. Returns whether the replica may be kept.
     pub(super) fn take_sync(
         &mut self,
-        link: LinkId,
-        document: &DocumentKey,
-        mut replica: Replica,
-        (payload, is_listed): (&[u8], bool),
-        now: Instant,
-    ) -> Option<Replica> {
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        payload: &[u8],
+        is_listed: bool,
+    ) -> Result<bool, VersionError> {
+        let Origin { link, document, now, .. } = origin;
         let Ok(mut message) = chunks::guarded(|| Message::decode(payload)) else {
             self.malformed(link);
-            return Some(replica);
+            return Ok(true);
         };
         let mut changes = match chunks::changes_of(&message) {
             Ok(changes) => changes,
             Err(error) => {
                 self.refuse(link, document, &error, now);
-                return Some(replica);
+                return Ok(true);
             }
         };
         let mut exchange = self.take_exchange(link, document);
@@ -111,10 +126,18 @@ impl<J: Journal> Observation<J> {
             })
             .count();
         changes.extend(exchange.take_orphans());
+        // Another history waits until it is complete, because a merge would let chance pick every
+        // value. So do the changes of a latest-only document, which become one snapshot.
+        let waits = |change: &mut Change| {
+            let is_other_root = change.deps().is_empty() && !replica.is_new();
+            !replica.holds(&change.hash())
+                && (is_other_root || origin.transport == Transport::Snapshot)
+        };
+        exchange.keep_orphans(changes.extract_if(.., waits).collect());
         let (ready, orphans) = causal_order(changes, |hash| replica.holds(hash));
         exchange.keep_orphans(orphans);
         let (events, failure) = replica.absorb(ready);
-        self.enqueue(link, document, &mut replica, events);
+        self.enqueue(link, document, replica, events);
         match failure {
             None => {}
             Some(AbsorbError::Invalid(reason)) => {
@@ -123,36 +146,45 @@ impl<J: Journal> Observation<J> {
                 // Automerge may have applied part of the message, so the replica is rebuilt from
                 // the committed state.
                 self.put_exchange(link, document, exchange);
-                return (replica.newest_ticket > self.committed).then_some(replica);
+                return Ok(replica.newest_ticket > self.committed);
             }
             Some(error @ (AbsorbError::TooLarge(_) | AbsorbError::Unfolds(_))) => {
                 self.leave_alone(link, document, &error.to_string(), now);
                 self.put_exchange(link, document, exchange);
-                return Some(replica);
+                return Ok(true);
             }
-            Some(error @ AbsorbError::Outgrown { .. }) => {
-                self.spoilt(link, document, &error.to_string(), now);
-                return None;
-            }
+            Some(error @ AbsorbError::Outgrown { .. }) => return Err(error.into()),
         }
         message.heads.sort_unstable();
+        let mut is_wanted = self.take_heads(origin, replica, &message.heads)?;
+        if is_wanted && let Some(version) = exchange.assemble(replica, &message.heads) {
+            self.take_version(origin, replica, version?)?;
+            is_wanted = false;
+        }
+        if replica.is_deleted() && !is_wanted {
+            return Ok(true);
+        }
         let said = Announcement {
             heads: std::mem::take(&mut message.heads),
             have: std::mem::take(&mut message.have),
             carried_changes,
             brought,
             is_listed,
+            is_wanted,
         };
-        let answer = exchange.answer(&replica, &said, now);
+        let answer = exchange.answer(replica, &said, now);
         let is_owed = said.carried_changes || exchange.is_incomplete();
-        self.put_exchange(link, document, exchange);
+        // An announcement that the tombstone has overtaken names changes that will never come.
+        if !replica.is_deleted() || self.deleted_for(document, replica)? > OVERTAKING_MAX {
+            self.put_exchange(link, document, exchange);
+        }
         if let Some(message) = answer {
             let urgency = if is_owed { Urgency::Now } else { Urgency::Courtesy };
             let payload = message.encode().into();
             let answer = Answer { link, document: document.clone(), payload, urgency };
             self.answer_when_committed(replica.newest_ticket, answer);
         }
-        Some(replica)
+        Ok(true)
     }
 
     pub(super) fn take_exchange(&mut self, link: LinkId, document: &DocumentKey) -> Exchange {

@@ -12,15 +12,19 @@
 mod exchange;
 mod exchanges;
 mod held;
+mod holdings;
 mod latest;
+mod nesting;
+mod recheck;
 mod refusals;
 mod replicas;
 mod snapshots;
+pub(super) mod versions;
 mod waiting;
 
 use std::collections::{HashMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
@@ -31,14 +35,18 @@ use crate::mesh::answer::{Answer, LinkId};
 use crate::mesh::document::chunks;
 use crate::mesh::document::event;
 use crate::mesh::document::replica::Replica;
+use crate::mesh::document::rule::Position;
 use crate::mesh::journal::Journal;
 use crate::mesh::journal::pipeline::{Item, pieces};
 use crate::mesh::metrics::Metrics;
 use crate::mesh::sighting::Sighting;
 use exchange::{Exchange, OrphanRoom};
 use held::Held;
+use holdings::Holdings;
 use latest::Latest;
+use recheck::Rechecks;
 use replicas::Replicas;
+use versions::{Origin, Transport, VersionError};
 use waiting::Waiting;
 
 /// Most items that wait for the pipeline. At the limit no frames are taken from the links.
@@ -46,6 +54,8 @@ const ITEMS_LEFT_MAX: usize = 256;
 /// Most bytes of the items that wait for the pipeline. The last message may exceed the limit by its
 /// own size.
 const ITEMS_LEFT_BYTES_MAX: usize = 64 << 20;
+/// How long after connecting a device still pushes its backlog, in frames that look like live writes.
+const BACKLOG_PERIOD: Duration = Duration::from_secs(10);
 /// Collections whose documents nodes remove by themselves after a while. A question about one that is gone would
 /// bring it back, empty.
 const EXPIRING: [&str; 6] =
@@ -72,19 +82,21 @@ pub(in crate::mesh) struct Observation<J> {
     answers: Vec<Answer>,
     closing: Vec<LinkId>,
     latest: Latest,
+    holdings: Holdings,
     /// The number of new changes from each link.
     news: HashMap<LinkId, u64>,
 }
 
-#[derive(Default)]
 struct LinkState {
     /// The key of the link's mesh node.
-    peer: Option<PublicKey>,
+    peer: PublicKey,
+    connected_at: Instant,
     exchanges: HashMap<DocumentKey, Exchange>,
     /// How many documents wait for changes that the node has.
     incomplete: u64,
     /// A document that the node surely has, to ask about.
     known: Option<DocumentKey>,
+    rechecks: Rechecks,
     malformed: u32,
     /// Documents for which the node sent something that was refused.
     refused: Held,
@@ -113,21 +125,25 @@ impl<J: Journal> Observation<J> {
             answers: Vec::new(),
             closing: Vec::new(),
             latest: Latest::default(),
+            holdings: Holdings::default(),
             news: HashMap::new(),
         }
     }
 
-    /// Begins the state of a new link.
-    pub(in crate::mesh) fn connect(&mut self, link: LinkId) {
-        let orphan_room = self.orphan_room.of_another_link();
-        self.links.insert(link, LinkState { orphan_room, ..LinkState::default() });
-    }
-
-    /// Names the mesh node of a link, so that the link's changes are stored with their sender.
-    pub(in crate::mesh) fn identify(&mut self, link: LinkId, peer: PublicKey) {
-        if let Some(state) = self.links.get_mut(&link) {
-            state.peer = Some(peer);
-        }
+    /// Begins the state of a new link to the device with the key `peer`.
+    pub(in crate::mesh) fn connect(&mut self, link: LinkId, peer: PublicKey) {
+        let state = LinkState {
+            peer,
+            connected_at: Instant::now(),
+            exchanges: HashMap::new(),
+            incomplete: 0,
+            known: None,
+            rechecks: Rechecks::default(),
+            malformed: 0,
+            refused: Held::default(),
+            orphan_room: self.orphan_room.of_another_link(),
+        };
+        self.links.insert(link, state);
     }
 
     /// Forgets a closed link, and the answers that waited for that link.
@@ -154,26 +170,38 @@ impl<J: Journal> Observation<J> {
     ) -> Result<(), ReadError> {
         let document = match sighting.key().map(DocumentKey::parse) {
             Ok(Ok(document)) => document,
-            nonsense => {
-                tracing::debug!(org = %self.org, app = %self.app, ?nonsense, "a frame made no sense");
-                self.malformed(link);
+            _ => {
+                self.reject_frame(link, &sighting);
                 return Ok(());
             }
         };
         let Some(state) = self.links.get_mut(&link) else { return Ok(()) };
+        match sighting {
+            Sighting::Tombstone { .. } => state.rechecks.note_deleted(&document),
+            _ => state.rechecks.note_present(&document),
+        }
         let is_held = state.refused.contains(&document, now) || self.held.contains(&document, now);
         // A tombstone is still taken: deletion mends a held document, and a node announces a deletion only once.
         if is_held && !matches!(sighting, Sighting::Tombstone { .. }) {
             return Ok(());
         }
+        let device = state.peer;
+        if let Sighting::Snapshot { is_listed, .. } | Sighting::Sync { is_listed, .. } = sighting {
+            let is_live = !is_listed && now >= state.connected_at + BACKLOG_PERIOD;
+            let holding = self.holdings.mention(&document, (device, link), is_live);
+            if matches!(sighting, Sighting::Snapshot { .. }) {
+                holding.transport = Transport::Snapshot;
+            }
+        }
         let sighting = match sighting {
-            Sighting::Snapshot { key, payload } => {
-                if self.is_known(&document, &payload)? {
+            Sighting::Snapshot { key, payload, is_listed } => {
+                if self.is_current(&document, &payload)? {
+                    self.holdings.of(&document, device).settle(Position::Current);
                     self.metrics.snapshots_known.inc();
                     return Ok(());
                 }
                 match self.latest.offer(link, &document, payload, now) {
-                    Some(payload) => Sighting::Snapshot { key, payload },
+                    Some(payload) => Sighting::Snapshot { key, payload, is_listed },
                     None => return Ok(()),
                 }
             }
@@ -324,27 +352,40 @@ impl<J: Journal> Observation<J> {
         sighting: Sighting,
         now: Instant,
     ) -> Result<Option<Replica>, ReadError> {
-        match sighting {
+        let Some(device) = self.links.get(&link).map(|state| state.peer) else {
+            return Ok(Some(replica));
+        };
+        let origin = |transport| Origin { link, device, document, transport, now };
+        let is_kept = match sighting {
             Sighting::Tombstone { deleted_by, payload, .. } => {
                 let hash = event::tombstone_hash(&payload);
                 if self.is_new(document, EventKind::Tombstone, hash, &mut replica)? {
                     replica.delete();
+                    self.holdings.supersede(document);
                     self.forget_exchanges(document);
                     let event = event::of_tombstone(&payload, deleted_by);
                     self.enqueue(link, document, &mut replica, vec![event]);
                 }
+                Ok(true)
             }
-            Sighting::Snapshot { payload, .. } => {
-                return self.take_snapshot(link, document, replica, &payload, now);
-            }
-            _ if replica.is_deleted() => {}
+            Sighting::Snapshot { payload, .. } => self
+                .take_snapshot(origin(Transport::Snapshot), &mut replica, &payload)
+                .map(|()| true),
             Sighting::Sync { payload, is_listed, .. } => {
                 self.complete(document, &mut replica)?;
-                return Ok(self.take_sync(link, document, replica, (&payload, is_listed), now));
+                let transport = self.holdings.of(document, device).transport;
+                self.take_sync(origin(transport), &mut replica, &payload, is_listed)
             }
-            Sighting::Malformed(_) => {}
+            Sighting::Malformed(_) => Ok(true),
+        };
+        match is_kept {
+            Ok(is_kept) => Ok(is_kept.then_some(replica)),
+            Err(VersionError::Read(error)) => Err(error),
+            Err(VersionError::Absorb(error)) => {
+                self.spoilt(link, document, &error.to_string(), now);
+                Ok(None)
+            }
         }
-        Ok(Some(replica))
     }
 
     /// Sends an answer now, or keeps it until `ticket` is committed.
@@ -365,7 +406,16 @@ impl<J: Journal> Observation<J> {
         events: Vec<NewEvent>,
     ) {
         *self.news.entry(link).or_default() += events.len() as u64;
+        if !events.is_empty() && !replica.is_deleted() {
+            self.recheck_changed(link, document, Instant::now());
+        }
+        self.update_gaps(link, document, replica, &events);
         self.metrics.changes_observed.inc_by(events.len() as u64);
+        let sender = self.links.get(&link).map(|state| state.peer);
+        if !events.is_empty() && !replica.is_diverged() {
+            // As `apply` will.
+            replica.versions.holders = Vec::from_iter(sender);
+        }
         for (events, bytes) in pieces(events) {
             self.newest_ticket += 1;
             replica.newest_ticket = self.newest_ticket;
@@ -374,7 +424,7 @@ impl<J: Journal> Observation<J> {
                 app: self.app.clone(),
                 document: document.clone(),
                 ticket: self.newest_ticket,
-                sender: self.links.get(&link).and_then(|state| state.peer),
+                sender,
                 events,
                 bytes,
             });

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use automerge::sync::{Message, State, SyncDoc};
 use automerge::transaction::Transactable;
 use automerge::{ActorId, Automerge, ROOT};
-use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
+use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use prometheus::Registry;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -40,6 +40,10 @@ pub(super) fn app() -> AppId {
     AppId::from_trusted("alpha")
 }
 
+pub(super) fn device(number: u8) -> PublicKey {
+    PublicKey([number; 32])
+}
+
 pub(super) fn key(text: &str) -> DocumentKey {
     DocumentKey::from_trusted(text)
 }
@@ -56,7 +60,7 @@ impl Bench {
         let org = OrgId::from_trusted("acme");
         let mut observation =
             Observation::new(org.clone(), app(), journal.clone(), metrics.clone());
-        observation.connect(LINK);
+        observation.connect(LINK, device(1));
         let proposer = Proposer { org, journal: journal.clone(), metrics };
         let (jobs, queue) = mpsc::channel(64);
         let (notices, notices_in) = mpsc::channel(64);

@@ -14,6 +14,7 @@ use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
 use prometheus::Registry;
 use serde::Deserialize;
 
+use super::bench::device;
 use super::fake_journal::FakeJournal;
 use crate::mesh::document::replica::materialize;
 use crate::mesh::journal::Journal;
@@ -72,7 +73,9 @@ impl Stock {
                 let message = Message::decode(payload).unwrap();
                 document.receive_sync_message(state, message).unwrap();
             }
-            Sighting::Snapshot { key, payload } if !self.deleted.contains(key) => {
+            Sighting::Snapshot { key, payload, is_listed: false }
+                if !self.deleted.contains(key) =>
+            {
                 let (document, _) = self.documents.entry(key.clone()).or_default();
                 document.merge(&mut Automerge::load(payload).unwrap()).unwrap();
             }
@@ -116,7 +119,7 @@ fn answers_to_recorded_nodes_name_the_recorded_heads_and_the_documents_become_th
         let metrics = Metrics::register(&Registry::new()).unwrap();
         let mut observation =
             Observation::new(org.clone(), app.clone(), journal.clone(), metrics.clone());
-        observation.connect(LINK);
+        observation.connect(LINK, device(1));
         let mut stock = Stock::default();
         let mut ours: BTreeMap<String, Vec<Message>> = BTreeMap::new();
         let mut theirs: BTreeMap<String, Vec<Message>> = BTreeMap::new();

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::bench::{Bench, LINK, PATIENCE, app, key, written};
+use super::bench::{Bench, LINK, PATIENCE, app, device, key, written};
 use super::fake_journal::Mode;
 use crate::mesh::document::replica::materialize;
 use crate::mesh::journal::Journal;
@@ -36,7 +36,7 @@ async fn no_answer_is_given_while_the_commit_is_pending() {
 async fn an_answer_waits_for_what_other_links_brought() {
     let mut bench = Bench::new();
     let mut document = written(2);
-    bench.observation.connect(2);
+    bench.observation.connect(2, device(2));
     bench.push("docs:a", &document);
     bench.journal.set_mode(Mode::Blocks);
     bench.submit().await;
@@ -155,24 +155,27 @@ async fn frames_without_sense_are_counted_and_close_the_link_in_the_end() {
         bench.observation.take(LINK, sighting, Instant::now()).unwrap();
     }
     assert!(bench.observation.take_closing().is_empty());
-    let sighting = Sighting::Snapshot { key: "docs:a".into(), payload: vec![4].into() };
+    let sighting =
+        Sighting::Snapshot { key: "docs:a".into(), payload: vec![4].into(), is_listed: false };
     bench.observation.take(LINK, sighting, Instant::now()).unwrap();
     assert_eq!(bench.observation.take_closing(), [LINK]);
     assert_eq!(bench.proposer.metrics.frames_malformed.get(), 101);
 }
 
 #[tokio::test]
-async fn a_deleted_document_takes_no_more_changes_and_its_tombstone_is_journalled_once() {
+async fn a_deleted_history_takes_no_late_changes_and_its_tombstone_is_journalled_once() {
     let mut bench = Bench::new();
     let tombstone = || Sighting::Tombstone {
         key: "docs:a".into(),
         deleted_by: "node-a".into(),
         payload: b"tombstone".as_slice().into(),
     };
-    bench.push("docs:a", &written(2));
+    let mut document = written(2);
+    bench.push("docs:a", &document);
     bench.observation.take(LINK, tombstone(), Instant::now()).unwrap();
     bench.observation.take(LINK, tombstone(), Instant::now()).unwrap();
-    bench.push("docs:a", &written(5));
+    document.empty_commit(automerge::transaction::CommitOptions::default());
+    bench.push("docs:a", &document);
     bench.submit().await;
     bench.settled().await;
     let stored = bench.journal.stored.lock().unwrap();

@@ -8,12 +8,15 @@ use peat_gateway_state::command::{
     AppendChanges, EventBody, Fence, NewEvent, SavedForm, SequencedEvent,
 };
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, MeshNodeId, OrgId, PublicKey};
-use peat_gateway_state::record::{Peer, Revocation, event_id};
+use peat_gateway_state::record::{Divergence, Document, Peer, Revocation, event_id};
 use peat_gateway_state::space::ReadError;
 use peat_gateway_state::{Actor, Command, Outcome, Refusal, RefusalKind, VERSION, codec};
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
+use crate::clock::unix_ms;
+use crate::mesh::document::event;
+use crate::mesh::document::replica::materialize;
 use crate::mesh::document::stored::StoredDocument;
 use crate::mesh::journal::Journal;
 use crate::mesh::journal::standing::Standing;
@@ -39,6 +42,7 @@ pub(super) enum Mode {
 pub(super) struct Stored {
     pub documents: BTreeMap<(AppId, DocumentKey), StoredDocument>,
     pub hashes: BTreeMap<(AppId, DocumentKey), BTreeSet<Hash32>>,
+    pub modified_at: BTreeMap<(AppId, DocumentKey), u64>,
     pub events: Vec<(AppId, DocumentKey, NewEvent)>,
     pub event_ids: BTreeSet<Hash32>,
     pub parts: BTreeMap<(Hash32, u32), Vec<u8>>,
@@ -139,8 +143,20 @@ impl FakeJournal {
                         document.base.clear();
                         document.changes.clear();
                         document.deleted = true;
+                        document.versions = Divergence::default();
+                    }
+                    EventBody::Versions { hashes, divergence, .. } => {
+                        known_hashes.extend(hashes);
+                        document.versions.clone_from(divergence);
                     }
                 }
+                if document.versions.alternatives.is_empty() {
+                    match event.body {
+                        EventBody::Versions { .. } => document.versions.holders.truncate(1),
+                        _ => document.versions.holders = Vec::from_iter(batch.sender),
+                    }
+                }
+                stored.modified_at.insert(key.clone(), unix_ms());
                 document.document_sequence += 1;
                 stored.event_ids.insert(id);
                 appended.push((batch.app_id.clone(), batch.document.clone(), event));
@@ -276,12 +292,29 @@ impl Journal for FakeJournal {
         app: &AppId,
         document: &DocumentKey,
         hashes: &[Hash32],
-    ) -> Result<Option<bool>, ReadError> {
+    ) -> Result<bool, ReadError> {
         let known = self.hashes(app, document);
-        let stored = self.stored.lock().unwrap();
-        let found = stored.documents.get(&(app.clone(), document.clone()));
-        let is_deleted = found.is_some_and(|found| found.deleted);
-        Ok((!is_deleted).then(|| hashes.iter().all(|hash| known.contains(hash))))
+        Ok(hashes.iter().all(|hash| known.contains(hash)))
+    }
+
+    fn document_head(
+        &self,
+        _org: &OrgId,
+        app: &AppId,
+        document: &DocumentKey,
+    ) -> Result<Option<Document>, ReadError> {
+        let (stored, key) = (self.stored.lock().unwrap(), (app.clone(), document.clone()));
+        Ok(stored.documents.get(&key).map(|found| Document {
+            heads: event::sorted(&materialize(found).unwrap().get_heads()),
+            deleted: found.deleted,
+            last_modified: stored.modified_at.get(&key).copied().unwrap_or(0),
+            divergence: Some(found.versions.clone()).filter(|all| !all.alternatives.is_empty()),
+            ..Document::default()
+        }))
+    }
+
+    fn device_name(&self, _: &OrgId, _: &AppId, key: &PublicKey) -> Result<String, ReadError> {
+        Ok(format!("device-{}", key.0[0]))
     }
 
     fn stored_document(

@@ -9,7 +9,7 @@ use automerge::{ActorId, AutoCommit, Automerge, ObjType, ROOT};
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use tokio::sync::Semaphore;
 
-use super::bench::{Bench, LINK, app, everything, key, written};
+use super::bench::{Bench, LINK, app, device, everything, key, written};
 use crate::mesh::formation::observe;
 use crate::mesh::link::connection::Arrival;
 use crate::mesh::sighting::Sighting;
@@ -40,7 +40,7 @@ async fn changes_with_endless_patches_are_left_alone_and_the_document_s_other_no
     assert!(!bench.observation.has_items(), "the link is left alone for a while");
 
     // Another node lacks the oversized change, and adds a small change.
-    bench.observation.connect(2);
+    bench.observation.connect(2, device(2));
     let mut other = before.with_actor(ActorId::random());
     other.transact::<_, _, automerge::AutomergeError>(|tx| tx.put(ROOT, "n", 1)).unwrap();
     bench.say(2, "docs:a", everything(&other));

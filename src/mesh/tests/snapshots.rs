@@ -20,7 +20,8 @@ fn change(document: &mut Automerge, value: i64) {
 }
 
 fn show(bench: &mut Bench, payload: Vec<u8>) {
-    let sighting = Sighting::Snapshot { key: KEY.into(), payload: payload.into() };
+    let sighting =
+        Sighting::Snapshot { key: KEY.into(), payload: payload.into(), is_listed: false };
     bench.observation.take(LINK, sighting, Instant::now()).unwrap();
 }
 
@@ -95,7 +96,7 @@ async fn deleted_document_that_a_node_still_has_is_there_again() {
     journal(&mut bench).await;
     let deleted_at = |bench: &Bench, time: u64| {
         let mut stored = bench.journal.stored.lock().unwrap();
-        stored.documents.get_mut(&(app(), key(KEY))).unwrap().last_modified = time;
+        stored.modified_at.insert((app(), key(KEY)), time);
     };
 
     // The node may not have heard of the deletion yet.

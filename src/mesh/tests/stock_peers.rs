@@ -12,6 +12,7 @@ use peat_gateway_state::command::{AppendChanges, DocumentBatch, RowForm, Sequenc
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use prometheus::Registry;
 
+use super::bench::device;
 use super::fake_journal::FakeJournal;
 use crate::mesh::answer::Answer;
 use crate::mesh::document::chunks;
@@ -26,10 +27,10 @@ const SEEDS: u64 = 300;
 const MESSAGES_MAX: usize = 400;
 
 /// SplitMix64: the same numbers for the same seed on every machine.
-struct Random(u64);
+pub(super) struct Random(pub u64);
 
 impl Random {
-    fn below(&mut self, end: u64) -> u64 {
+    pub(super) fn below(&mut self, end: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -123,6 +124,12 @@ impl World {
         world
     }
 
+    /// Gives all nodes the same first change, so that their edits belong to one history.
+    fn share_history(&mut self) {
+        self.edit(0);
+        (1..self.nodes.len()).for_each(|node| self.gossip(0, node));
+    }
+
     fn edit(&mut self, node: usize) {
         let key = format!("k{}", self.random.below(6));
         let value = self.random.below(1000) as i64;
@@ -161,7 +168,7 @@ impl World {
     fn reconnect(&mut self, node: usize) {
         self.observation.disconnect(self.nodes[node].link);
         self.links += 1;
-        self.observation.connect(self.links);
+        self.observation.connect(self.links, device(node as u8));
         self.nodes[node].link = self.links;
         self.nodes[node].state = Node::fresh_state(self.nodes[node].kind);
         self.speak(node);
@@ -188,7 +195,7 @@ impl World {
                     app_id: item.app,
                     document: item.document,
                     events: item.events.into_iter().map(SequencedEvent::Inline).collect(),
-                    sender: None,
+                    sender: item.sender,
                 }],
                 rows: RowForm::Shared,
             };
@@ -307,6 +314,7 @@ fn committed_changes_become_the_union_of_all_nodes_and_nothing_is_relayed() {
         println!("seed {seed}");
         let mut random = Random(seed ^ 0xfeed);
         let mut world = World::new(seed, &kinds(&mut random));
+        world.share_history();
         world.loss_percent = [0, 0, 5, 30][random.below(4) as usize];
         for _ in 0..random.below(60) {
             let node = random.below(world.nodes.len() as u64) as usize;
@@ -348,6 +356,8 @@ fn after_a_failover_only_what_is_missing_is_sent() {
     for seed in 0..SEEDS {
         println!("seed {seed}");
         let mut world = World::new(seed, &[Kind::Stock, Kind::Forgets]);
+        world.share_history();
+        world.run_to_quiet();
         for _ in 0..30 {
             let node = world.random.below(2) as usize;
             world.edit(node);
@@ -391,13 +401,13 @@ fn a_node_in_sync_is_confirmed_once_and_then_left_alone() {
 }
 
 #[test]
-fn a_node_that_lost_the_document_and_made_it_anew_converges() {
+fn a_node_that_lost_the_document_and_created_it_again_replaces_it() {
     let mut world = World::new(9, &[Kind::Stock]);
     for _ in 0..3 {
         world.edit(0);
     }
     world.run_to_quiet();
-    let mut lost = world.nodes[0].document.fork();
+    let lost = world.nodes[0].document.fork();
     world.nodes[0].lost.extend(lost.get_changes(&[]).iter().map(Change::hash));
     world.nodes[0].document = Automerge::new();
     world.nodes[0].state = State::new();
@@ -411,13 +421,12 @@ fn a_node_that_lost_the_document_and_made_it_anew_converges() {
         .map(|change| Hash32(change.hash().0))
         .collect();
     assert_eq!(world.journal.hashes(&world.app, &world.document), all);
-    lost.merge(&mut world.nodes[0].document).unwrap();
     let ours = world.observation.replica_json(&world.document).unwrap();
-    assert_eq!(ours, json::document(&lost).to_string());
+    assert_eq!(ours, json::document(&world.nodes[0].document).to_string());
 }
 
 #[test]
-fn a_history_that_comes_back_after_a_snapshot_replaced_it_is_journalled_as_the_merged_document() {
+fn a_history_that_comes_back_after_a_snapshot_replaced_it_replaces_the_snapshot() {
     let mut world = World::new(11, &[Kind::Stock]);
     for _ in 0..4 {
         world.edit(0);
@@ -427,7 +436,11 @@ fn a_history_that_comes_back_after_a_snapshot_replaced_it_is_journalled_as_the_m
     rebased
         .transact::<_, _, automerge::AutomergeError>(|tx| tx.put(ROOT, "only", "latest"))
         .unwrap();
-    let snapshot = || Sighting::Snapshot { key: "docs:one".into(), payload: rebased.save().into() };
+    let snapshot = || Sighting::Snapshot {
+        key: "docs:one".into(),
+        payload: rebased.save().into(),
+        is_listed: false,
+    };
     world.observation.take(world.links, snapshot(), world.now).unwrap();
     world.commit();
     world.observation.take(world.links, snapshot(), world.now).unwrap();
@@ -435,11 +448,12 @@ fn a_history_that_comes_back_after_a_snapshot_replaced_it_is_journalled_as_the_m
     assert_eq!(world.observation.replica_json(&world.document).unwrap(), r#"{"only":"latest"}"#);
     world.edit(0);
     world.run_to_quiet();
-    let mut merged = world.nodes[0].document.fork();
-    merged.merge(&mut rebased).unwrap();
     let stored =
         world.journal.stored_document(&org(), &world.app, &world.document).unwrap().unwrap();
-    assert_eq!(json::document(&materialize(&stored).unwrap()), json::document(&merged));
+    assert_eq!(
+        json::document(&materialize(&stored).unwrap()),
+        json::document(&world.nodes[0].document)
+    );
 }
 
 #[test]

@@ -78,7 +78,7 @@ async fn documents_are_made_from_their_changes_when_they_are_read() {
     assert_eq!(listed.items[0].doc_id.as_str(), KEY);
     let view =
         service.document(&call(), "acme", "alpha", KEY, Reading::default()).await.unwrap().value;
-    assert_eq!(view.content, json!({"value": 3}));
+    assert_eq!(view.content.get(), r#"{"value":3}"#);
     assert_eq!((view.document_sequence, view.heads.len()), (3, 1));
     assert_eq!(
         code_of(service.document(&call(), "acme", "alpha", "no", Reading::default()).await),

@@ -1,11 +1,14 @@
 //! A formation's in-memory copy of one document, with both committed and pending changes.
 
+mod histories;
+
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use automerge::sync::{BloomFilter, Have};
 use automerge::{Automerge, Change, ChangeHash, PatchLog};
 use peat_gateway_state::command::{NewEvent, STAGED_BYTES_MAX};
 use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::record::Divergence;
 use thiserror::Error;
 
 use super::chunks::{self, ChunkError, patches};
@@ -62,16 +65,16 @@ pub(in crate::mesh) struct Replica {
     document: Automerge,
     /// Hashes of the changes in `document`.
     held: HashSet<ChangeHash>,
-    /// Hashes that were committed but aren't in `document` any more: a snapshot replaced them.
+    /// Hashes that were committed but aren't in `document` any more: they were replaced, or belong to an alternative.
     replaced: HashSet<ChangeHash>,
     /// Whether `replaced` includes the changes replaced before this replica was loaded. Only
     /// answers need those hashes, and latest-only documents, which replace often, get no answers.
     knows_replaced: bool,
-    /// Ids of snapshots and tombstones that were taken since it was loaded.
+    /// Ids of tombstones that were taken since it was loaded.
     events: HashSet<Hash32>,
     deleted: bool,
-    /// Position and time of the newest event, as they were when this replica was loaded.
-    loaded: (u64, u64),
+    /// The recorded holders of this version, and the alternatives if the document is diverged.
+    pub(in crate::mesh) versions: Divergence,
     /// The number of actors that have changed `document`.
     actors: usize,
     /// The ticket of this document's newest item in the pipeline.
@@ -94,7 +97,7 @@ impl Replica {
             document,
             held,
             deleted: stored.deleted,
-            loaded: (stored.document_sequence, stored.last_modified),
+            versions: stored.versions,
             actors,
             bytes: stored.bytes as usize,
             ..Self::default()
@@ -145,11 +148,6 @@ impl Replica {
         self.deleted
     }
 
-    /// Position and Unix time in ms of the newest event that was committed when it was loaded.
-    pub(in crate::mesh) fn loaded(&self) -> (u64, u64) {
-        self.loaded
-    }
-
     /// Returns the estimate of memory with which the replica counts against the cache's limit.
     pub(in crate::mesh) fn memory_bytes(&self) -> usize {
         let clocks = clocks_bytes(self.held.len(), self.actors);
@@ -157,7 +155,6 @@ impl Replica {
     }
 
     /// Returns the document, including changes that aren't committed yet.
-    #[cfg(test)]
     pub(in crate::mesh) fn document(&self) -> &Automerge {
         &self.document
     }
@@ -212,9 +209,8 @@ impl Replica {
             // A history that a snapshot had replaced came back because something builds on it. The
             // changes that came back are known, so only a snapshot brings the merged document to
             // the state and to the sinks; it stands for the new changes too.
-            let hash = event::snapshot_hash(&self.document.get_heads());
             let hashes = self.held.iter().copied().collect();
-            match self.snapshot_event(hash, hashes) {
+            match self.snapshot_event(event::unique_hash(), hashes) {
                 Ok(snapshot) => events = vec![snapshot],
                 Err(error) => {
                     // Journalled without their ancestors, these changes would be missing from the
@@ -261,74 +257,56 @@ impl Replica {
         journalled("change", event::of_change(&self.document, change, &patches)).map(Some)
     }
 
-    /// Takes a whole document, and returns its event; `None` where it adds nothing. `hash` is what stands in the event for
-    /// a change's hash. `may_extend` says whether the cluster understands an event of what is new only.
-    ///
-    /// A snapshot that the replica contains is ignored, one that contains the replica is adopted,
-    /// and one that shares changes is merged. An unrelated snapshot replaces the replica, because a
-    /// merge would let chance pick the winner of every key (protocol f.5).
+    /// Takes a later or concurrent version of the same history, and returns its event. `hash` is the
+    /// event's change hash. `may_extend` says whether the cluster accepts an event with only the new changes.
     pub(in crate::mesh) fn absorb_snapshot(
         &mut self,
-        mut received: Automerge,
+        mut received: Self,
         hash: Hash32,
         may_extend: bool,
-    ) -> Result<Option<NewEvent>, AbsorbError> {
-        let (theirs, their_actors) = contents(&received);
-        let received_heads = received.get_heads();
-        if theirs.is_empty() || received_heads.iter().all(|head| self.holds(head)) {
-            return Ok(None);
-        }
-        let before = std::mem::take(&mut self.held);
+    ) -> Result<NewEvent, AbsorbError> {
         let heads_before = self.document.get_heads();
-        let shares = before.iter().any(|hash| theirs.contains(hash));
-        if shares && !before.iter().all(|hash| theirs.contains(hash)) {
+        let new: Vec<ChangeHash> = received.held.difference(&self.held).copied().collect();
+        if received.contains(self) {
+            (self.document, self.held, self.actors) =
+                (received.document, received.held, received.actors);
+        } else {
             self.document
-                .merge(&mut received)
+                .merge(&mut received.document)
                 .map_err(|error| AbsorbError::Invalid(error.to_string()))?;
             (self.held, self.actors) = contents(&self.document);
-        } else {
-            (self.document, self.held, self.actors) = (received, theirs, their_actors);
         }
-        let new: Vec<ChangeHash> =
-            self.held.iter().filter(|hash| !before.contains(hash)).copied().collect();
-        let Replica { held, replaced, .. } = self;
-        if !shares {
-            replaced.extend(before);
+        for hash in &new {
+            self.replaced.remove(hash);
         }
-        replaced.retain(|hash| !held.contains(hash));
-        if shares && may_extend {
+        if may_extend && !heads_before.is_empty() {
             let added = self.document.get_changes(&heads_before);
             let bytes: usize = added.iter().map(|change| change.raw_bytes().len()).sum();
             // With many changes at once, the whole document is smaller: it has columns for all of them.
             if bytes < self.bytes {
                 self.bytes += bytes;
-                return journalled("document", event::of_extension(&self.document, hash, &added))
-                    .map(Some);
+                return journalled("document", event::of_extension(&self.document, hash, &added));
             }
         }
-        self.snapshot_event(hash, new).map(Some)
+        self.snapshot_event(hash, new)
     }
 
-    /// Begins anew after a tombstone, because the mesh has the document again.
-    pub(in crate::mesh) fn revive(&mut self) {
-        self.deleted = false;
-    }
-
-    /// Marks the document deleted; later changes are refused.
+    /// Marks the document deleted.
     pub(in crate::mesh) fn delete(&mut self) {
         self.document = Automerge::new();
         self.replaced.extend(self.held.drain());
         self.deleted = true;
+        self.versions = Divergence::default();
         self.actors = 0;
         self.bytes = 0;
     }
 
-    /// Notes the id of a snapshot or tombstone; returns whether it is new to this replica.
+    /// Notes the id of a tombstone; returns whether it is new to this replica.
     pub(in crate::mesh) fn note_event(&mut self, id: Hash32) -> bool {
         self.events.insert(id)
     }
 
-    /// Whether a snapshot or tombstone of this id was taken since the replica was loaded.
+    /// Whether a tombstone of this id was taken since the replica was loaded.
     pub(in crate::mesh) fn has_event(&self, id: &Hash32) -> bool {
         self.events.contains(id)
     }
@@ -362,7 +340,10 @@ fn clocks_bytes(changes: usize, actors: usize) -> usize {
 }
 
 /// Refuses an event that is too large for the journal.
-fn journalled(what: &'static str, event: NewEvent) -> Result<NewEvent, AbsorbError> {
+pub(in crate::mesh) fn journalled(
+    what: &'static str,
+    event: NewEvent,
+) -> Result<NewEvent, AbsorbError> {
     let bytes = event::encoded_bytes(&event);
     if bytes > STAGED_BYTES_MAX {
         return Err(AbsorbError::Outgrown { what, bytes });
@@ -440,8 +421,7 @@ mod tests {
         for number in 0..3 {
             theirs.put(ROOT, "c", number).unwrap();
             let snapshot = Automerge::load(&theirs.save()).unwrap();
-            let absorbed = replica.absorb_snapshot(snapshot, Hash32([0; 32]), true);
-            assert!(absorbed.unwrap().is_some());
+            replica.absorb_snapshot(Replica::of(snapshot), Hash32([0; 32]), true).unwrap();
         }
         assert_eq!(replica.actors, actors + 1);
         assert_eq!(replica.held.len(), 5);
