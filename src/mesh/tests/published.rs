@@ -217,13 +217,19 @@ async fn mesh_where_nothing_happens_costs_its_nodes_next_to_nothing() {
             break;
         }
     }
-    for _ in 0..3 {
-        let before = node.status().bytes_received;
-        wait("a question about one document", || node.status().bytes_received > before).await;
+    // The backlog is followed by one more request for all documents, which may fall into the first period.
+    for period in 0.. {
+        for _ in 0..3 {
+            let before = node.status().bytes_received;
+            wait("a question about one document", || node.status().bytes_received > before).await;
+        }
+        let before = std::mem::replace(&mut quiet, node.status());
+        let (stored, sent) = (quiet.stored - before.stored, quiet.bytes_sent - before.bytes_sent);
+        if stored <= 5 && sent < 10_000 {
+            break;
+        }
+        assert!(period == 0, "stored {stored} documents, sent {sent} bytes");
     }
-    let status = node.status();
-    let (stored, sent) = (status.stored - quiet.stored, status.bytes_sent - quiet.bytes_sent);
-    assert!(stored <= 5 && sent < 10_000, "stored {stored} documents, sent {sent} bytes");
     observer.stop().await;
     node.stop().await;
 }
