@@ -1,0 +1,193 @@
+//! When a link is probed, asked for everything, or closed.
+
+use super::*;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// A link as the vigil sees it, second by second.
+struct Watched {
+    vigil: Vigil,
+    began: Instant,
+    signs: Signs,
+    documents: u64,
+}
+
+impl Watched {
+    fn new(questions: bool, documents: u64) -> Self {
+        let began = Instant::now();
+        let signs = Signs {
+            heard: None,
+            listed: 0,
+            named: documents,
+            frames: 0,
+            left_out: false,
+            owes: false,
+            works: false,
+            answers: 0,
+        };
+        Self { vigil: Vigil::new(began, questions, true), began, signs, documents }
+    }
+
+    /// Returns what is due in a span of seconds, with its second. The node answers whatever it is asked if `answers`.
+    fn watch(&mut self, seconds: std::ops::Range<u32>, answers: bool) -> Vec<(u32, Care)> {
+        let mut seen = Vec::new();
+        for second in seconds {
+            let now = self.began + SECOND * second;
+            let Some(care) = self.vigil.look(now, self.signs) else { continue };
+            seen.push((second, care));
+            if care == Care::Ask {
+                self.signs.left_out = false;
+            }
+            if answers && self.documents > 0 {
+                self.signs.heard = Some(now + SECOND / 2);
+                self.signs.listed += if care == Care::Ask { self.documents } else { 0 };
+            }
+        }
+        seen
+    }
+}
+
+#[test]
+fn node_where_nothing_happens_is_asked_once_and_questioned_ever_less() {
+    let mut link = Watched::new(true, 500);
+    let hour = link.watch(0..3600, true);
+    assert_eq!(hour[0], (0, Care::Ask));
+    assert!(hour[1..].iter().all(|(_, care)| *care == Care::Question), "{hour:?}");
+    assert!(hour.len() < 40, "{} questions in an hour", hour.len());
+    assert!(hour.iter().filter(|(second, _)| *second > 1200).count() < 10, "{hour:?}");
+}
+
+#[test]
+fn node_that_falls_silent_is_dialled_anew_within_seconds() {
+    let mut link = Watched::new(true, 3);
+    link.watch(0..30, true);
+    let after = link.watch(30..60, false);
+    let (second, _) = after.iter().find(|(_, care)| *care == Care::Unanswered).unwrap();
+    assert!(*second < 50, "{after:?}");
+}
+
+fn after_failover() -> Watched {
+    let mut link = Watched::new(true, 3);
+    link.vigil = Vigil::new(link.began, true, true).after(Some(link.began));
+    link
+}
+
+#[test]
+fn connection_dropped_after_a_failover_is_closed_within_three_seconds() {
+    for dropped in 25..36 {
+        let mut link = after_failover();
+        link.vigil.has_news(1);
+        link.watch(0..dropped, true);
+        let expected = [(dropped, Care::Probe), (dropped + 2, Care::Unanswered)];
+        assert_eq!(link.watch(dropped..dropped + 3, false), expected);
+    }
+}
+
+#[test]
+fn slow_node_keeps_its_link_after_a_failover_and_probing_ends() {
+    let mut link = after_failover();
+    link.watch(0..10, true);
+    assert_eq!(link.watch(10..11, false), [(10, Care::Probe)]);
+    link.signs.works = true;
+    assert_eq!(link.watch(11..20, false), []);
+    link.signs.works = false;
+    link.signs.heard = Some(link.began + SECOND * 20);
+    let later = link.watch(20..100, true);
+    assert!(later.iter().all(|(second, care)| (*care == Care::Probe) == (*second < 40)));
+}
+
+#[test]
+fn node_without_a_document_to_ask_about_is_asked_for_everything_and_must_answer_that() {
+    let mut link = Watched::new(true, 3);
+    link.watch(0..1, true);
+    assert_eq!(link.watch(1..7, false), [(6, Care::Question)]);
+    link.vigil.has_no_question();
+    assert_eq!(link.watch(7..8, false), [(7, Care::Ask)]);
+    assert_eq!(link.watch(8..15, false), [(14, Care::Unanswered)]);
+}
+
+#[test]
+fn node_that_takes_long_to_list_what_it_has_is_left_in_peace() {
+    let mut link = Watched::new(true, 100_000);
+    link.watch(0..1, false);
+    link.signs.heard = Some(link.began + SECOND);
+    assert_eq!(link.watch(1..120, false), []);
+    assert_eq!(link.watch(120..122, true), [(120, Care::Question)]);
+}
+
+#[test]
+fn question_behind_many_answers_waits_as_long_as_the_node_takes_them() {
+    let mut link = Watched::new(true, 3);
+    link.watch(0..1, true);
+    assert_eq!(link.watch(1..7, false), [(6, Care::Question)]);
+    for second in 7..60 {
+        link.signs.answers += 1;
+        assert_eq!(link.watch(second..second + 1, false), []);
+    }
+    assert_eq!(link.watch(60..67, false), [(66, Care::Unanswered)]);
+}
+
+#[test]
+fn node_that_prepares_its_first_list_keeps_its_link() {
+    let mut link = Watched::new(true, 0);
+    link.signs.works = true;
+    assert_eq!(link.watch(0..120, false), [(0, Care::Ask)]);
+    assert_eq!(link.watch(120..121, false), [(120, Care::Unheard)]);
+}
+
+#[test]
+fn news_are_followed_by_one_request_for_what_was_held_back() {
+    let mut link = Watched::new(false, 1000);
+    link.watch(0..1, true);
+    link.vigil.has_news(1);
+    link.signs.heard = Some(link.began + SECOND * 100);
+    assert_eq!(link.watch(1..3000, true), [(104, Care::Ask)]);
+    // So much at once is more than nodes send: the rest was dropped.
+    link.signs.frames += BURST;
+    assert_eq!(link.watch(3000..3100, true), [(3000, Care::Ask)]);
+}
+
+#[test]
+fn changes_in_batches_do_not_put_off_the_request_for_what_was_held_back() {
+    let mut link = Watched::new(false, 500);
+    link.watch(0..1, true);
+    link.signs.listed += 10_000;
+    link.vigil.has_news(10_000);
+    assert_eq!(link.watch(1..600, true), [(31, Care::Ask)]);
+}
+
+#[test]
+fn link_on_which_nothing_was_heard_is_made_anew_once() {
+    let mut link = Watched::new(true, 0);
+    assert_eq!(link.watch(0..37, true), [(0, Care::Ask), (36, Care::Unheard)]);
+    let mut renewed = Watched::new(true, 0);
+    renewed.vigil.renews = false;
+    assert_eq!(renewed.watch(0..3000, true), [(0, Care::Ask)]);
+}
+
+#[test]
+fn node_is_reminded_of_what_it_announced_ever_less() {
+    let mut link = Watched::new(false, 5);
+    link.watch(0..1, true);
+    link.signs.owes = true;
+    let reminded = [6, 17, 38].map(|second| (second, Care::Remind));
+    assert_eq!(link.watch(1..60, false), reminded);
+}
+
+#[test]
+fn node_that_brought_a_part_is_soon_reminded_of_the_rest() {
+    let mut link = Watched::new(false, 5);
+    link.watch(0..1, true);
+    link.signs.owes = true;
+    assert_eq!(link.watch(1..18, false), [(6, Care::Remind), (17, Care::Remind)]);
+    link.vigil.has_news(1);
+    assert_eq!(link.watch(18..25, false), [(23, Care::Remind)]);
+}
+
+#[test]
+fn answers_that_were_left_out_are_asked_for_again() {
+    let mut link = Watched::new(false, 5);
+    link.watch(0..1, true);
+    link.signs.left_out = true;
+    assert_eq!(link.watch(1..40, true), [(31, Care::Ask)]);
+}
