@@ -192,6 +192,11 @@ impl Exchange {
         self.is_rechecked = true;
     }
 
+    /// Whether the next report responds to a recheck.
+    pub(super) fn is_rechecked(&self) -> bool {
+        self.is_rechecked
+    }
+
     /// Returns a message to which a device responds with only its heads, and only if it has the document.
     pub(super) fn probe() -> Message {
         let changes = ChunkList::from(EXISTENCE_GUARD.to_vec());

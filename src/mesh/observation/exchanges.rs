@@ -172,8 +172,9 @@ impl<J: Journal> Observation<J> {
             is_listed,
             is_wanted,
         };
+        let is_rechecked = exchange.is_rechecked();
         let answer = exchange.answer(replica, &said, now);
-        let is_owed = said.carried_changes || exchange.is_incomplete();
+        let is_owed = is_rechecked || said.carried_changes || exchange.is_incomplete();
         // An announcement that the tombstone has overtaken names changes that will never come.
         if !replica.is_deleted() || self.deleted_for(document, replica)? > OVERTAKING_MAX {
             self.put_exchange(link, document, exchange);

@@ -19,9 +19,9 @@ use crate::mesh::journal::Journal;
 
 /// How long a document must be quiet before it is probed: longer than any device suppresses pushes.
 const DELAY: Duration = Duration::from_millis(2100);
-/// Maximum number of probes of each kind per link and round. A device stores and offers each probed document again,
-/// which counts against its limit of 100 pushes a second.
-const PROBES_PER_ROUND_MAX: usize = 32;
+/// Maximum number of probes per link and round. A device that polls counts each document whose probe is in flight as a
+/// failure, and five in a row open its circuit breaker permanently.
+const PROBES_PER_ROUND_MAX: usize = 4;
 /// Age at which a change is no longer probed for. The next request for all documents covers it at less cost.
 const CHANGE_AGE_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of documents in a schedule. Further ones are left to the next request for all documents.
@@ -116,7 +116,7 @@ impl Rechecks {
             // Newest first, so that a live write doesn't wait for the tail of a backlog.
             let changed: Vec<_> = self.changed.older_than(DELAY, now).collect();
             let changed = changed.into_iter().rev().chain(self.followed_up.older_than(DELAY, now));
-            due.extend(changed.take(PROBES_PER_ROUND_MAX).cloned());
+            due.extend(changed.take(PROBES_PER_ROUND_MAX - due.len()).cloned());
         }
         for document in &due {
             self.requested.remove(document);
