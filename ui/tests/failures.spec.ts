@@ -201,6 +201,7 @@ test('a node that lacks a route costs only that part, and large integers stay ex
 
 test('during an upgrade, an act that is too new names the node that holds it back', async ({
   user,
+  page,
   spare,
 }) => {
   needs(PREVIOUS, 'the build before');
@@ -208,6 +209,14 @@ test('during an upgrade, an act that is too new names the node that holds it bac
   await user.enter(spare, '/access/tokens');
   await user.click('New API token');
   await user.fillAll({ Name: 'early', Role: 'monitor' });
+  // The current version adds no action that the previous one rejects, so the rejection is injected.
+  // The name of the node still comes from the real cluster.
+  const json = { code: 'version_not_enabled', detail: 'this needs a newer cluster version' };
+  await page.route(
+    (url) => url.pathname.endsWith('tokens'),
+    (route) =>
+      route.request().method() === 'POST' ? route.fulfill({ status: 409, json }) : route.continue(),
+  );
   await user.click('Make');
   await user.sees('This needs node-3 upgraded');
 });
