@@ -77,11 +77,7 @@ impl FormationKey {
         let decoded = Zeroizing::new(
             STANDARD.decode(shared_key.trim()).map_err(|_| FormationKeyError::NotBase64)?,
         );
-        let secret: Zeroizing<[u8; 32]> = match <&[u8; 32]>::try_from(decoded.as_slice()) {
-            Ok(secret) => Zeroizing::new(*secret),
-            Err(_) => Zeroizing::new(Sha256::digest(decoded.as_slice()).into()),
-        };
-        Self::from_secret(formation_id, &secret)
+        Self::from_secret(formation_id, &secret_of(&decoded))
     }
 
     /// Returns the formation's id.
@@ -105,6 +101,11 @@ impl FormationKey {
     pub fn verify(&self, nonce: &[u8; NONCE_BYTES], response: &[u8; RESPONSE_BYTES]) -> bool {
         self.respond(nonce).ct_eq(response).into()
     }
+}
+
+/// Returns the formation secret for a shared key: the key itself if it has 32 bytes, or else its hash.
+pub(crate) fn secret_of(shared_key: &[u8]) -> Zeroizing<[u8; 32]> {
+    Zeroizing::new(shared_key.try_into().unwrap_or_else(|_| Sha256::digest(shared_key).into()))
 }
 
 impl fmt::Debug for FormationKey {

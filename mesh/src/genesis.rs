@@ -6,6 +6,9 @@
 //!
 //! The authority key is normally derived from the seed, but may come from elsewhere (a hardware
 //! module). So decoding always takes the stored key.
+//!
+//! A mesh that was started from a shared key has no seed to derive its secret from. Its genesis
+//! ends with `"PGSK" │ u16 LE length │ shared key`, which is this gateway's extension.
 
 use std::fmt;
 
@@ -14,6 +17,7 @@ use zeroize::Zeroizing;
 
 use crate::certificate::{CertificateError, Claims, MeshCertificate, Permissions, Tier};
 use crate::derive::derive;
+use crate::formation_key::secret_of;
 use crate::policy::Policy;
 use crate::reader::{Missing, Reader};
 
@@ -23,6 +27,10 @@ pub const MESH_NAME_BYTES_MAX: usize = 128;
 
 /// Bytes of an encoded genesis besides its name.
 const FIXED_BYTES: usize = 75;
+/// Marks a shared key after the fields that peat-mesh defines.
+const SHARED_KEY_MARK: [u8; 4] = *b"PGSK";
+/// Maximum length of a shared key, in bytes.
+pub const SHARED_KEY_BYTES_MAX: usize = 1024;
 
 /// The genesis of a mesh. Its holder owns the mesh; `Debug` shows nothing secret.
 #[derive(Clone)]
@@ -32,6 +40,7 @@ pub struct Genesis {
     authority: SigningKey,
     created_at_ms: u64,
     policy: Policy,
+    shared_key: Option<Zeroizing<Vec<u8>>>,
 }
 
 /// A genesis could not be made or read.
@@ -72,6 +81,13 @@ pub enum GenesisError {
     },
 }
 
+/// A shared key is empty or over [`SHARED_KEY_BYTES_MAX`].
+#[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
+#[error(
+    "the shared key has {0} bytes; it must have 1 to {SHARED_KEY_BYTES_MAX}, and usually has 32"
+)]
+pub struct SharedKeyLengthError(pub usize);
+
 impl From<Missing> for GenesisError {
     fn from(missing: Missing) -> Self {
         Self::Truncated { field: missing.0 }
@@ -99,7 +115,18 @@ impl Genesis {
         let authority =
             SigningKey::from_bytes(&derive(&[], seed.as_slice(), b"peat-mesh:authority-keypair"));
         let mesh_name = mesh_name.to_owned();
-        Ok(Self { mesh_name, mesh_seed: seed, authority, created_at_ms, policy })
+        Ok(Self { mesh_name, mesh_seed: seed, authority, created_at_ms, policy, shared_key: None })
+    }
+
+    /// Uses the key that an existing mesh's devices share, instead of deriving a secret from the seed.
+    ///
+    /// # Errors
+    /// The key is empty or too long.
+    pub fn with_shared_key(self, key: Zeroizing<Vec<u8>>) -> Result<Self, SharedKeyLengthError> {
+        if !(1..=SHARED_KEY_BYTES_MAX).contains(&key.len()) {
+            return Err(SharedKeyLengthError(key.len()));
+        }
+        Ok(Self { shared_key: Some(key), ..self })
     }
 
     /// Returns the mesh's name.
@@ -142,7 +169,17 @@ impl Genesis {
     /// Returns the secret that every member shares.
     #[must_use]
     pub fn formation_secret(&self) -> Zeroizing<[u8; 32]> {
-        self.derive_named(b"peat-mesh:formation-secret")
+        match &self.shared_key {
+            Some(key) => secret_of(key),
+            None => self.derive_named(b"peat-mesh:formation-secret"),
+        }
+    }
+
+    /// Returns the key that devices are configured with, from which endpoint IDs are derived. It
+    /// equals the formation secret unless it was given and doesn't have 32 bytes. Secret.
+    #[must_use]
+    pub fn shared_key(&self) -> Zeroizing<Vec<u8>> {
+        self.shared_key.clone().unwrap_or_else(|| Zeroizing::new(self.formation_secret().to_vec()))
     }
 
     /// Returns the public half of the key that signs certificates.
@@ -195,17 +232,27 @@ impl Genesis {
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
         let name_bytes = u16::try_from(self.mesh_name.len())
             .expect("create limits names to 128 bytes and decode reads a 16-bit length");
-        let mut encoded = Zeroizing::new(Vec::with_capacity(FIXED_BYTES + self.mesh_name.len()));
+        // A reallocation would leave a copy of the secrets behind.
+        let trailer =
+            self.shared_key.as_ref().map_or(0, |key| SHARED_KEY_MARK.len() + 2 + key.len());
+        let capacity = FIXED_BYTES + self.mesh_name.len() + trailer;
+        let mut encoded = Zeroizing::new(Vec::with_capacity(capacity));
         encoded.extend_from_slice(&name_bytes.to_le_bytes());
         encoded.extend_from_slice(self.mesh_name.as_bytes());
         encoded.extend_from_slice(self.mesh_seed.as_slice());
         encoded.extend_from_slice(self.authority.as_bytes());
         encoded.extend_from_slice(&self.created_at_ms.to_le_bytes());
         encoded.push(self.policy.byte());
+        if let Some(key) = &self.shared_key {
+            let length = u16::try_from(key.len()).expect("a shared key's length fits in 16 bits");
+            encoded.extend_from_slice(&SHARED_KEY_MARK);
+            encoded.extend_from_slice(&length.to_le_bytes());
+            encoded.extend_from_slice(key);
+        }
         encoded
     }
 
-    /// Reads the stored form. Bytes after it are ignored, as published libraries do.
+    /// Reads the stored form. Trailing bytes other than a shared key are ignored, as in peat-mesh.
     ///
     /// # Errors
     /// The input is not a genesis: nothing can be done with it.
@@ -220,7 +267,13 @@ impl Genesis {
         let authority_secret = Zeroizing::new(reader.array("authority secret")?);
         let created_at_ms = reader.u64_le("creation time")?;
         let policy_byte = reader.u8("policy")?;
+        let mut shared_key = None;
+        if reader.array("shared key mark").is_ok_and(|mark| mark == SHARED_KEY_MARK) {
+            let length = usize::from(reader.u16_le("shared key length")?);
+            shared_key = Some(Zeroizing::new(reader.take(length, "shared key")?.to_vec()));
+        }
         Ok(Self {
+            shared_key,
             mesh_name: str::from_utf8(mesh_name).map_err(|_| GenesisError::NameNotUtf8)?.to_owned(),
             mesh_seed,
             authority: SigningKey::from_bytes(&authority_secret),
@@ -262,6 +315,28 @@ mod tests {
         let longer = "n".repeat(MESH_NAME_BYTES_MAX + 1);
         assert_eq!(create(&longer).unwrap_err(), GenesisError::NameTooLong { bytes: 129 });
         assert_eq!(create("a\nb").unwrap_err(), GenesisError::NameNotPrintable);
+    }
+
+    #[test]
+    fn shared_key_survives_encoding_and_authenticates_like_a_device() {
+        use base64::Engine as _;
+
+        use crate::formation_key::FormationKey;
+
+        for length in [1, 16, 32, SHARED_KEY_BYTES_MAX] {
+            let key = Zeroizing::new(vec![7; length]);
+            let encoded = create("a").unwrap().with_shared_key(key.clone()).unwrap().encode();
+            let genesis = Genesis::decode(&encoded).unwrap();
+            assert_eq!(genesis.shared_key(), key);
+            let ours = FormationKey::from_secret("a", &genesis.formation_secret()).unwrap();
+            let configured = base64::engine::general_purpose::STANDARD.encode(&*key);
+            let device = FormationKey::from_base64("a", &configured).unwrap();
+            assert!(ours.verify(&[1; 32], &device.respond(&[1; 32])));
+            assert!(Genesis::decode(&encoded[..encoded.len() - 1]).is_err());
+        }
+        for length in [0, SHARED_KEY_BYTES_MAX + 1] {
+            assert!(create("a").unwrap().with_shared_key(vec![7; length].into()).is_err());
+        }
     }
 
     #[test]

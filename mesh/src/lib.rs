@@ -46,3 +46,4 @@ mod places;
 pub mod policy;
 mod reader;
 pub mod tombstone;
+pub mod value_wrapper;

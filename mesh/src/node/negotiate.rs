@@ -191,7 +191,14 @@ impl Replica {
             Outgoing::Answer(key) => (key, SyncMode::FullHistory),
         };
         let state = self.sessions.get_mut(&id)?.states.entry(key.clone()).or_default();
-        initial_frame(key, self.documents.get_mut(key)?, state, mode)
+        let document = self.documents.get_mut(key)?;
+        let frame = initial_frame(key, document, state, mode);
+        // Automerge would repeat a reset message at every poll, until the peer sends another summary.
+        state.their_have.take_if(|summaries| {
+            let mut last_sync = summaries.iter().flat_map(|summary| &summary.last_sync);
+            last_sync.any(|hash| document.get_change_meta_by_hash(hash).is_none())
+        });
+        frame
     }
 
     /// Puts a document's frame into a batch of its own, if the node does so.
