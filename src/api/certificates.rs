@@ -11,8 +11,8 @@ use super::request::{
     Ask, Body, BodyOrNothing, Ids, Order, PageQuery, Pairs, Parameters, cursor_after,
 };
 use super::response::{Answer, Shown};
-use crate::service::Error;
 use crate::service::enrollment::certificates::{NewCertificate, Revoking};
+use crate::service::{Error, Kind};
 use crate::shapes::certificates::{
     CertificateBody, CertificateView, RegistrationBody, RevocationBody, RevocationView,
     RevokedView, Rights, encoded, public_key,
@@ -92,12 +92,24 @@ async fn issue_certificate(
     order: Order<Body<CertificateBody>>,
 ) -> Answer<CertificateView> {
     let Order { call, body: Body(body), .. } = order;
+    let key = match (&body.public_key, body.derive_key) {
+        (Some(given), false) => public_key(given)?,
+        (None, true) => api.service.key_of_node_name(&call, (&org, &app), &body.node_id).await?,
+        _ => {
+            let error = Error::field(
+                "invalid_body",
+                "/public_key",
+                "send either `public_key` or `derive_key`",
+            );
+            return Err(Error { kind: Kind::Unprocessable, ..error }.into());
+        }
+    };
     let new = NewCertificate {
-        key: public_key(&body.public_key)?,
+        key,
         node_id: body.node_id,
         tier: body.tier.into(),
         permissions: Rights::on_wire(body.permissions)?,
-        validity_ms: body.certificate_validity_ms,
+        validity_ms: body.certificate_validity_ms.or_else(|| body.derive_key.then_some(0)),
     };
     let reply = api.service.issue_certificate(&call, &org, &app, new).await?;
     Ok(created(&org, &app, Shown::of(reply, Into::into)))

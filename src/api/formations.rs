@@ -9,9 +9,9 @@ use super::Api;
 use super::deletion::{Deletion, DryRun, delete};
 use super::request::{Ask, Body, Empty, Ids, Order, PageQuery, cursor_after};
 use super::response::{Answer, Shown};
-use crate::service::Reply;
-use crate::service::formations::{EnrollmentChanges, FormationChanges, NewFormation};
+use crate::service::formations::{EnrollmentChanges, FormationChanges, NewFormation, SharedKey};
 use crate::service::removal::{Part, Removal};
+use crate::service::{Error, Reply};
 use crate::shapes::formations::{CredentialsView, FormationBody, FormationPatch, FormationView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -75,9 +75,17 @@ async fn create_formation(
         static_peers: body.static_peers,
         enrollment: body.enrollment.map(|body| EnrollmentChanges::from(body).over_default()),
     };
-    let created = match &body.genesis {
-        Some(genesis) => api.service.import_formation(&order.call, &org, new, genesis).await?,
-        None => api.service.create_formation(&order.call, &org, new).await?,
+    let (service, call) = (&api.service, &order.call);
+    let created = match (body.genesis, body.shared_key, body.device_app_id) {
+        (None, None, None) => service.create_formation(call, &org, new).await?,
+        (Some(genesis), None, None) => service.import_formation(call, &org, new, &genesis).await?,
+        (None, Some(key), device_app_id) => {
+            service.attach_formation(call, &org, new, &SharedKey { key, device_app_id }).await?
+        }
+        _ => {
+            let detail = "send either `genesis`, or `shared_key` with an optional `device_app_id`";
+            return Err(Error::field("invalid_shared_key", "/shared_key", detail).into());
+        }
     };
     Ok(shown(&api, created).created(&location))
 }
@@ -116,6 +124,7 @@ async fn update_formation(
         status: None,
         static_peers: body.static_peers,
         enrollment: body.enrollment.map(EnrollmentChanges::from),
+        disconnect_devices: body.disconnect_devices,
     };
     let service = &api.service;
     Ok(shown(&api, service.update_formation(&call, &org, &app, expected_revision, changes).await?))

@@ -26,6 +26,7 @@ mod cluster;
 mod connections;
 mod cookie;
 mod deletion;
+mod disconnections;
 mod documents;
 mod enrollment;
 mod formations;
@@ -214,6 +215,7 @@ fn routes() -> OpenApiRouter<Api> {
         .merge(tokens::routes())
         .merge(inbox::routes())
         .merge(presence::routes())
+        .merge(disconnections::routes())
         .merge(overview::routes())
         .merge(vitals::routes())
         .merge(watch::routes())

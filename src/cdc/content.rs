@@ -18,6 +18,7 @@ use peat_gateway_state::{ReadError, Reader, Space};
 use sha2::{Digest, Sha256};
 
 use super::journal::{READ_BYTES_MAX, READ_EVENTS_MAX};
+use super::unwrap;
 use super::versions::summary;
 
 /// Most documents that are listed at once; for more, the head records are read again.
@@ -54,6 +55,7 @@ impl Contents {
                 filter.matches(app, key, kind(&head)) && !was_never_seen
             });
             if is_wanted && let Some(event) = document(view, org_id, app, key)? {
+                let event = unwrap::for_sink(self.sink.unwrap_value, &event).into_owned();
                 bytes += event.event.patches.len();
                 events.push(event);
             }
@@ -74,7 +76,8 @@ pub(crate) fn document(
 ) -> Result<Option<JournalledEvent>, ReadError> {
     let Some(stored) = query::document_content(view, org, app, key)? else { return Ok(None) };
     let head = &stored.document;
-    let patches = if head.deleted { "[]".to_owned() } else { json::content_text(&load(&stored)?) };
+    let loaded = (!head.deleted).then(|| load(&stored)).transpose()?;
+    let patches = loaded.as_ref().map_or_else(|| "[]".to_owned(), json::content_text);
     // The position counts too: a document that was deleted and came back has the heads that it had before.
     let heads = head.heads.iter().fold(Sha256::new(), |all, one| all.chain_update(one.0));
     let change_hash =
@@ -98,6 +101,7 @@ pub(crate) fn document(
         patches: patches.into_bytes(),
         // A document whose newest event is from before cluster version 8 keeps its bytes.
         provenance: Some(provenance).filter(|known| *known != Provenance::default()),
+        wrapping: loaded.as_ref().and_then(unwrap::wrapping),
     };
     Ok(Some(JournalledEvent { sequence: head.sequence.unwrap_or(0), event }))
 }

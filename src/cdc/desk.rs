@@ -227,12 +227,14 @@ impl<J: Journal> Desk<J> {
             return;
         }
         self.is_fetching = true;
-        let Sink { org_id, sink_id, .. } = self.sink.clone();
+        let Sink { org_id, sink_id, unwrap_value, .. } = self.sink.clone();
         let asked = sequences.clone();
         let read = self.off_runtime(move |journal| {
             let one = |sequence: &u64| {
                 let event = journal.letter_event(&org_id, &sink_id, *sequence)?;
-                Ok(event.map(|event| feed::delivery(&org_id, &event, true)))
+                Ok(event.map(|event| {
+                    feed::delivery(&org_id, &super::unwrap::for_sink(unwrap_value, &event), true)
+                }))
             };
             asked.iter().map(one).collect::<Result<Vec<_>, ReadError>>()
         });

@@ -14,9 +14,9 @@ use peat_gateway_state::record::SinkFilter;
 use tokio::sync::mpsc;
 
 use super::content::Contents;
-use super::encoder;
 use super::journal::Journal;
 use super::sinks::Delivery;
+use super::{encoder, unwrap};
 
 /// Batches that are read ahead of the worker; then reading waits.
 pub(crate) const BATCHES_AHEAD: usize = 1;
@@ -39,6 +39,8 @@ pub(crate) struct Source {
     pub(crate) org_id: OrgId,
     /// The sink's filter, which events must pass.
     pub(crate) filter: SinkFilter,
+    /// The sink's setting of that name.
+    pub(crate) unwrap_value: Option<bool>,
 }
 
 /// Reads from behind sequence `after` until the receiver is dropped.
@@ -167,7 +169,9 @@ pub(crate) fn batch(source: &Source, after: u64, events: &[JournalledEvent]) -> 
         .filter(|JournalledEvent { event, .. }| {
             source.filter.matches(&event.app_id, &event.document, event.kind)
         })
-        .map(|journalled| delivery(&source.org_id, journalled, false))
+        .map(|stored| {
+            delivery(&source.org_id, &unwrap::for_sink(source.unwrap_value, stored), false)
+        })
         .collect();
     Some(Batch { deliveries, through: last })
 }

@@ -46,6 +46,7 @@ pub mod sinks;
 mod state;
 mod supervisor;
 mod trimmer;
+pub(crate) mod unwrap;
 pub(crate) mod versions;
 mod worker;
 

@@ -305,6 +305,7 @@ async fn open<J: Journal>(
     let (journal, org) = (Arc::clone(&environment.journal), sink.org_id.clone());
     let credentials = journal.credentials(sink).await?;
     let credentials = credentials.map(|opened| SinkCredentials::decode(&opened)).transpose()?;
+    let unwrap_value = sink.unwrap_value;
     let opening = Opening {
         org: &sink.org_id,
         writer: format!("{}/{}", sink.sink_id, cursor.round.unwrap_or(0)),
@@ -312,8 +313,9 @@ async fn open<J: Journal>(
         epoch: journal.epoch(),
         node: &environment.settings,
         documents: Arc::new(move |app, key| {
-            content::document(journal.view().as_ref(), &org, app, key)
-                .map_err(|error| error.to_string())
+            let stored = content::document(journal.view().as_ref(), &org, app, key);
+            let stored = stored.map_err(|error| error.to_string())?;
+            Ok(stored.map(|stored| super::unwrap::for_sink(unwrap_value, &stored).into_owned()))
         }),
     };
     Ok(SinkType::read(&sink.sink_type)?.open(&opening)?)

@@ -4,9 +4,10 @@ use clap::{Args, Subcommand};
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use super::confirm::{Confirm, affected_devices};
 use super::grant::Grant;
 use super::output::Column;
-use super::{Call, Connection, Failure, amount, output};
+use super::{Call, Connection, Failure, Session, amount, output};
 use crate::config::Process;
 
 /// Arguments of `certificate`.
@@ -58,6 +59,17 @@ enum Verb {
         #[command(flatten)]
         grant: Grant,
     },
+    /// Certify devices that can't enroll, such as peat-node. Without --valid-for, the certificates don't expire
+    Certify {
+        /// The devices' node IDs, from which their keys are derived
+        #[arg(required_unless_present = "connected")]
+        nodes: Vec<String>,
+        /// Also certify every connected device that has no valid certificate, as `device-` and the start of its key
+        #[arg(long)]
+        connected: bool,
+        #[command(flatten)]
+        grant: Grant,
+    },
     /// Register a certificate that a mesh node with the permission to enrol others has signed
     Register {
         /// The certificate in hexadecimal
@@ -77,6 +89,8 @@ enum Verb {
         /// Whose certificate, where the node id has had several keys; `revocations` shows them
         #[arg(long, value_name = "KEY", value_parser = hexadecimal)]
         public_key: Option<String>,
+        #[command(flatten)]
+        confirm: Confirm,
     },
     /// List the revoked keys
     Revocations,
@@ -150,12 +164,22 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             Call::new(Method::POST, &super::of_formation(org, app, &["certificates"]))
                 .body(Value::Object(body))
         }
+        Verb::Certify { nodes, connected, grant } => {
+            let mut issued = Vec::new();
+            let result =
+                certify(&session, (org, app), (nodes, connected), &grant, &mut issued).await;
+            // Also after a failure, so that the operator sees how far it got.
+            output::write(&session.rows(COLUMNS, &issued))?;
+            return result;
+        }
         Verb::Register { certificate } => {
             let body = json!({ "certificate": certificate });
             Call::new(Method::POST, &super::of_formation(org, app, &["delegated-certificates"]))
                 .body(body)
         }
-        Verb::Revoke { node, reason, eject, public_key } => {
+        Verb::Revoke { node, reason, eject, public_key, confirm } => {
+            let preview = affected_devices(org, app).query("revoke", &node).query("eject", eject);
+            confirm.preview(&session, preview.query_if("public_key", public_key.as_ref())).await?;
             let path = super::of_formation(org, app, &["certificates", &node, "revoke"]);
             let body = json!({"reason": reason, "eject": eject, "public_key": public_key});
             let revoked = session.client.call(Call::new(Method::POST, &path).body(body)).await?;
@@ -167,4 +191,35 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     let certificate = session.client.call(call).await?.body;
     Ok(output::write(&session.record(COLUMNS, &certificate))?)
+}
+
+/// Certifies devices by node name, and then the connected ones. Adds each certificate to `issued`.
+async fn certify(
+    session: &Session,
+    (org, app): (&str, &str),
+    (nodes, connected): (Vec<String>, bool),
+    grant: &Grant,
+    issued: &mut Vec<Value>,
+) -> Result<(), Failure> {
+    let issue = |node: &str, key_field: &str, key: Value| {
+        let mut body = grant.fields();
+        body.entry("certificate_validity_ms").or_insert(0.into());
+        body.extend([("node_id".to_owned(), node.into()), (key_field.to_owned(), key)]);
+        Call::new(Method::POST, &super::of_formation(org, app, &["certificates"])).body(body.into())
+    };
+    for node in nodes {
+        issued.push(session.client.call(issue(&node, "derive_key", true.into())).await?.body);
+    }
+    if connected {
+        let preview = affected_devices(org, app).query("mesh_access", "certified");
+        let uncertified = session.client.list(preview).await?;
+        for device in uncertified.iter().filter(|device| device["connected"] == true) {
+            let key = device["endpoint_id"].as_str().unwrap_or_default();
+            let node = device["node_id"]
+                .as_str()
+                .map_or_else(|| format!("device-{key:.12}"), str::to_owned);
+            issued.push(session.client.call(issue(&node, "public_key", key.into())).await?.body);
+        }
+    }
+    Ok(())
 }

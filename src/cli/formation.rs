@@ -10,9 +10,10 @@ use reqwest::Method;
 use serde_json::{Map, Value, json};
 use zeroize::Zeroizing;
 
+use super::confirm::{Confirm, affected_devices};
 use super::output::Column;
 use super::overview::DryRun;
-use super::{Call, Connection, Exit, Failure, amount, output};
+use super::{Call, Connection, Exit, Failure, amount, output, peat_node};
 use crate::config::{Process, path_argument};
 
 /// Arguments of `formation`.
@@ -81,8 +82,8 @@ struct Enrollment {
     #[arg(long, value_name = "BOOL")]
     shares_secret: Option<bool>,
     /// Which mesh nodes the gateway takes changes from. By default any node with the secret, until
-    /// the formation has certified a node; then certified nodes only. `secret`: also nodes without
-    /// a certificate. Revoked ones are always refused
+    /// the formation has certified a node; then new nodes need a certificate. `certified`: all nodes do.
+    /// `secret`: none do. Revoked ones are always rejected
     #[arg(long, value_enum)]
     mesh_access: Option<Access>,
 }
@@ -122,6 +123,13 @@ enum Verb {
         /// stored it
         #[arg(long, value_name = "FILE", value_parser = path_argument())]
         genesis_file: Option<PathBuf>,
+        /// Attach an existing peat-node mesh: a file with its base64 shared key, peat-node's environment
+        /// file, or - for stdin
+        #[arg(long, value_name = "FILE", value_parser = path_argument(), conflicts_with = "genesis_file")]
+        shared_key_file: Option<PathBuf>,
+        /// The devices' app ID, if it differs from the formation's ID
+        #[arg(long, value_name = "ID", requires = "shared_key_file")]
+        device_app_id: Option<String>,
     },
     /// List the organisation's formations
     List,
@@ -142,9 +150,16 @@ enum Verb {
         peers: Option<Vec<String>>,
         #[command(flatten)]
         enrollment: Enrollment,
+        #[command(flatten)]
+        confirm: Confirm,
     },
     /// Stop observing its mesh
-    Suspend(Target),
+    Suspend {
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
     /// Observe a suspended formation's mesh again
     Resume(Target),
     /// Delete a formation with its root of trust, peers and documents
@@ -153,6 +168,8 @@ enum Verb {
         target: Target,
         #[command(flatten)]
         dry_run: DryRun,
+        #[command(flatten)]
+        confirm: Confirm,
     },
     /// Show whether content is missing, why, and how to fix it. Without --org, covers all organizations
     Completeness {
@@ -169,10 +186,12 @@ enum Verb {
         /// Id of the formation
         app: String,
     },
-    /// Print the secret credentials that admit a node to the mesh, for `mesh-node --credentials`
+    /// Print the secret credentials that admit a node to the mesh, for `mesh-node --credentials` or peat-node
     Credentials {
         /// Id of the formation
         app: String,
+        #[command(flatten)]
+        settings: peat_node::Settings,
     },
 }
 
@@ -248,21 +267,32 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             };
             return Ok(output::write(&text)?);
         }
-        Verb::Credentials { app } => {
+        Verb::Credentials { app, settings } => {
             let call = Call::get(&["orgs", org, "formations", &app, "credentials"]);
             let body = session.client.call(call).await?.body;
+            if let Some(format) = settings.peat_node {
+                return Ok(output::write(&settings.render(format, &body)?)?);
+            }
             let text = match (session.format, body.get("credentials").and_then(Value::as_str)) {
                 (output::Format::Table, Some(credentials)) => format!("{credentials}\n"),
                 _ => output::json(&body),
             };
             return Ok(output::write(&text)?);
         }
-        Verb::Delete { target, dry_run } => {
+        Verb::Delete { target, dry_run, confirm } => {
             let call = Call::new(Method::DELETE, &["orgs", org, "formations", &target.app])
                 .revision(target.if_match);
-            return dry_run.delete(&session, call).await;
+            return dry_run.delete_confirmed(&session, call, &confirm).await;
         }
-        Verb::Create { app, policy, peers, enrollment, genesis_file } => {
+        Verb::Create {
+            app,
+            policy,
+            peers,
+            enrollment,
+            genesis_file,
+            shared_key_file,
+            device_app_id,
+        } => {
             let mut body = json!({"app_id": app, "enrollment_policy": policy.wire()});
             if !peers.is_empty() {
                 body["static_peers"] = peers.into();
@@ -273,10 +303,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             if let Some(path) = genesis_file {
                 body["genesis"] = read_genesis(&path)?.into();
             }
+            if let Some(path) = shared_key_file {
+                body["shared_key"] = peat_node::read_shared_key(&path)?.as_str().into();
+                body["device_app_id"] = device_app_id.into();
+            }
             Call::new(Method::POST, &all).body(body)
         }
         Verb::Get { app } => Call::get(&["orgs", org, "formations", &app]),
-        Verb::Update { target, policy, peers, enrollment } => {
+        Verb::Update { target, policy, peers, enrollment, confirm } => {
             let mut body = Map::new();
             if let Some(policy) = policy {
                 body.insert("enrollment_policy".into(), policy.wire().into());
@@ -287,9 +321,19 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             if enrollment.is_given() {
                 body.insert("enrollment".into(), enrollment.body());
             }
+            if let Some(access) = enrollment.mesh_access {
+                let preview =
+                    affected_devices(org, &target.app).query("mesh_access", access.wire());
+                if confirm.preview(&session, preview).await? {
+                    body.insert("disconnect_devices".into(), true.into());
+                }
+            }
             patch(&target, body.into())
         }
-        Verb::Suspend(target) => order(&target, "suspend"),
+        Verb::Suspend { target, confirm } => {
+            confirm.preview(&session, affected_devices(org, &target.app)).await?;
+            order(&target, "suspend")
+        }
         Verb::Resume(target) => order(&target, "resume"),
     };
     let formation = session.client.call(call).await?.body;

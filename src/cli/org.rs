@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use reqwest::Method;
 use serde_json::{Map, json};
 
+use super::confirm::Confirm;
 use super::output::Column;
 use super::overview::DryRun;
 use super::{Call, Connection, Failure, Format, Session, amount, output};
@@ -62,6 +63,8 @@ enum Verb {
         if_match: Option<u64>,
         #[command(flatten)]
         dry_run: DryRun,
+        #[command(flatten)]
+        confirm: Confirm,
     },
 }
 
@@ -125,9 +128,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
             Call::new(Method::PATCH, &["orgs", &org]).body(body.into()).revision(if_match)
         }
-        Verb::Delete { org, if_match, dry_run } => {
+        Verb::Delete { org, if_match, dry_run, confirm } => {
             let call = Call::new(Method::DELETE, &["orgs", &org]).revision(if_match);
-            return dry_run.delete(&session, call).await;
+            return dry_run.delete_confirmed(&session, call, &confirm).await;
         }
     };
     let org = session.client.call(call).await?.body;

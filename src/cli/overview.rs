@@ -3,6 +3,7 @@
 use clap::Args;
 use serde_json::Value;
 
+use super::confirm::Confirm;
 use super::output::Column;
 use super::{Call, Connection, Exit, Failure, Session, output};
 use crate::config::Process;
@@ -120,5 +121,27 @@ impl DryRun {
             output::write(&session.record(REMOVAL, &answer.body))?;
         }
         Ok(())
+    }
+
+    /// Like [`DryRun::delete`], but first asks whether to disconnect the devices that are affected.
+    pub(super) async fn delete_confirmed(
+        &self,
+        session: &Session,
+        call: Call,
+        confirm: &Confirm,
+    ) -> Result<(), Failure> {
+        if !self.dry_run {
+            match session.client.call(call.clone().query("dry_run", true)).await {
+                Ok(preview) => {
+                    confirm.devices(
+                        preview.body["connected_devices"].as_array().map_or(&[], Vec::as_slice),
+                    )?;
+                }
+                // The first release has no dry run, and rejects the parameter.
+                Err(error) if error.exit() == Exit::Refused => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        self.delete(session, call).await
     }
 }

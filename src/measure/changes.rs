@@ -95,5 +95,7 @@ fn change(document: &mut AutoCommit) -> Result<SequencedEvent, Error> {
             deps: change.deps().iter().map(|dep| Hash32(dep.0)).collect(),
             bytes: change.raw_bytes().to_vec(),
         },
+        wrapping: None,
+        too_deep: None,
     }))
 }

@@ -256,6 +256,8 @@ impl Producer {
             patches: format!(r#"[{{"op":"put","path":["step"],"value":{}}}]"#, self.made)
                 .into_bytes(),
             body: EventBody::Change { deps, bytes },
+            wrapping: None,
+            too_deep: None,
         }
     }
 }

@@ -277,6 +277,11 @@ impl FormationGaps {
         });
     }
 
+    /// Clears a gap that is about a device and no single document.
+    pub(super) fn clear(&self, reason: GapReason, device: Option<PublicKey>) {
+        self.update(|tracked| tracked.gaps.get_mut(&reason)?.remove(&(None, device)));
+    }
+
     /// Notes that the formation's endpoint is open.
     pub(super) fn opened(&self) {
         self.update(|tracked| {
@@ -297,6 +302,8 @@ impl FormationGaps {
                     GapReason::NestingTooDeep => continue,
                     // Retries follow the document's backoff, which a reconnect doesn't reset.
                     GapReason::DocumentQuota => continue,
+                    // The device's circuit breaker outlasts its connections.
+                    GapReason::DeviceNotPushing => continue,
                     _ => now + RECHECK_TIME,
                 };
                 for (_, entry) in gaps.iter_mut().filter(|((_, of), _)| *of == Some(device)) {
@@ -326,6 +333,10 @@ fn remedy(reason: GapReason) -> &'static str {
             "start the device with this formation's app ID and secret (`formation credentials`)"
         }
         GapReason::DeviceRejected => "enroll the device",
+        GapReason::DeviceNotPushing => {
+            "restart the device, whose circuit breaker has probably opened; setting \
+             CIRCUIT_FAILURE_THRESHOLD=1000000 on the device prevents that"
+        }
         GapReason::MalformedFrame => {
             "check the device's version and that none of its documents exceeds 16 MiB, then restart it so that it \
              resends everything"

@@ -126,11 +126,12 @@ fn label(reason: GapReason) -> &'static str {
         GapReason::JournalFull => "blocked by a full journal or disk",
         GapReason::HandshakeFailed => "devices that failed the handshake",
         GapReason::DeviceRejected => "devices without a valid certificate",
+        GapReason::DeviceNotPushing => "connected devices that stopped sending their writes",
         GapReason::MalformedFrame => "devices that sent malformed or oversized frames",
         GapReason::DocumentTooLarge => "documents over 16 MiB or too large to decode",
         GapReason::KeyTooLong => "document keys over 1,024 bytes",
         GapReason::NestingTooDeep => "documents nested over 100 levels",
-        GapReason::DocumentRejected => "documents that can't be decoded or stored",
+        GapReason::DocumentRejected => "documents that are invalid, withheld or can't be stored",
         GapReason::DocumentQuota => "documents over the quota",
     }
 }

@@ -63,6 +63,8 @@ pub enum GapReason {
     HandshakeFailed,
     /// A device has no valid certificate.
     DeviceRejected,
+    /// A connected device has stopped sending its writes.
+    DeviceNotPushing,
     /// A device sent a frame that is invalid or over the frame limit.
     MalformedFrame,
     /// A document or change is over a size limit.
@@ -85,6 +87,7 @@ impl GapReason {
             Self::JournalFull => "journal_full",
             Self::HandshakeFailed => "handshake_failed",
             Self::DeviceRejected => "device_rejected",
+            Self::DeviceNotPushing => "device_not_pushing",
             Self::MalformedFrame => "malformed_frame",
             Self::DocumentTooLarge => "document_too_large",
             Self::KeyTooLong => "key_too_long",

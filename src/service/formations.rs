@@ -5,10 +5,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use peat_gateway_mesh::genesis::Genesis;
-use peat_gateway_mesh::identity::{EndpointId, endpoint_id};
 use peat_gateway_mesh::policy::Policy;
 use peat_gateway_state::command::{
-    CreateFormation, DeleteFormation, ExportCredentials, UpdateFormation,
+    CreateFormation, DeleteFormation, PEAT_NODE_FROM, UpdateFormation,
 };
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::outcome::code;
@@ -19,6 +18,8 @@ use peat_gateway_state::{Command, Outcome, query};
 use zeroize::Zeroizing;
 
 use super::access::{Operation, Resource, authorize};
+pub use super::credentials::{MeshCredentials, SharedKey};
+use super::disconnections;
 use super::meant::check_enrollment;
 use super::mesh_address::MeshAddresses;
 use super::{
@@ -59,6 +60,8 @@ pub struct FormationChanges {
     pub static_peers: Option<Vec<String>>,
     /// The settings for certificates and mesh access.
     pub enrollment: Option<EnrollmentChanges>,
+    /// Confirms that a change of mesh access may disconnect devices.
+    pub disconnect_devices: bool,
 }
 
 /// Changes to a formation's enrolment settings. A field that is `None` keeps its value.
@@ -89,16 +92,6 @@ impl EnrollmentChanges {
     }
 }
 
-/// The credentials with which a node joins a mesh. Secret, so there is no `Debug`.
-pub struct MeshCredentials {
-    /// The id of the mesh that these credentials admit to.
-    pub mesh_id: String,
-    /// The gateway's endpoint id in the mesh: devices that enrol there need it. Not secret.
-    pub gateway_id: EndpointId,
-    /// Mesh credentials as mesh nodes read them, in standard base64.
-    pub credentials: Zeroizing<String>,
-}
-
 impl NewFormation {
     /// Checks the fields, and returns the formation's id.
     fn check(&self) -> Result<AppId, Error> {
@@ -123,11 +116,50 @@ impl Service {
         new: NewFormation,
     ) -> Result<Reply<Formation>, Error> {
         authorize(&call.caller, Operation::CreateFormation, Resource::Organization(org))?;
+        self.create_with_new_genesis(call, org, new, None).await
+    }
+
+    /// Creates a formation for an existing peat-node mesh, whose devices keep their key. Unless `new`
+    /// specifies otherwise, the shared key alone admits a device, because peat-node can't enroll.
+    ///
+    /// # Errors
+    /// As [`Service::create_formation`]; `invalid_shared_key`, `version_not_enabled`.
+    pub async fn attach_formation(
+        &self,
+        call: &Call,
+        org: &str,
+        mut new: NewFormation,
+        shared: &SharedKey,
+    ) -> Result<Reply<Formation>, Error> {
+        authorize(&call.caller, Operation::CreateFormation, Resource::Organization(org))?;
+        // An older build would ignore the key in the genesis, and derive another one.
+        if self.cluster.cluster_version() < PEAT_NODE_FROM {
+            let detail = format!(
+                "a shared key needs cluster version {PEAT_NODE_FROM}; finish the upgrade first"
+            );
+            return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
+        }
+        new.enrollment.get_or_insert_default().mesh_access.get_or_insert(MeshAccess::Secret);
+        self.create_with_new_genesis(call, org, new, Some(shared)).await
+    }
+
+    async fn create_with_new_genesis(
+        &self,
+        call: &Call,
+        org: &str,
+        new: NewFormation,
+        shared: Option<&SharedKey>,
+    ) -> Result<Reply<Formation>, Error> {
         let org_id = org_id(org)?;
         let app_id = new.check()?;
+        let name = shared.and_then(|shared| shared.device_app_id.as_deref());
         let mut attempt = 1;
         loop {
-            let genesis = fresh_genesis(app_id.as_str(), new.enrollment_policy)?;
+            let mut genesis =
+                fresh_genesis(name.unwrap_or(app_id.as_str()), new.enrollment_policy)?;
+            if let Some(shared) = shared {
+                genesis = shared.apply(genesis)?;
+            }
             let (seal_domain, taken) = {
                 let snapshot = self.read_newest(call.consistency.min_index).await?;
                 let owner = query::mesh_id_owner(snapshot.reader(), &genesis.mesh_id())?;
@@ -264,7 +296,8 @@ impl Service {
     /// Changes, suspends or resumes a formation.
     ///
     /// # Errors
-    /// `not_found`, `precondition_failed`, `invalid_static_peers`, `implausible_value`.
+    /// `not_found`, `precondition_failed`, `invalid_static_peers`, `implausible_value`,
+    /// `confirmation_required`.
     pub async fn update_formation(
         &self,
         call: &Call,
@@ -299,6 +332,9 @@ impl Service {
             let present = found.ok_or_else(|| Error::not_found("formation", app))?;
             let settings = changed.over(present.enrollment_settings());
             check_enrollment(Some(&settings))?;
+            if let Some(access) = changed.mesh_access.filter(|_| !changes.disconnect_devices) {
+                disconnections::require_none(snapshot.reader(), &present, access)?;
+            }
             command.enrollment = Some(settings);
             command.expected_revision = expected_revision.or(Some(present.revision));
             let proposed = Command::UpdateFormation(command.clone());
@@ -338,57 +374,6 @@ impl Service {
     pub fn mesh_addresses(&self) -> &MeshAddresses {
         &self.settings.mesh
     }
-
-    /// Returns the credentials for joining the formation's mesh, once the audit entry that names
-    /// the caller is committed.
-    ///
-    /// # Errors
-    /// `not_found`; `key_provider_unavailable` where the genesis can't be opened now.
-    pub async fn mesh_credentials(
-        &self,
-        call: &Call,
-        org: &str,
-        app: &str,
-    ) -> Result<Reply<MeshCredentials>, Error> {
-        authorize(&call.caller, Operation::ExportCredentials, Resource::Formation(org, app))?;
-        let (org_key, app_key) = (org_id(org)?, app_id(app)?);
-        let (mesh_id, sealed, seal_domain, index) = {
-            let snapshot = self.read(call).await?;
-            let formation = query::formation(snapshot.reader(), &org_key, &app_key)?;
-            let sealed = query::genesis(snapshot.reader(), &org_key, &app_key)?;
-            let (formation, sealed) =
-                formation.zip(sealed).ok_or_else(|| Error::not_found("formation", app))?;
-            (formation.mesh_id, sealed, seal_domain(&snapshot)?, snapshot.index())
-        };
-        let bound = binding(
-            seal_domain,
-            &org_key,
-            SecretKind::Genesis,
-            app_key.as_str(),
-            sealed.record_version,
-        );
-        let genesis = self.keyring.open_genesis(&bound, &sealed.envelope, &mesh_id).await?;
-        let command =
-            Command::ExportCredentials(ExportCredentials { org_id: org_key, app_id: app_key });
-        // Until the upgrade is finished, the export is recorded only in the node's log.
-        let index = match command.minimum_version() <= self.cluster.cluster_version() {
-            true => self.propose(call, command).await?.index,
-            false => index,
-        };
-        tracing::info!(
-            principal = call.caller.name(),
-            source = call.source,
-            request_id = call.request_id,
-            organization = org,
-            formation = app,
-            "mesh credentials were exported"
-        );
-        let credentials = Zeroizing::new(STANDARD.encode(&*genesis.credentials().encode()));
-        let secret = genesis.formation_secret();
-        let gateway_id = endpoint_id(secret.as_slice(), &self.settings.mesh_node_name);
-        let value = MeshCredentials { mesh_id, gateway_id, credentials };
-        Ok(Reply { value, index })
-    }
 }
 
 fn formation(reply: Reply<Outcome>) -> Result<Reply<Formation>, Error> {
@@ -409,7 +394,8 @@ fn fresh_genesis(name: &str, policy: EnrollmentPolicy) -> Result<Genesis, Error>
     // Only shown to people; the formation's own creation time is the leader's stamp.
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let created_at_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-    Genesis::create(name, policy, created_at_ms, seed).map_err(Error::internal)
+    Genesis::create(name, policy, created_at_ms, seed)
+        .map_err(|error| Error::field("invalid_app_id", "/device_app_id", error.to_string()))
 }
 
 /// Checks the form `host:port` or `name@host:port`; `apply` checks numbers and lengths.

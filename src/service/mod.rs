@@ -20,6 +20,8 @@ pub mod audit;
 mod busy;
 pub mod cluster;
 pub mod completeness;
+mod credentials;
+pub mod disconnections;
 pub mod documents;
 pub mod enrollment;
 mod error;

@@ -8,6 +8,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::access::{Operation, Resource, authorize};
+use super::disconnections::{self, AffectedDevice};
 use super::usage::Enrolled;
 use super::{Call, Error, Kind, Reply, Service, app_id, org_id};
 
@@ -42,6 +43,9 @@ pub struct Removal {
     dead_letters: u64,
     /// The number of events that the slowest affected sink hasn't acknowledged.
     undelivered_events: u64,
+    /// The devices that would be disconnected; absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    connected_devices: Vec<AffectedDevice>,
 }
 
 impl Service {
@@ -101,6 +105,7 @@ fn count(reader: &dyn Reader, formations: &[Formation], sinks: &[Sink]) -> Resul
     for formation in formations {
         let enrolled = Enrolled::in_formation(reader, formation)?;
         removal.formations += 1;
+        removal.connected_devices.extend(disconnections::connected(reader, formation)?);
         removal.certificates += enrolled.certificates;
         removal.tokens += u64::from(enrolled.tokens);
         removal.waiting_devices += enrolled.waiting;

@@ -192,15 +192,19 @@ impl CertificateView {
 pub(crate) struct CertificateBody {
     /// The mesh node's id: 1 to 255 bytes.
     pub(crate) node_id: String,
-    /// The mesh node's public Ed25519 key: 64 hexadecimal digits.
-    pub(crate) public_key: String,
+    /// The mesh node's public Ed25519 key: 64 hexadecimal digits. Required unless `derive_key` is set.
+    pub(crate) public_key: Option<String>,
+    /// Certifies the key that peat-node derives from `node_id` and the formation's shared key.
+    #[serde(default)]
+    pub(crate) derive_key: bool,
     /// The tier that the certificate grants.
     pub(crate) tier: TierName,
     /// The mesh node's permissions, as a sum of 1 (relay), 2 (emergency), 4 (enrol others) and 8
     /// (administer).
     #[serde(default)]
     pub(crate) permissions: u32,
-    /// The certificate's lifetime in ms; 0 means no expiry. Default: the formation's setting.
+    /// The certificate's lifetime in ms; 0 means no expiry. Default: the formation's setting; with
+    /// `derive_key` no expiry, because peat-node can't renew.
     pub(crate) certificate_validity_ms: Option<u64>,
 }
 

@@ -117,8 +117,8 @@ impl FormationView {
 #[derive(Clone, Copy, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Access {
-    /// Any node with the formation secret, until the formation has certified a node; from then on
-    /// certified nodes only.
+    /// Any node with the formation secret, until the formation has certified a node. After that,
+    /// certified nodes and those that were already admitted without a certificate.
     Automatic,
     /// Nodes with a valid certificate.
     Certified,
@@ -210,6 +210,12 @@ pub(crate) struct FormationBody {
     /// `app_id`.
     #[schema(value_type = Option<String>, write_only)]
     pub(crate) genesis: Option<SecretText>,
+    /// The base64 key of an existing peat-node mesh (`PEAT_NODE_SHARED_KEY`), instead of `genesis`.
+    /// `mesh_access` then defaults to `secret`. Needs cluster version 8.
+    #[schema(value_type = Option<String>, write_only)]
+    pub(crate) shared_key: Option<SecretText>,
+    /// With `shared_key`: the devices' app ID (`PEAT_NODE_APP_ID`), if it differs from `app_id`.
+    pub(crate) device_app_id: Option<String>,
 }
 
 /// Changes to a formation. Omitted fields keep their values.
@@ -222,6 +228,10 @@ pub(crate) struct FormationPatch {
     pub(crate) static_peers: Option<Vec<String>>,
     /// How certificates are made from now on.
     pub(crate) enrollment: Option<EnrollmentBody>,
+    /// Confirms that a new `mesh_access` may disconnect devices. Without it, such a change fails with
+    /// `confirmation_required`.
+    #[serde(default)]
+    pub(crate) disconnect_devices: bool,
 }
 
 /// The secret credentials with which a node joins a formation's mesh.
@@ -233,10 +243,23 @@ pub(crate) struct CredentialsView {
     pub(crate) gateway_id: String,
     /// Mesh credentials in base64, in the form that mesh nodes read.
     pub(crate) credentials: String,
+    /// The app ID with which devices authenticate: `PEAT_NODE_APP_ID`.
+    pub(crate) device_app_id: String,
+    /// The formation's secret in base64: `PEAT_NODE_SHARED_KEY`.
+    pub(crate) shared_key: String,
+    /// Where devices reach the gateway, as `host:port`; empty if the gateway doesn't know.
+    pub(crate) mesh_addresses: Vec<String>,
 }
 
 impl From<MeshCredentials> for CredentialsView {
-    fn from(MeshCredentials { mesh_id, gateway_id, credentials }: MeshCredentials) -> Self {
-        Self { mesh_id, gateway_id: gateway_id.to_string(), credentials: credentials.to_string() }
+    fn from(exported: MeshCredentials) -> Self {
+        Self {
+            mesh_id: exported.mesh_id,
+            gateway_id: exported.gateway_id.to_string(),
+            credentials: exported.credentials.to_string(),
+            device_app_id: exported.device_app_id,
+            shared_key: exported.shared_key.to_string(),
+            mesh_addresses: exported.mesh_addresses,
+        }
     }
 }

@@ -162,6 +162,9 @@ pub(crate) struct SinkBody {
     /// An event becomes a dead letter after this many failed attempts. Default: after 16, provided
     /// that other events got through.
     pub(crate) attempts_max: Option<u32>,
+    /// Whether events show the JSON inside peat-node's `{"value": "<JSON text>"}`. Default: true,
+    /// since cluster version 8.
+    pub(crate) unwrap_value: Option<bool>,
 }
 
 impl SinkBody {
@@ -178,6 +181,7 @@ impl SinkBody {
             order: self.order.map(DeliveryOrder::from),
             attempts_max: self.attempts_max,
             name: self.name,
+            unwrap_value: self.unwrap_value,
         })
     }
 }
@@ -201,6 +205,8 @@ pub(crate) struct SinkPatch {
     pub(crate) order: Option<OrderView>,
     /// An event becomes a dead letter after this many failed tries; 0 goes back to the default.
     pub(crate) attempts_max: Option<u32>,
+    /// Whether events show the JSON inside peat-node's `{"value": "<JSON text>"}`. Needs cluster version 8.
+    pub(crate) unwrap_value: Option<bool>,
 }
 
 impl SinkPatch {
@@ -213,6 +219,7 @@ impl SinkPatch {
             order: self.order.map(DeliveryOrder::from),
             attempts_max: self.attempts_max,
             name: self.name,
+            unwrap_value: self.unwrap_value,
         })
     }
 }
@@ -237,6 +244,8 @@ pub(crate) struct SinkView {
     /// applies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) attempts_max: Option<u32>,
+    /// Whether events show the JSON inside peat-node's `{"value": "<JSON text>"}`.
+    pub(crate) unwrap_value: bool,
     /// Whether events are delivered. The journal doesn't retain events for a disabled sink.
     pub(crate) enabled: bool,
     /// Unix time in ms at which the sink was created.
@@ -271,6 +280,7 @@ impl From<Sink> for SinkView {
                 DeliveryOrder::Strict => OrderView::Strict,
                 DeliveryOrder::Relaxed => OrderView::Relaxed,
             },
+            unwrap_value: sink.unwrap_value == Some(true),
             enabled: sink.enabled,
             name: sink.name,
             created_at: sink.created_at,

@@ -3,8 +3,12 @@
 use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use peat_gateway_mesh::endpoint::PeerAddress;
-use peat_gateway_mesh::node::{MeshNode, NodeConfig, Pacing};
+use peat_gateway_mesh::identity::endpoint_id;
+use peat_gateway_mesh::node::habits::{Habits, PeatMesh};
+use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig, Pacing};
 use serde_json::{Value, json};
 
 use crate::support::api::Api;
@@ -58,7 +62,8 @@ fn documents_over_a_limit_are_reported_by_a_follower_until_they_are_fixed() {
         field.put("trees:deep", (0..100).fold(json!(1), |inner, _| json!({"o": inner})));
         field.put("photos:large", "x".repeat(17 << 20));
         let all = json!({"document_too_large": 1, "key_too_long": 1, "nesting_too_deep": 1});
-        let found = reaches(&follower, "field", "incomplete", all).await;
+        let found = reaches(&follower, "field", "incomplete", all.clone()).await;
+        let since = gap(&found, "nesting_too_deep")["since"].clone();
         let large = gap(&found, "document_too_large");
         assert_eq!(large["document"], "photos:large");
         assert_eq!(large["device"], follower.read(&format!("{FIELD}/peers")).await[0]["peer_id"]);
@@ -75,6 +80,17 @@ fn documents_over_a_limit_are_reported_by_a_follower_until_they_are_fixed() {
         for part in ["incomplete", "photos:large", large["remedy"].as_str().expect("a remedy")] {
             assert!(printed.stdout.contains(part), "{printed:?}");
         }
+
+        // A new observer finds all three again, although the deep document isn't resent.
+        let mut peers = follower.read(FIELD).await["static_peers"].take();
+        peers.as_array_mut().expect("a list").push("unnamed:1".into());
+        follower.patch(FIELD, &json!({"static_peers": peers})).await;
+        wait_for("the gaps to be found again", PATIENCE, || async {
+            let found = reaches(&follower, "field", "incomplete", all.clone()).await;
+            let is_new = gap(&found, "nesting_too_deep")["since"] != since;
+            if is_new { Ok(()) } else { Err(found.to_string()) }
+        })
+        .await;
 
         field.delete(&long_key);
         field.delete("photos:large");
@@ -121,8 +137,10 @@ fn devices_that_cannot_join_are_reported() {
         let cluster = Cluster::start_calm(1).await;
         let api = cluster.any();
         let _field = Field::start_paced(&api, Pacing::Stock).await;
-        let access =
-            async |access| api.patch(FIELD, &json!({"enrollment": {"mesh_access": access}})).await;
+        let access = async |access| {
+            let patch = json!({"enrollment": {"mesh_access": access}, "disconnect_devices": true});
+            api.patch(FIELD, &patch).await;
+        };
         access("certified").await;
         reaches(&api, "field", "incomplete", json!({"device_rejected": 1})).await;
         access("secret").await;
@@ -151,6 +169,64 @@ fn devices_that_cannot_join_are_reported() {
         let _dialed = MeshNode::start(config).await.expect("a device starts");
         api.create("/orgs/acme/formations", &depot).await;
         reaches(&api, "depot", "incomplete", json!({"handshake_failed": 1})).await;
+    });
+}
+
+#[test]
+fn device_whose_circuit_breaker_is_open_is_reported_until_it_restarts() {
+    let _alone = support::alone();
+    support::runtime().block_on(async {
+        let mut cluster = Cluster::start_calm(1).await;
+        let api = cluster.any();
+        let bind = SocketAddr::from(([127, 0, 0, 1], ports::free()));
+        api.create("/orgs", &json!({"org_id": "acme", "display_name": "Acme"})).await;
+        let key = STANDARD.encode([7; 32]);
+        let peers = [format!("unit@{bind}")];
+        let formation = json!({"app_id": "field", "shared_key": key, "static_peers": peers});
+        api.create("/orgs/acme/formations", &formation).await;
+        let mut config = NodeConfig::new("unit", "field", [7; 32].into());
+        config.bind = bind;
+        config.state_directory = Some(cluster.directory().join("unit"));
+        config.habits = Habits::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() });
+        let device = MeshNode::start(config.clone()).await.expect("the device starts");
+        let put = |number: u32| {
+            let (key, fields) = (format!("orders:{number}"), json!({"n": number}));
+            let fields = fields.as_object().expect("an object").clone();
+            device.write(&Change::Put { key, fields }).expect("the write succeeds");
+        };
+        put(0);
+        let first = format!("{FIELD}/documents/orders:0");
+        wait_for("the first document", PATIENCE, || api.get_json(&first)).await;
+
+        // Each poll counts the unanswered documents as failures.
+        cluster.nodes[0].freeze();
+        (1..10).for_each(put);
+        wait_for("the circuit breaker to open", PATIENCE, || async {
+            if device.status().blocked_peers == 1 {
+                Ok(())
+            } else {
+                Err(device.status().to_string())
+            }
+        })
+        .await;
+        cluster.nodes[0].kill();
+        cluster.start_all();
+        let found = reaches(&api, "field", "incomplete", json!({"device_not_pushing": 1})).await;
+        assert_eq!(gap(&found, "device_not_pushing")["device"], device.id().to_string());
+        health(&api, "degraded", "stopped sending their writes").await;
+
+        device.stop().await;
+        // The previous endpoint may still hold the port.
+        (config.bind, config.peers) = (
+            SocketAddr::new(bind.ip(), 0),
+            vec![PeerAddress {
+                id: endpoint_id(&[7; 32], "peat-gateway"),
+                sockets: vec![cluster.nodes[0].mesh_address().parse().expect("an address")],
+            }],
+        );
+        let _restarted = MeshNode::start(config).await.expect("the device restarts");
+        reaches(&api, "field", "complete", json!({})).await;
+        assert_eq!(api.read(FIELD).await["documents"], 10);
     });
 }
 

@@ -35,6 +35,7 @@ mod mesh_enrollment;
 mod netns;
 mod overload;
 mod overview;
+mod peat_node;
 mod published_nodes;
 mod rotation;
 mod secrets;

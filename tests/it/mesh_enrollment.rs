@@ -206,13 +206,16 @@ fn a_revoked_device_is_cut_off_whoever_leads_and_nodes_without_certificates_need
         let secret = directory.path().join("credentials");
         let shown = credentials["credentials"].as_str().expect("credentials");
         std::fs::write(&secret, shown).expect("written");
-        let mut older = command();
-        older.args(["mesh-node", "--name", "older", "--credentials", text(&secret)]);
-        older.args(["--rate", "5", "--documents", "2"]);
-        for address in &addresses {
-            older.args(["--peer", address]);
-        }
-        let older = Device { process: spawn(older) };
+        let uncertified = |name: &str| {
+            let mut node = command();
+            node.args(["mesh-node", "--name", name, "--credentials", text(&secret)]);
+            node.args(["--rate", "5", "--documents", "2"]);
+            for address in &addresses {
+                node.args(["--peer", address]);
+            }
+            Device { process: spawn(node) }
+        };
+        let older = uncertified("older");
         has_synced(&api, "older", 0).await;
 
         let new = json!({"app_id": "field", "label": "one", "tier": "Infrastructure"});
@@ -223,8 +226,10 @@ fn a_revoked_device_is_cut_off_whoever_leads_and_nodes_without_certificates_need
             Device::start("lost", &addresses, &addresses[0], mesh, directory.path(), &token_file);
         has_synced(&api, "lost", 0).await;
 
-        // Now the formation has certificates, and the older node has none.
-        wait_for("the refusal of the older node", PATIENCE, || async {
+        // Now the formation has certificates. The older node stays, and a new one without is rejected.
+        has_synced(&api, "older", now_ms() + 2 * CUT_OFF_WITHIN_MS).await;
+        let newer = uncertified("newer");
+        wait_for("the rejection of the new node", PATIENCE, || async {
             let leader = cluster.leader().await;
             let health = cluster.api(leader).read("/health").await;
             let told = health["problems"].to_string().contains("--mesh-access secret");
@@ -236,7 +241,7 @@ fn a_revoked_device_is_cut_off_whoever_leads_and_nodes_without_certificates_need
         let shown = api.read(field).await;
         assert_eq!(shown["enrollment"]["mesh_access"], "secret");
         assert_eq!(shown["enrollment"]["shares_secret"], true, "what isn't named stays");
-        has_synced(&api, "older", now_ms()).await;
+        has_synced(&api, "newer", 0).await;
 
         let revocation = json!({"reason": "not returned"});
         api.create(&format!("{field}/certificates/lost/revoke"), &revocation).await;
@@ -251,6 +256,6 @@ fn a_revoked_device_is_cut_off_whoever_leads_and_nodes_without_certificates_need
                 cluster.nodes[leader].kill();
             }
         }
-        drop((older, enrolled));
+        drop((older, newer, enrolled));
     });
 }

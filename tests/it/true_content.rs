@@ -148,7 +148,7 @@ async fn wait_holds(device: &MeshNode, key: &str, value: &str) {
 }
 
 /// Rebuilds a document without nested objects from its events, as a consumer would.
-fn replay(events: &[Value]) -> Value {
+pub fn replay(events: &[Value]) -> Value {
     let mut document = Value::Null;
     for event in events {
         match event["kind"].as_str() {

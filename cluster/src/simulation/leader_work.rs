@@ -110,6 +110,8 @@ impl Worker {
             actor: "a1".to_owned(),
             patches: b"[]".to_vec(),
             body: EventBody::Change { deps: Vec::new(), bytes: hash.to_vec() },
+            wrapping: None,
+            too_deep: None,
         };
         let batch = DocumentBatch {
             app_id: app(),
@@ -200,6 +202,7 @@ pub(super) fn set_up(registers: usize) -> Vec<Envelope> {
         order: None,
         attempts_max: None,
         name: None,
+        unwrap_value: None,
     }));
     commands.into_iter().map(|command| Envelope::new(actor(), command)).collect()
 }

@@ -31,6 +31,7 @@ async fn remember(handle: &Handle) -> Result<Outcome, ProposeError> {
         dialect: Some(PeerDialect::Unversioned),
         documents_behind: None,
         link: None,
+        uncertified: None,
     };
     let (org_id, app_id) = (acme(), AppId::from_trusted("alpha"));
     let command = RememberPeers { fence, org_id, app_id, peers: vec![peer] };

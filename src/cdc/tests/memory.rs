@@ -92,6 +92,7 @@ impl MemoryJournal {
             changed: None,
             name: None,
             credentials_set_at: None,
+            unwrap_value: None,
         };
         let mut state = self.state.lock().unwrap();
         state.sinks.insert(sink_id(), sink.clone());
@@ -124,6 +125,7 @@ impl MemoryJournal {
                 actor: "a1".into(),
                 patches: format!("[{{\n\t\"op\": \"set {sequence}\"}}]").into_bytes(),
                 provenance: None,
+                wrapping: None,
             };
             state.events.push(JournalledEvent { sequence, event });
         }

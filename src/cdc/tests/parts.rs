@@ -28,7 +28,7 @@ fn any_kind() -> SinkKind {
 fn event_json_has_the_documented_fields_in_one_line() {
     let journal = MemoryJournal::new();
     journal.append(&["units:7".into(), "units:7".into()]);
-    let source = Source { org_id: org(), filter: SinkFilter::default() };
+    let source = Source { org_id: org(), filter: SinkFilter::default(), unwrap_value: None };
     let events = journal.events(&org(), 0).unwrap();
     let encoded = batch(&source, 0, &events).unwrap();
     let event = &events[1].event;
@@ -49,7 +49,7 @@ fn patches_that_are_no_json_are_sent_as_text() {
     let mut events = journal.events(&org(), 0).unwrap();
     events[0].event.patches = b"{\"torn\":\n".to_vec();
     events[1].event.patches = Vec::new();
-    let source = Source { org_id: org(), filter: SinkFilter::default() };
+    let source = Source { org_id: org(), filter: SinkFilter::default(), unwrap_value: None };
     let encoded = batch(&source, 0, &events).unwrap();
     let json = |n: usize| -> serde_json::Value {
         serde_json::from_slice(&encoded.deliveries[n].body).unwrap()

@@ -88,8 +88,11 @@ pub(crate) async fn run<J: Journal>(
     stop: CancellationToken,
 ) -> Cursor {
     let (sender, mut batches) = mpsc::channel(feed::BATCHES_AHEAD);
-    let source =
-        Source { org_id: assignment.sink.org_id.clone(), filter: assignment.sink.filter.clone() };
+    let source = Source {
+        org_id: assignment.sink.org_id.clone(),
+        filter: assignment.sink.filter.clone(),
+        unwrap_value: assignment.sink.unwrap_value,
+    };
     let contents = assignment.contents.take();
     let mut worker = Worker::new(assignment);
     let after = worker.progress.acknowledged();

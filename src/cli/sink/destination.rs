@@ -59,6 +59,9 @@ pub(in crate::cli) struct Destination {
     /// An event becomes a dead letter after this many failed tries; 0 is the default: after 16, if others got through
     #[arg(long, value_name = "TRIES")]
     attempts_max: Option<u32>,
+    /// Whether events show the JSON inside peat-node's {"value": "…"} wrapper. New sinks do
+    #[arg(long, value_name = "BOOL")]
+    unwrap_value: Option<bool>,
     /// What people call the sink; '' removes the name
     #[arg(long)]
     name: Option<String>,
@@ -133,6 +136,7 @@ impl Destination {
             "filter": self.filter(),
             "order": self.order,
             "attempts_max": self.attempts_max,
+            "unwrap_value": self.unwrap_value,
             "name": self.name,
             "credentials": self.credentials(environment)?,
         });

@@ -2,31 +2,74 @@
 
 use std::collections::BTreeSet;
 
-use automerge::{Automerge, Change, ChangeHash, Patch};
-use peat_gateway_mesh::{json, patches};
+use automerge::{Automerge, Change, ChangeHash, Patch, ROOT, ReadDoc as _};
+use peat_gateway_mesh::{json, patches, value_wrapper};
 use peat_gateway_state::codec;
 use peat_gateway_state::command::{EventBody, NewEvent};
 use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::record::Divergence;
+use peat_gateway_state::record::{Divergence, Wrapping};
 use sha2::{Digest, Sha256};
+
+use crate::cdc::unwrap::wrapping;
 
 /// An event's overhead in a command, besides its bytes and patches: hashes, actor and framing.
 const EVENT_BYTES_FIXED: usize = 160;
 
-/// Returns the event of one Automerge change; `document` is the state after the change.
+/// How a document stores its content.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(in crate::mesh) enum Storage {
+    /// The document has no fields.
+    Empty,
+    /// Each field is an Automerge value.
+    Fields,
+    /// The content is JSON text in the field with this name.
+    Text(&'static str),
+}
+
+impl Storage {
+    const PEAT_NODE: Self = Self::Text(value_wrapper::KEY);
+    const PEAT_PROTOCOL: Self = Self::Text(json::WRAPPING_KEY);
+
+    pub(in crate::mesh) fn of(document: &Automerge) -> Self {
+        match value_wrapper::stored_in(document) {
+            Some(field) => Self::Text(field),
+            None if document.keys(ROOT).next().is_none() => Self::Empty,
+            None => Self::Fields,
+        }
+    }
+}
+
+/// Returns the event of one Automerge change. `document` is the state after the change, and `before`
+/// describes the state before it.
 pub(in crate::mesh) fn of_change(
-    document: &Automerge,
+    (before, document): (Storage, &Automerge),
     change: &Change,
     patches: &[Patch],
 ) -> NewEvent {
+    let after = Storage::of(document);
+    let mut patches = patches::of_change(document, change, patches);
+    if before == Storage::PEAT_PROTOCOL && after != before {
+        patches = patches::replacing(&json::content_text(document), None, &patches);
+    }
+    let wrapping = match (before, after) {
+        (Storage::Empty | Storage::PEAT_NODE, Storage::PEAT_NODE) => Some(Wrapping::Wrapped),
+        (Storage::PEAT_NODE, _) | (_, Storage::PEAT_NODE) => {
+            let (content, field) =
+                (value_wrapper::content_text(document), value_wrapper::stored_in(document));
+            Some(Wrapping::Changed(patches::replacing(&content, field, &patches).into_bytes()))
+        }
+        _ => None,
+    };
     NewEvent {
         change_hash: Hash32(change.hash().0),
         actor: change.actor_id().to_hex_string(),
-        patches: patches::of_change(document, change, patches).into_bytes(),
+        patches: patches.into_bytes(),
+        wrapping,
         body: EventBody::Change {
             deps: change.deps().iter().map(|dep| Hash32(dep.0)).collect(),
             bytes: change.raw_bytes().to_vec(),
         },
+        too_deep: None,
     }
 }
 
@@ -67,6 +110,8 @@ fn of_state(document: &Automerge, hash: Hash32, body: EventBody) -> NewEvent {
         actor: String::new(),
         patches: json::content_text(document).into_bytes(),
         body,
+        wrapping: wrapping(document),
+        too_deep: None,
     }
 }
 
@@ -74,9 +119,9 @@ fn heads(document: &Automerge) -> Vec<Hash32> {
     document.get_heads().iter().map(|head| Hash32(head.0)).collect()
 }
 
-/// Returns the event that records who holds which version; `content` is that of the current version.
+/// Returns the event that records who holds which version; `content` is that of the current version, `document`.
 pub(in crate::mesh) fn of_versions(
-    content: String,
+    (document, content): (&Automerge, String),
     hashes: Vec<Hash32>,
     divergence: Divergence,
     summary: String,
@@ -86,6 +131,8 @@ pub(in crate::mesh) fn of_versions(
         actor: String::new(),
         patches: content.into_bytes(),
         body: EventBody::Versions { hashes, divergence, summary },
+        wrapping: wrapping(document),
+        too_deep: None,
     }
 }
 
@@ -96,6 +143,8 @@ pub(in crate::mesh) fn of_tombstone(payload: &[u8], deleted_by: String) -> NewEv
         actor: deleted_by,
         patches: b"[]".to_vec(),
         body: EventBody::Tombstone,
+        wrapping: None,
+        too_deep: None,
     }
 }
 
@@ -143,5 +192,9 @@ pub(in crate::mesh) fn encoded_bytes(event: &NewEvent) -> usize {
         }
         EventBody::Tombstone => 0,
     };
-    EVENT_BYTES_FIXED + event.actor.len() + event.patches.len() + body
+    let unwrapped = match &event.wrapping {
+        Some(Wrapping::Changed(patches)) => patches.len(),
+        Some(Wrapping::Wrapped) | None => 0,
+    };
+    EVENT_BYTES_FIXED + event.actor.len() + event.patches.len() + unwrapped + body
 }

@@ -15,7 +15,7 @@ use crate::mesh::answer::{Answer, LinkId};
 use crate::mesh::journal::Journal;
 use crate::mesh::link::connection::{GivenUp, Ours};
 use crate::mesh::link::peers::ConnectedPeer;
-use crate::mesh::link::vigil::{Care, Vigil};
+use crate::mesh::link::vigil::{Care, PushCheck, Signs, Vigil};
 use crate::mesh::observation::Observation;
 use crate::mesh::observer::Observer;
 
@@ -35,6 +35,8 @@ pub(super) type Roster = HashMap<LinkId, Ours>;
 pub(super) struct Inquiries {
     questioned: Vec<LinkId>,
     reminded: Vec<LinkId>,
+    /// Links whose device sent no list, with their activity at that time.
+    unlisted: Vec<(LinkId, Signs)>,
 }
 
 struct OpenLink {
@@ -157,6 +159,12 @@ impl Links {
                 let probes = observation.due_probes(*link, now.into_std(), left >= CATCHING_UP_MIN);
                 probes.into_iter().for_each(|probe| outbox.request(probe));
             }
+            match open.vigil.check_pushes(now, signs) {
+                None => {}
+                Some(PushCheck::Probe) => due.unlisted.push((*link, signs)),
+                Some(PushCheck::Stopped) => observation.note_pushing(*link, false),
+                Some(PushCheck::Working) => observation.note_pushing(*link, true),
+            }
             match open.vigil.look(now, signs) {
                 None => {}
                 Some(Care::Ask) => {
@@ -180,7 +188,8 @@ impl Links {
             behind += left;
         }
         self.note_behind(behind);
-        (!due.questioned.is_empty() || !due.reminded.is_empty()).then_some(due)
+        (!due.questioned.is_empty() || !due.reminded.is_empty() || !due.unlisted.is_empty())
+            .then_some(due)
     }
 
     /// Questions and reminds nodes. Blocks where documents have to be read.
@@ -194,6 +203,14 @@ impl Links {
     ) -> Result<(), ReadError> {
         for link in due.reminded {
             observation.remind(link)?;
+        }
+        for (link, signs) in due.unlisted {
+            if let Some(probe) = observation.any_probe(link)?
+                && let Some(open) = self.open.get_mut(&link)
+            {
+                open.ours.outbox.request(probe);
+                open.vigil.has_probed_pushes(tokio::time::Instant::now(), signs);
+            }
         }
         for link in due.questioned {
             if !observation.question(link)?

@@ -14,7 +14,6 @@ use super::links::Roster;
 use crate::mesh::answer::LinkId;
 use crate::mesh::journal::Journal;
 use crate::mesh::journal::proposer::{Broken, blocking};
-use crate::mesh::journal::standing::Standing;
 use crate::mesh::link::access::Access;
 use crate::mesh::link::connection::{GivenUp, Ours};
 use crate::mesh::link::troubles::FormationTroubles;
@@ -78,9 +77,10 @@ impl<J: Journal> Membership<J> {
             return Ok(());
         }
         let keys: BTreeSet<_> = links.values().map(|open| open.id).collect();
-        let judged = self.access.standings(keys.into_iter().collect()).await.map_err(Broken)?;
+        let judged =
+            self.access.standings(keys.into_iter().collect(), true).await.map_err(Broken)?;
         for (key, standing) in judged {
-            if standing == Standing::Admitted {
+            if standing.is_admitted() {
                 continue;
             }
             for open in links.values().filter(|open| open.id == key) {

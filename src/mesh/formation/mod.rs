@@ -123,6 +123,7 @@ pub(in crate::mesh) async fn run<J: Journal>(
     let remembering = tokio::spawn(remember(
         around.proposer.clone(),
         app.clone(),
+        access.clone(),
         around.observer.peers.clone(),
         remembered,
         Arc::clone(&peers_changed),
@@ -166,6 +167,7 @@ pub(in crate::mesh) async fn run<J: Journal>(
 async fn remember<J: Journal>(
     proposer: Proposer<J>,
     app: AppId,
+    access: Access,
     peers: Peers,
     remembered: Vec<Peer>,
     peers_changed: Arc<Notify>,
@@ -182,7 +184,7 @@ async fn remember<J: Journal>(
                 () = peers_changed.notified() => sleep(REMEMBER_DELAY).await,
             }
             let connected = peers.connected(&proposer.org, &app);
-            peers::remember(&proposer, &app, &connected, &mut linked).await;
+            peers::remember(&proposer, &app, &access, &connected, &mut linked).await;
         }
     };
     shutdown.run_until_cancelled(work).await;

@@ -83,6 +83,7 @@ impl<J: Journal> Observing<J> {
     /// # Errors
     /// The committed state can't be read.
     pub(super) async fn run(mut self: Box<Self>) -> Result<(), Broken> {
+        self = blocking(move || self.observation.restore_gaps().map(|()| self)).await?;
         while let Some(work) = self.wait_for_work().await {
             self = blocking(move || self.work(work).map(|()| self)).await?;
         }

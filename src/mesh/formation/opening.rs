@@ -26,7 +26,7 @@ const PORT_PATIENCE: Duration = Duration::from_secs(10);
 pub(super) async fn begin<J: Journal>(
     around: &Surroundings<J>,
     formation: &Formation,
-) -> Option<(MeshEndpoint, FormationKey, Zeroizing<[u8; 32]>)> {
+) -> Option<(MeshEndpoint, FormationKey, Zeroizing<Vec<u8>>)> {
     let (org, app) = (&around.proposer.org, &formation.app_id);
     let mut delay = BEGIN_DELAY_MIN;
     let mut last_reason = None;
@@ -53,11 +53,13 @@ pub(super) async fn begin<J: Journal>(
 async fn open<J: Journal>(
     around: &Surroundings<J>,
     formation: &Formation,
-) -> Result<(MeshEndpoint, FormationKey, Zeroizing<[u8; 32]>), String> {
+) -> Result<(MeshEndpoint, FormationKey, Zeroizing<Vec<u8>>), String> {
     let (org, app) = (&around.proposer.org, &formation.app_id);
-    let secret = around.proposer.journal.formation_secret(org, app).await?;
-    let key =
-        FormationKey::from_secret(app.as_str(), &secret).map_err(|error| error.to_string())?;
+    let (key, secret) = {
+        let genesis = around.proposer.journal.genesis(org, app).await?;
+        let key = FormationKey::from_secret(genesis.mesh_name(), &genesis.formation_secret());
+        (key.map_err(|error| error.to_string())?, genesis.shared_key())
+    };
     let identity = identity::endpoint_secret(secret.as_slice(), &around.observer.node_name);
     let endpoint = bind(around, formation, &identity).await.map_err(|error| chain(&error))?;
     if let Some(address) = endpoint.local_addrs().first() {

@@ -1,12 +1,12 @@
 //! The cluster as the leader's observer uses it.
 
 use peat_gateway_cluster::ProposeError;
+use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::command::Fence;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::record::{Divergence, Document, Peer, Revocation};
 use peat_gateway_state::space::{ReadError, Reader, Space};
 use peat_gateway_state::{Actor, Command, Outcome, keys, query};
-use zeroize::Zeroizing;
 
 use super::Journal;
 use super::standing::{self, Standing};
@@ -103,6 +103,15 @@ impl Journal for LeaderJournal {
         query::document(&self.work.handle.local_view(), org, app, document)
     }
 
+    fn scan_documents(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        visit: &mut dyn FnMut(DocumentKey, Document) -> bool,
+    ) -> Result<(), ReadError> {
+        query::scan_documents(&self.work.handle.local_view(), (org, app), "", None, visit)
+    }
+
     fn device_name(&self, org: &OrgId, app: &AppId, key: &PublicKey) -> Result<String, ReadError> {
         query::device_name(&self.work.handle.local_view(), org, app, key)
     }
@@ -123,12 +132,13 @@ impl Journal for LeaderJournal {
         app: &AppId,
         own: &PublicKey,
         key: &PublicKey,
+        is_connected: bool,
     ) -> Result<Standing, ReadError> {
         standing::judge(
             &self.work.handle.local_view(),
             (org, app),
             own,
-            key,
+            (key, is_connected),
             self.version(),
             unix_ms(),
         )
@@ -149,11 +159,7 @@ impl Journal for LeaderJournal {
         Ok(Some((newest, query::revocations(&view, org, app, None, REVOCATIONS_TOLD_MAX)?)))
     }
 
-    async fn formation_secret(
-        &self,
-        org: &OrgId,
-        app: &AppId,
-    ) -> Result<Zeroizing<[u8; 32]>, String> {
+    async fn genesis(&self, org: &OrgId, app: &AppId) -> Result<Genesis, String> {
         let (settings, formation, sealed) = {
             let view = self.work.handle.local_view();
             let settings = query::settings(&view).map_err(|error| error.to_string())?;
@@ -173,6 +179,6 @@ impl Journal for LeaderJournal {
         };
         let keyring = &self.work.keyring;
         let opened = keyring.open_genesis(&binding, &sealed.envelope, &formation.mesh_id).await;
-        Ok(opened.map_err(|error| error.to_string())?.formation_secret())
+        opened.map_err(|error| error.to_string())
     }
 }

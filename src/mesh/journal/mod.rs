@@ -9,12 +9,12 @@ pub(super) mod standing;
 use std::future::Future;
 
 use peat_gateway_cluster::ProposeError;
+use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::command::Fence;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::record::{Document, Peer, Revocation};
 use peat_gateway_state::space::ReadError;
 use peat_gateway_state::{Actor, Command, Outcome};
-use zeroize::Zeroizing;
 
 use crate::mesh::document::stored::StoredDocument;
 use standing::Standing;
@@ -64,6 +64,14 @@ pub(in crate::mesh) trait Journal: Clone + Send + Sync + 'static {
         document: &DocumentKey,
     ) -> Result<Option<Document>, ReadError>;
 
+    /// Visits the head records of a formation's documents, until `visit` returns `false`.
+    fn scan_documents(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        visit: &mut dyn FnMut(DocumentKey, Document) -> bool,
+    ) -> Result<(), ReadError>;
+
     /// Returns the name of a device, as events show it.
     fn device_name(&self, org: &OrgId, app: &AppId, key: &PublicKey) -> Result<String, ReadError>;
 
@@ -89,6 +97,7 @@ pub(in crate::mesh) trait Journal: Clone + Send + Sync + 'static {
         app: &AppId,
         own: &PublicKey,
         key: &PublicKey,
+        is_connected: bool,
     ) -> Result<Standing, ReadError>;
 
     /// Returns a formation's revoked keys, with a number that moves with each revocation; `None` where it is still `known`.
@@ -99,10 +108,10 @@ pub(in crate::mesh) trait Journal: Clone + Send + Sync + 'static {
         known: Option<u64>,
     ) -> Result<Option<(u64, Vec<Revocation>)>, ReadError>;
 
-    /// Opens a formation's genesis and returns the formation secret; the error says why not, for the log.
-    fn formation_secret(
+    /// Decrypts a formation's genesis. The error is a reason for the log.
+    fn genesis(
         &self,
         org: &OrgId,
         app: &AppId,
-    ) -> impl Future<Output = Result<Zeroizing<[u8; 32]>, String>> + Send;
+    ) -> impl Future<Output = Result<Genesis, String>> + Send;
 }

@@ -11,6 +11,8 @@ use peat_gateway_state::space::{ReadError, Reader};
 pub(in crate::mesh) enum Standing {
     /// The node may have a link.
     Admitted,
+    /// The node has no certificate, and may have a link nevertheless.
+    AdmittedUncertified,
     /// The key's certificate was revoked, or the node that signed it was ejected.
     Revoked,
     /// The key's certificate has expired.
@@ -20,17 +22,22 @@ pub(in crate::mesh) enum Standing {
 }
 
 impl Standing {
+    /// Whether the node may have a link.
+    pub(in crate::mesh) fn is_admitted(self) -> bool {
+        matches!(self, Self::Admitted | Self::AdmittedUncertified)
+    }
+
     /// Returns advice for the operator about a refused node; `None` for an admitted node.
     pub(in crate::mesh) fn advice(self) -> Option<&'static str> {
         match self {
-            Self::Admitted => None,
+            Self::Admitted | Self::AdmittedUncertified => None,
             Self::Revoked => {
                 Some("its certificate was revoked; if that was a mistake, enrol it with a new key")
             }
             Self::Expired => Some("its certificate has expired; enrol it again"),
             Self::Uncertified => Some(
-                "it has no certificate, and the formation has certified others: enrol it (`token create`), or let nodes \
-                 without certificates in (`formation update --mesh-access secret`)",
+                "it has no certificate, and the formation requires one: enroll it (`token create`), certify a peat-node \
+                 by name (`certificate certify`), or admit devices without certificates (`formation update --mesh-access secret`)",
             ),
         }
     }
@@ -42,7 +49,7 @@ pub(in crate::mesh) fn judge(
     reader: &dyn Reader,
     (org, app): (&OrgId, &AppId),
     own: &PublicKey,
-    key: &PublicKey,
+    (key, is_connected): (&PublicKey, bool),
     version: u16,
     now_ms: u64,
 ) -> Result<Standing, ReadError> {
@@ -70,9 +77,20 @@ pub(in crate::mesh) fn judge(
         None if version < ACCESS_FROM => false,
         Some(MeshAccess::Secret) => false,
         Some(MeshAccess::Certified) => true,
-        Some(MeshAccess::Automatic) | None => has_certified(reader, org, app, own)?,
+        Some(MeshAccess::Automatic) | None if lacking == Standing::Expired => true,
+        // Another device's enrollment must not cut off a device that works, and may be unable to enroll.
+        Some(MeshAccess::Automatic) | None => {
+            let peer = query::peer(reader, org, app, &key.to_string())?;
+            let was_admitted =
+                is_connected || peer.is_some_and(|peer| peer.uncertified == Some(true));
+            !was_admitted && has_certified(reader, org, app, own)?
+        }
     };
-    Ok(if is_needed { lacking } else { Standing::Admitted })
+    Ok(match lacking {
+        _ if is_needed => lacking,
+        Standing::Uncertified => Standing::AdmittedUncertified,
+        _ => Standing::Admitted,
+    })
 }
 
 /// Whether a formation has certified anybody but the gateway.

@@ -18,7 +18,7 @@ use crate::mesh::journal::Journal;
 use crate::mesh::journal::standing::Standing;
 use crate::service::{Caller, Service};
 
-type Judge = dyn Fn(PublicKey) -> Result<Standing, ReadError> + Send + Sync;
+type Judge = dyn Fn(PublicKey, bool) -> Result<Standing, ReadError> + Send + Sync;
 
 /// Decides which mesh nodes may have a link to one formation. Cheap to clone.
 #[derive(Clone)]
@@ -40,7 +40,9 @@ impl Access {
     ) -> Self {
         let (org, app) = place.clone();
         let own = PublicKey(*own.as_bytes());
-        let judge = Arc::new(move |key| journal.standing(&org, &app, &own, &key));
+        let judge = Arc::new(move |key, is_connected| {
+            journal.standing(&org, &app, &own, &key, is_connected)
+        });
         Self { judge, troubles, service, place }
     }
 
@@ -50,7 +52,7 @@ impl Access {
         peer: EndpointId,
         address: Option<SocketAddr>,
     ) -> bool {
-        let standing = match self.standings(vec![peer]).await {
+        let standing = match self.standings(vec![peer], false).await {
             Ok(standings) => standings.first().map(|(_, standing)| *standing),
             Err(error) => {
                 tracing::error!(%peer, error, "could not read whether a mesh node may connect; it may not");
@@ -60,21 +62,23 @@ impl Access {
         if let Some(standing) = standing {
             self.tell(peer, standing, address);
         }
-        standing == Some(Standing::Admitted)
+        standing.is_some_and(Standing::is_admitted)
     }
 
-    /// Judges several nodes, on a blocking thread.
+    /// Judges several nodes, on a blocking thread. `are_connected` is set for nodes that already have a link.
     ///
     /// # Errors
     /// The state can't be read.
     pub(in crate::mesh) async fn standings(
         &self,
         peers: Vec<EndpointId>,
+        are_connected: bool,
     ) -> Result<Vec<(EndpointId, Standing)>, String> {
         let judge = self.judge.clone();
         let judged = tokio::task::spawn_blocking(move || {
-            let judged =
-                peers.into_iter().map(|peer| Ok((peer, judge(PublicKey(*peer.as_bytes()))?)));
+            let judged = peers
+                .into_iter()
+                .map(|peer| Ok((peer, judge(PublicKey(*peer.as_bytes()), are_connected)?)));
             judged.collect::<Result<Vec<_>, ReadError>>()
         });
         let judged = judged.await.map_err(|error| error.to_string())?;

@@ -66,7 +66,7 @@ pub(in crate::mesh) type Targets = BTreeMap<EndpointId, Target>;
 pub(in crate::mesh) fn targets(
     static_peers: &[String],
     remembered: &[Peer],
-    secret: &[u8; 32],
+    secret: &[u8],
     own: EndpointId,
 ) -> (Targets, Vec<String>) {
     let mut found = Targets::new();
@@ -309,6 +309,7 @@ mod tests {
             dialect,
             documents_behind: None,
             link: None,
+            uncertified: None,
         }
     }
 

@@ -23,13 +23,15 @@ pub(in crate::mesh) const ANSWERS_MAX: usize = 200_000;
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 /// Most courtesy answers that are sent in a burst; later ones are paced.
 const COURTESIES_AT_ONCE: u32 = 32;
-/// Pause between two courtesies after the first burst. Each makes a node store a document again
-/// and, where it runs peat-protocol, offer it to all its peers. Nodes that offer 100 documents
-/// every five seconds must be told of all in time.
-const COURTESY_INTERVAL: Duration = Duration::from_millis(10);
+/// Pause between two courtesies after the first burst. Each makes a device store the document and push it again, which
+/// must leave most of its 100 pushes a second to real writes. A device that polls offers 100 documents every 5 s.
+const COURTESY_INTERVAL: Duration = Duration::from_millis(25);
+/// Maximum number of queued courtesies; beyond it the oldest is dropped. It would be too late for a device that polls,
+/// and other devices don't need it.
+const COURTESIES_MAX: usize = 200;
 /// Queue length at which courtesies wait so long that the observation no longer recognizes their echoes. Devices offer
 /// whatever they store, so each confirmation would then cause another.
-const COURTESIES_CONGESTED: usize = 100;
+const COURTESIES_CONGESTED: usize = 40;
 /// How soon after a courtesy an offer of the same document is taken for its echo.
 const ECHO_WINDOW: Duration = Duration::from_millis(500);
 
@@ -117,6 +119,11 @@ impl Outbox {
         }
         queue.bytes += bytes;
         queue.answers.insert(document, (payload, urgency));
+        if queue.courtesies.len() > COURTESIES_MAX
+            && let Some(oldest) = queue.courtesies.pop_front()
+        {
+            queue.take(oldest, Urgency::Courtesy);
+        }
         drop(queue);
         self.inner.filled.notify_one();
     }
@@ -249,12 +256,22 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn echo_of_a_courtesy_from_a_congested_queue_is_not_confirmed() {
         let outbox = Outbox::default();
-        (0..300).for_each(|number| outbox.answer(key(number), Bytes::new(), Urgency::Courtesy));
-        for number in 0..200 {
+        (0..200).for_each(|number| outbox.answer(key(number), Bytes::new(), Urgency::Courtesy));
+        for number in 0..100 {
             assert_eq!(outbox.pop().await.key, key(number).as_str());
             outbox.answer(key(number), Bytes::new(), Urgency::Courtesy);
         }
         assert_eq!(outbox.queue().answers.len(), 100);
+    }
+
+    #[test]
+    fn oldest_courtesies_are_dropped_but_no_urgent_answer() {
+        let outbox = Outbox::default();
+        outbox.answer(key(0), Bytes::new(), Urgency::Courtesy);
+        outbox.answer(key(0), Bytes::new(), Urgency::Now);
+        (1..=1000).for_each(|number| outbox.answer(key(number), Bytes::new(), Urgency::Courtesy));
+        assert_eq!(pop(&outbox).unwrap().0, key(0).as_str());
+        assert_eq!(pop(&outbox).unwrap().0, key(1001 - COURTESIES_MAX).as_str());
     }
 
     #[tokio::test(start_paused = true)]

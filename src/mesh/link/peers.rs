@@ -1,18 +1,20 @@
 //! The mesh nodes that are connected now, for the leader's API, and the nodes that are remembered
 //! for the next leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_state::Command;
-use peat_gateway_state::command::{IDENTITY_FROM, RememberPeers};
+use peat_gateway_state::command::{IDENTITY_FROM, PEAT_NODE_FROM, RememberPeers};
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::{Peer, PeerDialect, PeerLink};
 
+use super::access::Access;
 use crate::clock::unix_ms;
 use crate::mesh::journal::Journal;
 use crate::mesh::journal::proposer::Proposer;
+use crate::mesh::journal::standing::Standing;
 
 /// Most peers in one command, as the state allows.
 const REMEMBERED_AT_ONCE_MAX: usize = 64;
@@ -97,9 +99,22 @@ impl Peers {
 pub(in crate::mesh) async fn remember<J: Journal>(
     proposer: &Proposer<J>,
     app: &AppId,
+    access: &Access,
     connected: &[ConnectedPeer],
     linked: &mut BTreeMap<String, Peer>,
 ) {
+    let ids = connected.iter().filter_map(|peer| peer.peer_id.parse().ok()).collect();
+    let uncertified: BTreeSet<String> = match access.standings(ids, true).await {
+        Ok(_) if proposer.journal.version() < PEAT_NODE_FROM => BTreeSet::new(),
+        Ok(judged) => judged
+            .into_iter()
+            .filter(|(_, standing)| *standing == Standing::AdmittedUncertified)
+            .map(|(id, _)| id.to_string())
+            .collect(),
+        Err(error) => {
+            return tracing::debug!(error, %app, "failed to read the certificates of peers");
+        }
+    };
     let has_details = proposer.journal.version() >= DETAILS_VERSION;
     let epoch =
         proposer.journal.fence().epoch.filter(|_| proposer.journal.version() >= IDENTITY_FROM);
@@ -113,6 +128,7 @@ pub(in crate::mesh) async fn remember<J: Journal>(
                 dialect: has_details.then(|| to_record(peer.dialect)),
                 documents_behind: has_details.then_some(peer.documents_behind),
                 link: epoch.map(|epoch| PeerLink { since: peer.connected_since, epoch }),
+                uncertified: uncertified.contains(&peer.peer_id).then_some(true),
             })
         })
         .collect();

@@ -16,6 +16,17 @@
 //!   lacks. The read-only flag is among them, and would make the node send nothing at all.
 //! * Missing changes are asked for at most a few times in a row: Automerge assumes that nothing is
 //!   lost, and two peers of which one has lost something answer each other for ever.
+//!
+//! # Parking
+//!
+//! peat-mesh counts a push for which Automerge has nothing to say as a failure, and five in a row
+//! open its circuit breaker until the device restarts. That happens when a device polls, or echoes a
+//! document that it has just stored, while its previous message is unanswered. So any message of
+//! ours that draws a response can cause a failure.
+//!
+//! Probes and confirmations of unchanged documents therefore *park* the device's sync state: they
+//! claim a last sync at a change that doesn't exist. Automerge then returns a reset message with the
+//! device's heads on every attempt, never nothing. The next request for changes replaces the claim.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -48,6 +59,9 @@ const PERMIT_BYTES: usize = 1 << 10;
 /// valid sync message with an unknown key, which would undo a silent deletion or an expiry. Automerge skips an invalid
 /// chunk if the document has content and returns an error if it is empty, so the device then stores nothing.
 const EXISTENCE_GUARD: &[u8] = b"probe";
+
+/// The change at which a parking message claims to have last synced. No document contains it.
+pub(in crate::mesh) const UNKNOWN_CHANGE: ChangeHash = ChangeHash([0xff; 32]);
 
 /// The memory budget for a link's changes whose ancestors are missing. Cheap to clone.
 #[derive(Clone)]
@@ -101,6 +115,13 @@ pub(super) struct Announcement {
     pub is_listed: bool,
     /// Whether the version is needed as a whole, even if its heads are known.
     pub is_wanted: bool,
+}
+
+impl Announcement {
+    /// Whether this is Automerge's reset message: the device doesn't know our last sync.
+    fn is_reset(&self) -> bool {
+        !self.heads.is_empty() && self.have == [Have::default()] && !self.carried_changes
+    }
 }
 
 /// The sync state of one document on one link.
@@ -179,6 +200,10 @@ impl Exchange {
 
     /// Returns a probe: a message that any node answers and that changes nothing in its document.
     pub(super) fn question(&mut self, replica: &Replica) -> Message {
+        if !self.is_incomplete() {
+            self.expect_recheck();
+            return Self::probe();
+        }
         self.is_questioned = true;
         // A node answers empty heads with its own heads. The filter lists all known changes, so
         // that none is sent again.
@@ -186,8 +211,7 @@ impl Exchange {
         Message { have, ..Self::probe() }
     }
 
-    /// Has the next report confirmed, however recent the last confirmation is. A device that polls counts each
-    /// unconfirmed document as a failure, and a few in a row open its circuit breaker.
+    /// Records that the next report is the response to a probe.
     pub(super) fn expect_recheck(&mut self) {
         self.is_rechecked = true;
     }
@@ -200,7 +224,7 @@ impl Exchange {
     /// Returns a message to which a device responds with only its heads, and only if it has the document.
     pub(super) fn probe() -> Message {
         let changes = ChunkList::from(EXISTENCE_GUARD.to_vec());
-        Message { changes, ..message(Vec::new(), Vec::new(), Vec::new()) }
+        Message { changes, ..parking(Vec::new()) }
     }
 
     /// Returns what to answer, `None` where the node knows already or asking again is of no use yet.
@@ -251,7 +275,7 @@ impl Exchange {
     fn note_shared(&mut self, replica: &Replica, said: &Announcement) {
         // A node that doesn't know what we named as shared has lost it, and says so with an empty
         // summary; naming it again would be answered the same way for ever.
-        if !said.heads.is_empty() && said.have == [Have::default()] && !said.carried_changes {
+        if said.is_reset() {
             self.shared.clear();
         }
         let known: Vec<ChangeHash> =
@@ -270,19 +294,25 @@ impl Exchange {
         self.fruitless = 0;
         self.orphans.clear();
         let is_questioned = std::mem::take(&mut self.is_questioned);
-        if std::mem::take(&mut self.is_rechecked) {
-            // The device's next poll may follow immediately, and must be confirmed as well.
-            self.answered = None;
+        let is_rechecked = std::mem::take(&mut self.is_rechecked);
+        let previous = self.answered.take();
+        let told_at =
+            previous.as_ref().filter(|(heads, _)| *heads == said.heads).map(|(_, at)| *at);
+        let was_just_told = told_at.is_some_and(|at| now.duration_since(at) < TELL_AGAIN_AFTER);
+        self.answered = Some((said.heads.clone(), now));
+        // Devices that respond in batches (peat-mesh rc.53 and later) replace a channel that doesn't confirm.
+        if said.carried_changes || said.is_listed && is_rechecked {
             return Some(message(self.shared.clone(), Vec::new(), vec![self.have(replica)]));
         }
-        let was_told = self.answered.as_ref().is_some_and(|(heads, at)| {
-            *heads == said.heads && now.duration_since(*at) < TELL_AGAIN_AFTER
-        });
-        if (is_questioned || was_told || said.is_listed) && !said.carried_changes {
+        if said.is_reset() && (told_at.is_some() || is_rechecked && previous.is_none()) {
+            // The device is parked. Counting this as a confirmation keeps its echo from drawing one.
             return None;
         }
-        self.answered = Some((said.heads.clone(), now));
-        Some(message(self.shared.clone(), Vec::new(), vec![self.have(replica)]))
+        if is_questioned || was_just_told || said.is_listed {
+            self.answered = previous;
+            return None;
+        }
+        Some(parking(self.shared.clone()))
     }
 
     fn have(&self, replica: &Replica) -> Have {
@@ -326,6 +356,11 @@ struct Needs {
     replaced: bool,
 }
 
+/// Returns a message that acknowledges `heads` and parks the device's sync state.
+fn parking(heads: Vec<ChangeHash>) -> Message {
+    message(heads, Vec::new(), vec![Have { last_sync: vec![UNKNOWN_CHANGE], ..Have::default() }])
+}
+
 fn message(heads: Vec<ChangeHash>, need: Vec<ChangeHash>, have: Vec<Have>) -> Message {
     Message {
         heads,
@@ -339,6 +374,7 @@ fn message(heads: Vec<ChangeHash>, need: Vec<ChangeHash>, have: Vec<Have>) -> Me
 
 #[cfg(test)]
 mod tests {
+    use automerge::sync::{State, SyncDoc as _};
     use automerge::transaction::Transactable as _;
     use automerge::{AutoCommit, ROOT};
 
@@ -352,6 +388,42 @@ mod tests {
             document.commit();
         }
         document.get_changes(&[])
+    }
+
+    #[test]
+    fn device_can_always_push_after_a_probe_or_a_confirmation_of_an_unchanged_document() {
+        let mut device = AutoCommit::new();
+        device.put(ROOT, "n", 1).unwrap();
+        let replica = Replica::of(automerge::Automerge::load(&device.save()).unwrap());
+        let report = |message: Message| Announcement {
+            heads: message.heads,
+            have: message.have,
+            carried_changes: !message.changes.is_empty(),
+            brought: 0,
+            is_listed: false,
+            is_wanted: false,
+        };
+        let start = Instant::now();
+        for is_probed in [true, false] {
+            let mut exchange = Exchange::default();
+            let ours = if is_probed {
+                exchange.question(&replica)
+            } else {
+                let offer = device.sync().generate_sync_message(&mut State::new()).unwrap();
+                let confirmation = exchange.answer(&replica, &report(offer), start).unwrap();
+                assert_eq!(confirmation.heads, device.get_heads());
+                confirmation
+            };
+            let mut state = State::new();
+            device.sync().receive_sync_message(&mut state, ours).unwrap();
+            // The response, its echo, and polls long afterwards.
+            for seconds in [0, 0, 5, 10] {
+                let push = device.sync().generate_sync_message(&mut state);
+                let push = report(push.expect("having nothing to send counts as a failure"));
+                let now = start + Duration::from_secs(seconds);
+                assert_eq!(exchange.answer(&replica, &push, now), None, "the exchange must end");
+            }
+        }
     }
 
     #[test]

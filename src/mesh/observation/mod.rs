@@ -26,7 +26,7 @@ use std::collections::{HashMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
-use peat_gateway_state::command::NewEvent;
+use peat_gateway_state::command::{NewEvent, PEAT_NODE_FROM};
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::record::{EventKind, event_id};
 use peat_gateway_state::space::ReadError;
@@ -40,6 +40,8 @@ use crate::mesh::journal::Journal;
 use crate::mesh::journal::pipeline::{Item, pieces};
 use crate::mesh::metrics::Metrics;
 use crate::mesh::sighting::Sighting;
+#[cfg(test)]
+pub(in crate::mesh) use exchange::UNKNOWN_CHANGE;
 use exchange::{Exchange, OrphanRoom};
 use held::Held;
 use holdings::Holdings;
@@ -403,13 +405,17 @@ impl<J: Journal> Observation<J> {
         link: LinkId,
         document: &DocumentKey,
         replica: &mut Replica,
-        events: Vec<NewEvent>,
+        mut events: Vec<NewEvent>,
     ) {
         *self.news.entry(link).or_default() += events.len() as u64;
         if !events.is_empty() && !replica.is_deleted() {
             self.recheck_changed(link, document, Instant::now());
         }
-        self.update_gaps(link, document, replica, &events);
+        let too_deep = self.update_gaps(link, document, replica, &events).then_some(true);
+        match self.journal.version() >= PEAT_NODE_FROM {
+            true => events.iter_mut().for_each(|event| event.too_deep = too_deep),
+            false => events.iter_mut().for_each(|event| event.wrapping = None),
+        }
         self.metrics.changes_observed.inc_by(events.len() as u64);
         let sender = self.links.get(&link).map(|state| state.peer);
         if !events.is_empty() && !replica.is_diverged() {

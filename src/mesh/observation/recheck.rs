@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_state::ids::DocumentKey;
+use peat_gateway_state::space::ReadError;
 
 use super::exchange::Exchange;
 use super::{EXPIRING, LinkId, Observation};
@@ -19,13 +20,15 @@ use crate::mesh::journal::Journal;
 
 /// How long a document must be quiet before it is probed: longer than any device suppresses pushes.
 const DELAY: Duration = Duration::from_millis(2100);
-/// Maximum number of probes per link and round. A device that polls counts each document whose probe is in flight as a
-/// failure, and five in a row open its circuit breaker permanently.
-const PROBES_PER_ROUND_MAX: usize = 4;
+/// Maximum number of probes per link and round. Each costs the device a disk write, and its echo uses one of the
+/// device's 100 pushes a second.
+const PROBES_PER_ROUND_MAX: usize = 20;
 /// Age at which a change is no longer probed for. The next request for all documents covers it at less cost.
 const CHANGE_AGE_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of documents in a schedule. Further ones are left to the next request for all documents.
 const SCHEDULED_MAX: usize = 200_000;
+/// Maximum number of documents that are searched for one that a device holds.
+const HOLDER_SCAN_DOCUMENTS_MAX: usize = 20_000;
 /// Maximum number of tombstones that are remembered per link. At the limit all are forgotten.
 const TOMBSTONES_MAX: usize = 10_000;
 
@@ -168,6 +171,23 @@ impl<J: Journal> Observation<J> {
     /// Returns a probe that the device must respond to; `None` if it isn't known to have any document.
     pub(in crate::mesh) fn liveness_probe(&self, link: LinkId) -> Option<Frame> {
         self.links.get(&link)?.rechecks.anchor.as_ref().map(probe)
+    }
+
+    /// Like [`Observation::liveness_probe`], but falls back to a document that the device sent on an earlier link.
+    ///
+    /// # Errors
+    /// The committed state can't be read.
+    pub(in crate::mesh) fn any_probe(&self, link: LinkId) -> Result<Option<Frame>, ReadError> {
+        let Some(state) = self.links.get(&link) else { return Ok(None) };
+        let (mut document, mut scanned) = (state.rechecks.anchor.clone(), 0);
+        if document.is_none() {
+            self.journal.scan_documents(&self.org, &self.app, &mut |key, head| {
+                document = (!head.deleted && head.holder == Some(state.peer)).then_some(key);
+                scanned += 1;
+                document.is_none() && scanned < HOLDER_SCAN_DOCUMENTS_MAX
+            })?;
+        }
+        Ok(document.as_ref().map(probe))
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Instant;
 use peat_gateway_mesh::json::JSON_DEPTH_MAX;
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::{DOCUMENT_KEY_BYTES_MAX, DocumentKey, PublicKey};
+use peat_gateway_state::space::ReadError;
 use sha2::{Digest, Sha256};
 
 use super::{LinkId, Observation, nesting};
@@ -130,16 +131,17 @@ impl<J: Journal> Observation<J> {
         self.record_gap(GapReason::DocumentRejected, link, Some(&abbreviate(key)), detail);
     }
 
-    /// Updates a document's gaps for events that were accepted from a link.
+    /// Updates a document's gaps for events that were accepted from a link. Returns whether the
+    /// document is nested too deeply.
     pub(super) fn update_gaps(
         &self,
         link: LinkId,
         document: &DocumentKey,
         replica: &Replica,
         events: &[NewEvent],
-    ) {
+    ) -> bool {
         if events.is_empty() {
-            return;
+            return false;
         }
         let (gaps, key, sender) = (self.gaps(), document.as_str(), self.device_of(link));
         let was_too_deep = gaps.has(GapReason::NestingTooDeep, key);
@@ -155,9 +157,29 @@ impl<J: Journal> Observation<J> {
             _ => replica.is_deleted() || device.is_none() || device == sender,
         });
         if is_too_deep && !was_too_deep {
-            let detail = format!("objects below level {JSON_DEPTH_MAX} read as null");
-            self.record_gap(GapReason::NestingTooDeep, link, Some(key), &detail);
+            self.record_gap(GapReason::NestingTooDeep, link, Some(key), &too_deep_detail());
         }
+        is_too_deep
+    }
+
+    /// Restores the gaps of documents that an earlier leader found nested too deeply. They are
+    /// stored, so devices don't send them again.
+    ///
+    /// # Errors
+    /// The committed state can't be read.
+    pub(in crate::mesh) fn restore_gaps(&self) -> Result<(), ReadError> {
+        let gaps = self.gaps();
+        self.journal.scan_documents(&self.org, &self.app, &mut |key, document| {
+            if document.too_deep == Some(true) {
+                gaps.record(
+                    GapReason::NestingTooDeep,
+                    Some(key.as_str()),
+                    document.holder,
+                    &too_deep_detail(),
+                );
+            }
+            true
+        })
     }
 
     /// Records a gap, and logs it once.
@@ -173,6 +195,16 @@ impl<J: Journal> Observation<J> {
                 org = %self.org, app = %self.app, document, link, reason = reason.name(), detail,
                 "skipped a device's input; the formation is incomplete"
             );
+        }
+    }
+
+    /// Records or clears the gap of a device that has stopped pushing its writes.
+    pub(in crate::mesh) fn note_pushing(&self, link: LinkId, is_pushing: bool) {
+        if is_pushing {
+            self.gaps().clear(GapReason::DeviceNotPushing, self.device_of(link));
+        } else {
+            let detail = "the device responds to requests, but doesn't push or list its documents";
+            self.record_gap(GapReason::DeviceNotPushing, link, None, detail);
         }
     }
 
@@ -223,6 +255,10 @@ fn classify(message: &str) -> GapReason {
         true => GapReason::DocumentTooLarge,
         false => GapReason::DocumentRejected,
     }
+}
+
+fn too_deep_detail() -> String {
+    format!("objects below level {JSON_DEPTH_MAX} read as null")
 }
 
 #[cfg(test)]

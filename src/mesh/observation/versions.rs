@@ -308,7 +308,8 @@ impl<J: Journal> Observation<J> {
         for alternative in &mut next.alternatives {
             alternative.content.take_if(|content| content.len() > ALTERNATIVE_BYTES_MAX);
         }
-        let event = event::of_versions(content, hashes, next.clone(), summary);
+        let event =
+            event::of_versions((replica.document(), content), hashes, next.clone(), summary);
         let event = journalled("diverged document", event)?;
         self.enqueue(origin.link, origin.document, replica, vec![event]);
         next.holders.truncate(if next.alternatives.is_empty() { 1 } else { HOLDERS_MAX });

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use peat_gateway_cluster::ProposeError;
+use peat_gateway_mesh::genesis::Genesis;
+use peat_gateway_mesh::policy::Policy;
 use peat_gateway_state::command::{
     AppendChanges, EventBody, Fence, NewEvent, SavedForm, SequencedEvent,
 };
@@ -251,6 +253,7 @@ impl Journal for FakeJournal {
         _: &AppId,
         _: &PublicKey,
         key: &PublicKey,
+        _: bool,
     ) -> Result<Standing, ReadError> {
         let revoked = self.stored.lock().unwrap().revoked.contains(key);
         Ok(if revoked { Standing::Revoked } else { Standing::Admitted })
@@ -335,7 +338,23 @@ impl Journal for FakeJournal {
         Ok(self.stored.lock().unwrap().peers.clone())
     }
 
-    async fn formation_secret(&self, _: &OrgId, _: &AppId) -> Result<Zeroizing<[u8; 32]>, String> {
-        Ok(Zeroizing::new(SECRET))
+    fn scan_documents(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        visit: &mut dyn FnMut(DocumentKey, Document) -> bool,
+    ) -> Result<(), ReadError> {
+        let keys: Vec<_> = self.stored.lock().unwrap().documents.keys().cloned().collect();
+        for (_, key) in keys.into_iter().filter(|(of, _)| of == app) {
+            if self.document_head(org, app, &key)?.is_some_and(|head| !visit(key, head)) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn genesis(&self, _: &OrgId, app: &AppId) -> Result<Genesis, String> {
+        let genesis = Genesis::create(app.as_str(), Policy::Open, 0, Zeroizing::new([0; 32]));
+        Ok(genesis.unwrap().with_shared_key(SECRET.to_vec().into()).unwrap())
     }
 }

@@ -19,7 +19,7 @@ use crate::mesh::document::chunks;
 use crate::mesh::document::replica::materialize;
 use crate::mesh::journal::Journal;
 use crate::mesh::metrics::Metrics;
-use crate::mesh::observation::Observation;
+use crate::mesh::observation::{Observation, UNKNOWN_CHANGE};
 use crate::mesh::sighting::Sighting;
 
 const SEEDS: u64 = 300;
@@ -261,8 +261,7 @@ impl World {
         let has = |hash: &ChangeHash| {
             node.document.get_change_by_hash(hash).is_some() || node.lost.contains(hash)
         };
-        let last_sync = message.have.iter().flat_map(|have| &have.last_sync);
-        for hash in message.heads.iter().chain(&message.need).chain(last_sync) {
+        for hash in message.heads.iter().chain(&message.need).chain(last_sync(message)) {
             assert!(has(hash), "an answer named a change of another node");
         }
     }
@@ -270,8 +269,7 @@ impl World {
     /// Checks that an answer acknowledges only committed changes.
     fn check_committed(&self, message: &Message) {
         let committed = self.journal.hashes(&self.app, &self.document);
-        let last_sync = message.have.iter().flat_map(|have| &have.last_sync);
-        for hash in message.heads.iter().chain(last_sync) {
+        for hash in message.heads.iter().chain(last_sync(message)) {
             assert!(committed.contains(&Hash32(hash.0)), "an answer named an uncommitted change");
         }
     }
@@ -297,6 +295,11 @@ impl World {
             "one event per change"
         );
     }
+}
+
+/// Returns the changes at which a message claims to have last synced, unless it parks the node.
+fn last_sync(message: &Message) -> impl Iterator<Item = &ChangeHash> {
+    message.have.iter().flat_map(|have| &have.last_sync).filter(|hash| **hash != UNKNOWN_CHANGE)
 }
 
 fn org() -> OrgId {
@@ -390,8 +393,8 @@ fn a_node_in_sync_is_confirmed_once_and_then_left_alone() {
     world.run_to_quiet();
     let before = world.delivered;
     assert!(before <= 4, "heads, request, change, confirmation; not {before}");
-    // The node begins with a fresh state, at once and later.
-    for (wait, delivered) in [(Duration::ZERO, 1), (Duration::from_secs(5), 2)] {
+    // The node begins with a fresh state, at once and later. A confirmation draws one reset message.
+    for (wait, delivered) in [(Duration::ZERO, 1), (Duration::from_secs(5), 3)] {
         world.now += wait;
         world.nodes[0].state = State::new();
         world.speak(0);

@@ -5,7 +5,8 @@ use std::collections::HashMap;
 
 use automerge::legacy::{ObjectId, OpId, OpType};
 use automerge::{ChangeHash, ObjId, ObjType, Prop, ROOT, ReadDoc, ScalarValue, Value as Stored};
-use peat_gateway_mesh::json::{self, JSON_DEPTH_MAX, WRAPPING_KEY};
+use peat_gateway_mesh::json::{self, JSON_DEPTH_MAX};
+use peat_gateway_mesh::value_wrapper;
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -52,11 +53,11 @@ struct FieldValue {
 /// Returns a document's fields, and whether some were left out.
 pub(super) fn list(loaded: &Loaded<'_>, form: Form) -> Result<(Vec<DocumentField>, bool), Error> {
     let mut walk = Walk { loaded, fields: Vec::new(), edits: OnceCell::new() };
-    let is_wrapped = form == Form::Said && json::wrapped(&loaded.document).is_some();
-    if is_wrapped {
-        walk.wrapped()?;
+    let stored_in = value_wrapper::stored_in(&loaded.document).filter(|_| form == Form::Said);
+    if let Some(wrapper) = stored_in {
+        walk.wrapped(wrapper)?;
     }
-    for key in loaded.document.keys(ROOT).filter(|key| !is_wrapped || key != WRAPPING_KEY) {
+    for key in loaded.document.keys(ROOT).filter(|key| Some(key.as_str()) != stored_in) {
         walk.stored(&ROOT, key.into(), &[])?;
     }
     let is_cut = walk.fields.len() > FIELDS_MAX;
@@ -165,14 +166,17 @@ impl Walk<'_> {
 
     /// Lists the fields of a document that is one JSON text. Every change replaces the whole text, so a field's last change
     /// is found by comparing versions.
-    fn wrapped(&mut self) -> Result<(), Error> {
+    fn wrapped(&mut self, wrapper: &str) -> Result<(), Error> {
         let document = &self.loaded.document;
-        let Some((content, mut change)) = self.version(&document.get_heads()) else {
+        let Some((content, mut change)) = self.version(wrapper, &document.get_heads()) else {
             return Ok(());
         };
         self.leaves(&content, Vec::new());
-        for (value, id) in document.get_all(ROOT, WRAPPING_KEY).map_err(Error::internal)? {
-            let Some(rival) = value.as_bytes().and_then(ExactJson::parse) else { continue };
+        for (value, id) in document.get_all(ROOT, wrapper).map_err(Error::internal)? {
+            let Some(rival) = super::history::wrapped_bytes(&value).and_then(ExactJson::parse)
+            else {
+                continue;
+            };
             let origin = self.origin(document.hash_for_opid(&id))?;
             for field in &mut self.fields {
                 let lost = at(&rival, &field.path).filter(|lost| **lost != field.current.value);
@@ -183,7 +187,7 @@ impl Walk<'_> {
             let origin = self.origin(Some(change))?;
             let earlier = document
                 .get_change_meta_by_hash(&change)
-                .and_then(|change| self.version(&change.deps));
+                .and_then(|change| self.version(wrapper, &change.deps));
             for field in self.fields.iter_mut().filter(|field| field.current.change.is_none()) {
                 let before = earlier.as_ref().and_then(|(content, _)| at(content, &field.path));
                 if before != Some(&field.current.value) {
@@ -202,8 +206,8 @@ impl Walk<'_> {
         Ok(())
     }
 
-    fn version(&self, heads: &[ChangeHash]) -> Option<(ExactJson, ChangeHash)> {
-        let (text, writer) = self.loaded.wrapped_at(heads)?;
+    fn version(&self, wrapper: &str, heads: &[ChangeHash]) -> Option<(ExactJson, ChangeHash)> {
+        let (text, writer) = self.loaded.wrapped_at(wrapper, heads)?;
         Some((ExactJson::parse(text.as_bytes())?, writer))
     }
 

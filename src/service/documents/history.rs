@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use automerge::{ChangeHash, ChangeMetadata, ROOT, ReadDoc};
-use peat_gateway_mesh::{json, patches};
+use peat_gateway_mesh::{json, patches, value_wrapper};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::query;
 use serde::Serialize;
@@ -83,12 +83,12 @@ impl Loaded<'_> {
                 wanted.push_front((number, change, texts(&heads)));
             }
         }
-        let is_wrapped = json::wrapped(&self.document).is_some();
+        let stored_in = value_wrapper::stored_in(&self.document);
         let (mut page, mut bytes, began) = (Vec::new(), 0, Instant::now());
         for (number, change, heads) in wanted {
-            let patches = match is_wrapped.then(|| self.wrapped_at(&[change.hash])).flatten() {
+            let patches = match stored_in.and_then(|field| self.wrapped_at(field, &[change.hash])) {
                 Some((content, writer)) if writer == change.hash => {
-                    patches::of_wrapped_text(&content)
+                    patches::replacing(&content, stored_in, "[]")
                 }
                 _ => patches::to_json(&self.document.diff(&change.deps, &[change.hash])),
             };
@@ -123,8 +123,17 @@ impl Loaded<'_> {
     }
 
     /// Returns the JSON text that a wrapped document held at these heads, and the change that wrote that JSON.
-    pub(super) fn wrapped_at(&self, heads: &[ChangeHash]) -> Option<(String, ChangeHash)> {
-        let (value, id) = self.document.get_at(ROOT, json::WRAPPING_KEY, heads).ok()??;
-        Some((json::text_in(value.as_bytes()?)?, self.document.hash_for_opid(&id)?))
+    pub(super) fn wrapped_at(
+        &self,
+        field: &str,
+        heads: &[ChangeHash],
+    ) -> Option<(String, ChangeHash)> {
+        let (value, id) = self.document.get_at(ROOT, field, heads).ok()??;
+        Some((json::text_in(wrapped_bytes(&value)?)?, self.document.hash_for_opid(&id)?))
     }
+}
+
+/// Returns the JSON text in a wrapper's field: peat-protocol stores bytes, and peat-node a string.
+pub(super) fn wrapped_bytes<'v>(value: &'v automerge::Value<'_>) -> Option<&'v [u8]> {
+    value.as_bytes().or_else(|| value.as_str().map(str::as_bytes))
 }

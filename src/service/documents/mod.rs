@@ -6,7 +6,7 @@ pub(crate) mod listing;
 pub(crate) mod versions;
 
 use automerge::{Automerge, ChangeHash, ReadDoc};
-use peat_gateway_mesh::json;
+use peat_gateway_mesh::{json, value_wrapper};
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::record::{AuditAction, Document};
 use peat_gateway_state::{Reader, query};
@@ -57,7 +57,7 @@ pub(crate) struct DocumentView {
 /// In which form a document's content is shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Form {
-    /// Where peat-protocol's document API keeps a JSON text in one field, that JSON.
+    /// If peat-protocol or peat-node stores the document as JSON text in one field, that JSON.
     #[default]
     Said,
     /// As the mesh stores the document.
@@ -145,7 +145,7 @@ impl Loaded<'_> {
         let Document { document_sequence, last_modified, deleted, bytes, .. } = self.record;
         let content = match reading.form {
             _ if deleted => "null".to_owned(),
-            Form::Said => json::content_text(&self.document),
+            Form::Said => value_wrapper::content_text(&self.document),
             Form::Stored => json::document(&self.document).to_string(),
         };
         let content = RawValue::from_string(content).map_err(Error::internal)?;

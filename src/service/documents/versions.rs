@@ -1,6 +1,6 @@
 //! The versions of a diverged document, and the devices that hold them.
 
-use peat_gateway_mesh::json;
+use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::{ReadError, query};
 use serde::Serialize;
@@ -29,18 +29,21 @@ impl Loaded<'_> {
     pub(super) fn versions(&self) -> Result<Option<Vec<DocumentVersion>>, Error> {
         let Some(divergence) = &self.record.divergence else { return Ok(None) };
         let raw = |text| RawValue::from_string(text).map_err(Error::internal);
+        let unwrapped = |text: &str| {
+            value_wrapper::unwrap_content(text.as_bytes()).unwrap_or_else(|| text.to_owned())
+        };
         let mut versions = vec![DocumentVersion {
             heads: texts(&self.record.heads),
             current: true,
             held_by: self.device_names(&divergence.holders)?,
-            content: Some(raw(json::content_text(&self.document))?),
+            content: Some(raw(value_wrapper::content_text(&self.document))?),
         }];
         for alternative in &divergence.alternatives {
             versions.push(DocumentVersion {
                 heads: texts(&alternative.heads),
                 current: false,
                 held_by: self.device_names(&alternative.holders)?,
-                content: alternative.content.clone().map(raw).transpose()?,
+                content: alternative.content.as_deref().map(unwrapped).map(raw).transpose()?,
             });
         }
         Ok(Some(versions))

@@ -6,7 +6,9 @@ pub(super) mod sealing;
 pub mod status;
 mod trial;
 
-use peat_gateway_state::command::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
+use peat_gateway_state::command::{
+    CreateSink, DeleteSink, PEAT_NODE_FROM, SeekSink, SeekTarget, UpdateSink,
+};
 use peat_gateway_state::ids::{NAME_BYTES_MAX, OrgId, SinkId};
 use peat_gateway_state::record::{DeliveryOrder, Sink, SinkFilter, SinkKind, SinkStart};
 use peat_gateway_state::{Command, Outcome, query};
@@ -35,6 +37,8 @@ pub struct NewSink {
     pub attempts_max: Option<u32>,
     /// The sink's display name.
     pub name: Option<String>,
+    /// Whether events show the JSON inside peat-node's wrapper; `None` is yes, if the cluster version allows it.
+    pub unwrap_value: Option<bool>,
 }
 
 /// Changes to a sink. A field that is `None` keeps its value.
@@ -54,6 +58,8 @@ pub struct SinkChanges {
     pub attempts_max: Option<u32>,
     /// A new name; an empty one removes the name.
     pub name: Option<String>,
+    /// Whether events show the JSON inside peat-node's wrapper.
+    pub unwrap_value: Option<bool>,
 }
 
 /// The position from which a sink resumes after a seek.
@@ -107,6 +113,10 @@ impl Service {
             order: new.order,
             attempts_max: new.attempts_max,
             name: checked_name(new.name)?.filter(|name| !name.is_empty()),
+            unwrap_value: match self.cluster.cluster_version() >= PEAT_NODE_FROM {
+                true => new.unwrap_value.or(Some(true)),
+                false => new.unwrap_value.filter(|unwraps| *unwraps),
+            },
         });
         let Reply { value: sink, index } = sink(self.propose(call, command).await?)?;
         let signing_secret = match made {
@@ -176,6 +186,7 @@ impl Service {
             order: changes.order,
             attempts_max: changes.attempts_max,
             name: checked_name(changes.name)?,
+            unwrap_value: changes.unwrap_value,
         };
         let mut made = None;
         if let Some(filter) = &command.filter {

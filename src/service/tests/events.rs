@@ -33,6 +33,8 @@ fn change(cluster: &Memory, document: &mut AutoCommit, value: i64) {
                     deps: change.deps().iter().map(|hash| Hash32(hash.0)).collect(),
                     bytes: change.raw_bytes().to_vec(),
                 },
+                wrapping: None,
+                too_deep: None,
             })
         })
         .collect();
@@ -103,6 +105,7 @@ async fn the_journal_is_read_in_pages_and_lag_is_counted() {
         order: None,
         attempts_max: None,
         name: None,
+        unwrap_value: None,
     };
     let sink: SinkId = service.create_sink(&call(), "acme", new).await.unwrap().value.sink.sink_id;
     let mut document = AutoCommit::new();

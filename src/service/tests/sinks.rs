@@ -21,6 +21,7 @@ fn webhook(url: &str, credentials: Option<SinkCredentials>) -> NewSink {
         order: None,
         attempts_max: None,
         name: None,
+        unwrap_value: None,
     }
 }
 
@@ -199,6 +200,7 @@ async fn credentials_can_not_be_taken_away() {
     let (service, _) = service().await;
     let token = SecretText::new("t");
     let new = NewSink {
+        unwrap_value: None,
         name: None,
         sink_type: SinkKind::Nats { url: String::new(), subject_prefix: "cdc".to_owned() },
         filter: SinkFilter::default(),

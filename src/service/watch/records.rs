@@ -112,6 +112,7 @@ impl Edited for Sink {
             ("filter", self.filter != old.filter),
             ("order", self.order.unwrap_or_default() != old.order.unwrap_or_default()),
             ("attempts_max", self.attempts_max != old.attempts_max),
+            ("unwrap_value", self.unwrap_value != old.unwrap_value),
             ("enabled", self.enabled != old.enabled),
             ("credentials", self.credentials_set_at != old.credentials_set_at),
         ]

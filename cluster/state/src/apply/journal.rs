@@ -108,7 +108,7 @@ fn append_document(
             }
         };
         let kind = event.kind();
-        let NewEvent { change_hash, actor, patches, body } = event;
+        let NewEvent { change_hash, actor, patches, body, wrapping, too_deep } = event;
         let id = || event_id(org, &app_id, &document, kind, &change_hash);
         let mut versions = None;
         let added = match body {
@@ -134,6 +134,7 @@ fn append_document(
         };
         batch.newest = batch.newest.map(|newest| newest + 1);
         open.record.sequence = batch.newest;
+        open.record.too_deep = too_deep;
         if versions.is_none() {
             open.record.holder = sender;
         }
@@ -142,7 +143,7 @@ fn append_document(
             diverged: open.record.divergence.is_some(),
             versions,
         });
-        let event = RunEvent { change_hash, patches };
+        let event = RunEvent { change_hash, patches, wrapping };
         match runs.last_mut() {
             Some(run) if run.kind == kind && run.actor == actor && run.provenance == provenance => {
                 run.events.push(event)

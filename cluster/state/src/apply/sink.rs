@@ -25,6 +25,7 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateSink) -> Decided {
         order,
         attempts_max,
         name,
+        unwrap_value,
     } = command;
     if let Err(invalid) = SinkId::parse(sink_id.as_str()) {
         return refuse(RefusalKind::Invalid, code::INVALID_SINK_ID, invalid.0);
@@ -61,6 +62,7 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateSink) -> Decided {
         changed: None,
         name: None,
         credentials_set_at: None,
+        unwrap_value,
     };
     if let Some(credentials) = credentials {
         write_credentials(work, &mut sink, credentials)?;
@@ -84,6 +86,7 @@ pub(super) fn update(work: &mut Work<'_>, command: UpdateSink) -> Decided {
         order,
         attempts_max,
         name,
+        unwrap_value,
     } = command;
     let mut sink = existing(work, &org_id, &sink_id)?;
     check_revision(expected_revision, sink.revision)?;
@@ -109,6 +112,7 @@ pub(super) fn update(work: &mut Work<'_>, command: UpdateSink) -> Decided {
         rename(work, &mut sink, name)?;
     }
     sink.order = order.or(sink.order);
+    sink.unwrap_value = unwrap_value.or(sink.unwrap_value);
     sink.attempts_max = attempts_max.or(sink.attempts_max).filter(|most| *most > 0);
     match enabled {
         Some(true) if !sink.enabled => resume(work, sink),

@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::leader::Fence;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
-use crate::record::{Divergence, EventKind};
+use crate::record::{Divergence, EventKind, Wrapping};
 
 /// Most bytes of one part of an event or saved form that is too large for one command.
 pub const PART_BYTES_MAX: usize = 900 << 10;
@@ -96,6 +96,12 @@ pub struct NewEvent {
     /// What is stored.
     #[n(3)]
     pub body: EventBody,
+    /// See [`crate::record::JournalEvent::wrapping`]. Needs version 8.
+    #[n(4)]
+    pub wrapping: Option<Wrapping>,
+    /// Becomes [`crate::record::Document::too_deep`]. Needs version 8.
+    #[n(5)]
+    pub too_deep: Option<bool>,
 }
 
 impl NewEvent {

@@ -35,6 +35,9 @@ pub struct CreateSink {
     /// See [`crate::record::Sink::name`]. Needs cluster version 7 where it is given.
     #[n(8)]
     pub name: Option<String>,
+    /// See [`crate::record::Sink::unwrap_value`]. Needs cluster version 8 if it is given.
+    #[n(9)]
+    pub unwrap_value: Option<bool>,
 }
 
 /// Changes a sink; fields that are `None` stay. Refused: `not_found`, `precondition_failed`.
@@ -74,6 +77,9 @@ pub struct UpdateSink {
     /// A new name; an empty one removes the name. Needs cluster version 7 where it is given.
     #[n(9)]
     pub name: Option<String>,
+    /// See [`crate::record::Sink::unwrap_value`]. Needs cluster version 8 if it is given.
+    #[n(10)]
+    pub unwrap_value: Option<bool>,
 }
 
 /// Deletes a sink with its credentials and cursor.

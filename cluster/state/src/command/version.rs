@@ -14,7 +14,8 @@
 //!   version 7   identity providers, roles, API tokens, sessions, approvals, how an actor signed in,
 //!               details of audit entries, audited reads, checkpoints, forwarding, jobs, senders of changes,
 //!               response headers of dead letters
-//!   version 8   diverged documents, the sending device in events
+//!   version 8   diverged documents, the sending device in events, shared keys, devices without certificates,
+//!               unwrapping of peat-node's content
 //! ```
 //!
 //! # How to add a command, or a form of one
@@ -57,6 +58,8 @@ pub const DELIVERY_FROM: u16 = 6;
 pub const IDENTITY_FROM: u16 = 7;
 /// The first cluster version in which documents can be diverged and events name their sender.
 pub const DIVERGENCE_FROM: u16 = 8;
+/// The first cluster version with shared keys, records of uncertified devices, and sinks that unwrap peat-node's content.
+pub const PEAT_NODE_FROM: u16 = 8;
 
 impl Command {
     /// Returns the version that a cluster must have for this command, and a build to understand it.
@@ -96,6 +99,12 @@ impl Command {
             | Command::RecordMembership(_)
             | Command::RewrapSecrets(_) => FIRST_VERSION,
             Command::ReopenEnrollment(_) => IDENTITY_FROM,
+            Command::CreateSink(c) if c.unwrap_value.is_some() => {
+                sink_version(Some(&c.sink_type), None, true).max(PEAT_NODE_FROM)
+            }
+            Command::UpdateSink(c) if c.unwrap_value.is_some() => {
+                sink_version(c.sink_type.as_ref(), None, true).max(PEAT_NODE_FROM)
+            }
             Command::CreateSink(c) if c.name.is_some() => {
                 sink_version(Some(&c.sink_type), None, true).max(IDENTITY_FROM)
             }
@@ -146,6 +155,9 @@ impl Command {
                 let events = c.batches.iter().flat_map(|batch| &batch.events);
                 events.map(SequencedEvent::minimum_version).fold(least, u16::max)
             }
+            Command::RememberPeers(c) if c.peers.iter().any(|peer| peer.uncertified.is_some()) => {
+                PEAT_NODE_FROM
+            }
             Command::RememberPeers(c) if c.peers.iter().any(|peer| peer.link.is_some()) => {
                 IDENTITY_FROM
             }
@@ -192,6 +204,7 @@ impl NewEvent {
     /// Returns the version that a cluster must have for this event.
     pub fn minimum_version(&self) -> u16 {
         match self.body {
+            _ if self.wrapping.is_some() || self.too_deep.is_some() => PEAT_NODE_FROM,
             EventBody::Change { .. } | EventBody::Snapshot { .. } | EventBody::Tombstone => {
                 FIRST_VERSION
             }

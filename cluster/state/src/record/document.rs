@@ -44,6 +44,9 @@ pub struct Document {
     /// Set while devices hold versions that the gateway can't order. Since cluster version 8.
     #[n(10)]
     pub divergence: Option<Divergence>,
+    /// `Some(true)` while the document is nested deeper than its JSON shows. Since version 8.
+    #[n(11)]
+    pub too_deep: Option<bool>,
 }
 
 /// What one event has added after the base: an Automerge change, or several.

@@ -195,8 +195,8 @@ fn is_zero(number: &u32) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum MeshAccess {
-    /// Any node with the formation secret, until the formation has certified a node; from then on
-    /// certified nodes only.
+    /// Any node with the formation secret, until the formation has certified a node. After that,
+    /// certified nodes and those that were already admitted without a certificate.
     #[n(0)]
     Automatic,
     /// Nodes with a valid certificate.

@@ -140,6 +140,11 @@ pub struct Peer {
     #[n(5)]
     #[serde(skip)]
     pub link: Option<PeerLink>,
+    /// `Some(true)` if the device was admitted without a certificate when it was last connected.
+    /// Automatic mesh access keeps admitting such a device. Since version 8.
+    #[n(6)]
+    #[serde(skip)]
+    pub uncertified: Option<bool>,
 }
 
 /// A mesh node's connection to the leader.

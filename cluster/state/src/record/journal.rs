@@ -56,6 +56,21 @@ pub struct JournalEvent {
     pub patches: Vec<u8>,
     /// Where the event came from; `None` for an event from before cluster version 8.
     pub provenance: Option<Provenance>,
+    /// How to unwrap `patches`; `None` if peat-node's wrapper isn't involved. Since version 8.
+    pub wrapping: Option<Wrapping>,
+}
+
+/// How an event differs for sinks that unwrap peat-node's `{"value": "<JSON text>"}`.
+///
+/// The patches alone don't tell: a change to `value` looks the same in a document with other fields.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Wrapping {
+    /// The document is wrapped, so the JSON text in the patches replaces it.
+    #[n(0)]
+    Wrapped,
+    /// The change added or removed the wrapper. Holds the patches that such sinks get instead.
+    #[n(1)]
+    Changed(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
 }
 
 /// Which device sent an event, and whether the devices agreed on the document afterwards.
@@ -124,6 +139,9 @@ pub struct RunEvent {
     /// Becomes [`JournalEvent::patches`] when the run is read.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub patches: Vec<u8>,
+    /// Becomes [`JournalEvent::wrapping`] when the run is read.
+    #[n(2)]
+    pub wrapping: Option<Wrapping>,
 }
 
 impl JournalRow {
@@ -136,7 +154,11 @@ impl JournalRow {
             actor: event.actor,
             observed_at: event.observed_at,
             document_sequence: event.document_sequence,
-            events: vec![RunEvent { change_hash: event.change_hash, patches: event.patches }],
+            events: vec![RunEvent {
+                change_hash: event.change_hash,
+                patches: event.patches,
+                wrapping: event.wrapping,
+            }],
             provenance: event.provenance,
         };
         Self { first_sequence: sequence, unused: [], runs: vec![run] }
@@ -194,7 +216,7 @@ impl EventRun {
         let numbered = (document_sequence..).zip(events);
         let left = numbered.skip(usize::try_from(skipped).unwrap_or(usize::MAX));
         left.map(move |(document_sequence, event)| {
-            let RunEvent { change_hash, patches } = event;
+            let RunEvent { change_hash, patches, wrapping } = event;
             JournalEvent {
                 event_id: event_id(org, &app_id, &document, kind, &change_hash),
                 app_id: app_id.clone(),
@@ -206,6 +228,7 @@ impl EventRun {
                 actor: actor.clone(),
                 patches,
                 provenance: provenance.clone(),
+                wrapping,
             }
         })
     }

@@ -59,7 +59,9 @@ pub use formation::{
 pub use forwarding::{Forwarding, ForwardingSettings};
 pub use idempotency::IdempotencyRecord;
 pub use job::{JOBS_KEPT, Job, JobProgress, JobState, JobTask};
-pub use journal::{EventKind, EventRun, JournalEvent, JournalRow, Provenance, RunEvent, event_id};
+pub use journal::{
+    EventKind, EventRun, JournalEvent, JournalRow, Provenance, RunEvent, Wrapping, event_id,
+};
 pub use last_change::LastChange;
 pub use letter::{
     ANSWER_BYTES_MAX, AnswerHeader, DeadLetter, LETTER_BYTES_MAX, LETTERS_MAX, LetterChoice,

@@ -58,6 +58,9 @@ pub struct Sink {
     /// Unix time in ms at which the credentials were last written. Since version 7.
     #[n(12)]
     pub credentials_set_at: Option<u64>,
+    /// Whether events show the JSON inside peat-node's `value` wrapper; `None` is no. Since version 8.
+    #[n(13)]
+    pub unwrap_value: Option<bool>,
 }
 
 /// What happens to later events of a document of which the destination refused one.

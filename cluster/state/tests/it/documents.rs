@@ -69,6 +69,7 @@ fn a_snapshot_replaces_the_bytes_and_later_changes_build_on_its_heads() {
         base_sequence: 2,
         sequence: Some(2),
         holder: None,
+        too_deep: None,
         divergence: None,
     };
     assert_eq!(now, DocumentContent { document: expected, base: saved, changes: vec![] });

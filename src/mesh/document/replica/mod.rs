@@ -243,6 +243,7 @@ impl Replica {
             return Err(ChunkError::TooLarge("more actors than so many changes may have").into());
         }
         patches::fit(&self.document, change)?;
+        let before = event::Storage::of(&self.document);
         let mut log = PatchLog::active();
         self.document
             .apply_changes_log_patches([change.clone()], &mut log)
@@ -254,7 +255,7 @@ impl Replica {
             return Ok(None);
         }
         let patches = self.document.make_patches(&mut log);
-        journalled("change", event::of_change(&self.document, change, &patches)).map(Some)
+        journalled("change", event::of_change((before, &self.document), change, &patches)).map(Some)
     }
 
     /// Takes a later or concurrent version of the same history, and returns its event. `hash` is the

@@ -17,9 +17,14 @@
 //! observation schedules. And after a failover, a silent node is probed every second until its connection to the previous
 //! leader must have timed out.
 
+mod pushes;
+
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+pub(in crate::mesh) use pushes::PushCheck;
+use pushes::Pushes;
 
 /// Shortest pause between two requests for everything.
 const ASK_PAUSE_MIN: Duration = Duration::from_secs(30);
@@ -30,6 +35,8 @@ const ASK_PAUSE_MAX: Duration = Duration::from_secs(3600);
 /// A node that sends this many frames in a second is assumed to have dropped some: published nodes
 /// send at most 100.
 const BURST: u64 = 90;
+/// By how much the pause is divided after a burst, when writes are likely to be missing.
+const BURST_PAUSE_DIVISOR: u32 = 10;
 /// How long a node must be silent before it is asked, so that a busy node isn't given more to do.
 const CALM: Duration = Duration::from_secs(3);
 /// After this many pauses a node is asked even if it is never calm.
@@ -115,6 +122,8 @@ pub(in crate::mesh) struct Vigil {
     asked: Option<Instant>,
     /// The count of listed entries at the last request for everything.
     listed_before: u64,
+    /// The count of frames and listed entries at the last request for everything.
+    sent_before: u64,
     /// How many documents the node's last list had.
     documents: u64,
     /// New changes from the node since the last request for everything.
@@ -125,8 +134,11 @@ pub(in crate::mesh) struct Vigil {
     answers_before: u64,
     /// Whether a second without frames has passed since the node's list: the listed changes have come.
     has_paused: bool,
-    /// Whether the node sent so much at once afterwards that it must have dropped some.
+    /// Whether the node sent so much at once afterwards that it must have dropped some. A burst of
+    /// our answers counts too, because their echoes use up the node's pushes.
     has_burst: bool,
+    /// Whether the last request for everything was the link's first, which brings the backlog.
+    is_backlog: bool,
     questions: bool,
     /// The time of the pending question, and the count of frames and entries received until then.
     questioned: Option<(Instant, u64)>,
@@ -141,6 +153,9 @@ pub(in crate::mesh) struct Vigil {
     failover_ends: Option<Instant>,
     /// When the oldest liveness probe without a response was sent.
     probed: Option<Instant>,
+    pushes: Pushes,
+    /// The last request for everything whose missing list was investigated.
+    checked: Option<Instant>,
 }
 
 impl Vigil {
@@ -151,12 +166,14 @@ impl Vigil {
             began: now,
             asked: None,
             listed_before: 0,
+            sent_before: 0,
             documents: 0,
             news: 0,
             frames_before: 0,
             answers_before: 0,
             has_paused: false,
             has_burst: false,
+            is_backlog: false,
             questions,
             questioned: None,
             silence_max: SILENCE_MIN,
@@ -166,6 +183,8 @@ impl Vigil {
             renews,
             failover_ends: None,
             probed: None,
+            pushes: Pushes::Unknown,
+            checked: None,
         }
     }
 
@@ -187,6 +206,7 @@ impl Vigil {
     /// Returns the next action that is due, if any.
     pub(in crate::mesh) fn look(&mut self, now: Instant, signs: Signs) -> Option<Care> {
         let answers = signs.answers - std::mem::replace(&mut self.answers_before, signs.answers);
+        self.has_burst |= answers >= BURST;
         if let Some((questioned, sent)) = self.questioned {
             if signs.sent() > sent || signs.heard.is_some_and(|heard| heard > questioned) {
                 self.questioned = None;
@@ -220,8 +240,8 @@ impl Vigil {
             return self.look_after_failover(now, heard, signs);
         }
         if self.asking_is_due(now, signs) || std::mem::take(&mut self.asks_instead) {
-            self.asked = Some(now);
-            self.listed_before = signs.listed;
+            self.is_backlog = self.asked.replace(now).is_none();
+            (self.listed_before, self.sent_before) = (signs.listed, signs.sent());
             self.news = 0;
             (self.has_paused, self.has_burst) = (false, false);
             return Some(Care::Ask);
@@ -315,7 +335,12 @@ impl Vigil {
         let missed = (self.news > 0 || self.has_burst)
             && since > pause
             && (is_calm || since > pause * PAUSES_WITHOUT_CALM);
-        missed || since > ASK_PAUSE_MAX || signs.left_out && since > ASK_PAUSE_MIN
+        let burst_pause = match self.is_backlog {
+            true => Duration::ZERO,
+            false => (pause / BURST_PAUSE_DIVISOR).max(ASK_PAUSE_MIN),
+        };
+        let is_after_burst = self.has_burst && is_calm && !signs.owes && since > burst_pause;
+        missed || is_after_burst || since > ASK_PAUSE_MAX || signs.left_out && since > ASK_PAUSE_MIN
     }
 }
 

@@ -191,3 +191,52 @@ fn answers_that_were_left_out_are_asked_for_again() {
     link.signs.left_out = true;
     assert_eq!(link.watch(1..40, true), [(31, Care::Ask)]);
 }
+
+#[test]
+fn device_that_responds_to_a_probe_but_sends_no_list_has_stopped_pushing() {
+    for (had_listed, responds) in [(true, true), (false, true), (false, false)] {
+        let mut link = Watched::new(true, 3);
+        let check = |link: &mut Watched, second: u32| {
+            link.vigil.check_pushes(link.began + SECOND * second, link.signs)
+        };
+        if had_listed {
+            link.watch(0..40, true);
+            assert_eq!(check(&mut link, 40), Some(PushCheck::Working));
+            link.signs.left_out = true;
+        }
+        assert_eq!(link.watch(40..41, false), [(40, Care::Ask)]);
+        link.signs.works = true;
+        assert_eq!(check(&mut link, 50), None, "the list is still being prepared");
+        link.signs.works = false;
+        assert_eq!(check(&mut link, 51), Some(PushCheck::Probe));
+        link.vigil.has_probed_pushes(link.began + SECOND * 51, link.signs);
+        link.signs.frames += u64::from(responds);
+        assert_eq!(check(&mut link, 58), responds.then_some(PushCheck::Stopped));
+        link.signs.frames += 1;
+        assert_eq!(check(&mut link, 59), None);
+        link.signs.listed += 3;
+        assert_eq!(check(&mut link, 60), Some(PushCheck::Working));
+    }
+}
+
+#[test]
+fn device_that_was_empty_is_asked_again_before_it_is_suspected() {
+    let mut link = Watched::new(true, 0);
+    link.watch(0..1, false);
+    (link.signs.frames, link.signs.heard) = (1, Some(link.began + SECOND * 2));
+    assert_eq!(link.vigil.check_pushes(link.began + SECOND * 7, link.signs), None);
+    assert_eq!(link.watch(7..32, false), [(31, Care::Ask)]);
+    let later = link.began + SECOND * 38;
+    assert_eq!(link.vigil.check_pushes(later, link.signs), Some(PushCheck::Probe));
+}
+
+#[test]
+fn writes_that_a_burst_of_answers_displaced_are_requested_soon() {
+    let mut link = Watched::new(false, 20_000);
+    link.watch(0..1, true);
+    link.signs.answers += 40_000;
+    link.signs.heard = Some(link.began + SECOND * 10);
+    assert_eq!(link.watch(10..20, true), [(14, Care::Ask)], "right after the backlog");
+    link.signs.answers += BURST;
+    assert_eq!(link.watch(20..1000, true), [(135, Care::Ask)]);
+}

@@ -56,6 +56,8 @@ pub(super) fn entry(index: u64) -> Entry {
                 actor: "a1".to_owned(),
                 patches: b"[]".to_vec(),
                 body: EventBody::Change { deps: vec![], bytes: vec![index as u8; 300] },
+                wrapping: None,
+                too_deep: None,
             };
             let batch = DocumentBatch {
                 app_id,

@@ -139,6 +139,7 @@ fn sink(sink: Sink, sealed: Option<SealedSecret>) -> Fields {
         ("filter.key_prefixes", list(sink.filter.key_prefixes.iter().flatten())),
         ("order", order.to_owned()),
         ("attempts_max", list(sink.attempts_max)),
+        ("unwrap_value", list(sink.unwrap_value)),
         credentials(sealed),
     ]
 }

@@ -11,6 +11,7 @@ mod divergence;
 mod enrollment;
 mod evidence;
 mod letters;
+mod peat_node;
 mod sealing;
 
 use std::collections::BTreeMap;
@@ -132,6 +133,7 @@ fn sink() -> Sink {
         changed: None,
         name: None,
         credentials_set_at: None,
+        unwrap_value: None,
     }
 }
 
@@ -157,6 +159,7 @@ fn samples() -> Samples {
     delivery::add(&mut samples);
     evidence::add(&mut samples);
     sealing::add(&mut samples);
+    peat_node::add(&mut samples);
     samples.add_variants(&[
         Outcome::Done,
         Outcome::Organization(organization()),
@@ -425,7 +428,7 @@ fn records(samples: &mut Samples) {
     samples.add("one", &ChangeRow::of(vec![change("c1")]).expect("a change"));
     samples.add("three", &ChangeRow::of(["c1", "c2", "c3"].map(change).into()).expect("changes"));
     samples.add_variants(&[RowForm::Shared]);
-    let event = RunEvent { change_hash: hash("c1"), patches: b"[]".to_vec() };
+    let event = RunEvent { change_hash: hash("c1"), patches: b"[]".to_vec(), wrapping: None };
     samples.add("full", &event);
     let run = EventRun {
         app_id: app("alpha"),

@@ -146,6 +146,7 @@ pub(crate) fn new_sink(org_id: &str, id: &str) -> CreateSink {
         order: None,
         attempts_max: None,
         name: None,
+        unwrap_value: None,
     }
 }
 
@@ -165,6 +166,7 @@ pub(crate) fn sink_change(org_id: &str, id: &str) -> UpdateSink {
         order: None,
         attempts_max: None,
         name: None,
+        unwrap_value: None,
     }
 }
 
@@ -201,6 +203,8 @@ pub(crate) fn change(name: &str, deps: &[&str]) -> NewEvent {
             deps: deps.iter().map(|dep| hash(dep)).collect(),
             bytes: name.as_bytes().to_vec(),
         },
+        wrapping: None,
+        too_deep: None,
     }
 }
 
@@ -215,6 +219,8 @@ pub(crate) fn snapshot(head: &str, saved: &[u8]) -> NewEvent {
             hashes: vec![hash(head), hash(&format!("{head} before"))],
             saved: saved.to_vec(),
         },
+        wrapping: None,
+        too_deep: None,
     }
 }
 
@@ -230,6 +236,8 @@ pub(crate) fn extension(head: &str, deps: &[&str]) -> NewEvent {
             hashes: vec![hash(&format!("{head} before")), hash(head)],
             changes: format!("+{head}").into_bytes(),
         },
+        wrapping: None,
+        too_deep: None,
     }
 }
 
@@ -239,6 +247,8 @@ pub(crate) fn tombstone(payload: &str) -> NewEvent {
         actor: "node-1".into(),
         patches: b"[]".to_vec(),
         body: EventBody::Tombstone,
+        wrapping: None,
+        too_deep: None,
     }
 }
 
@@ -303,6 +313,7 @@ pub(crate) fn peer(number: u32, last_seen: u64) -> Peer {
         dialect: None,
         documents_behind: None,
         link: None,
+        uncertified: None,
     }
 }
 

@@ -1,0 +1,184 @@
+//! Configuration of peat-node 0.4: reads a mesh's shared key, and prints the settings for a new device.
+
+use std::io::Read as _;
+use std::path::Path;
+
+use clap::{Args, ValueEnum};
+use peat_gateway_cluster::saved_text::decode;
+use serde_json::Value;
+use zeroize::Zeroizing;
+
+use super::{Exit, Failure};
+
+/// Maximum size of a file with a shared key, in bytes.
+const KEY_FILE_BYTES_MAX: u64 = 64 << 10;
+/// peat-node's variable for the shared key.
+const KEY_VARIABLE: &str = "PEAT_NODE_SHARED_KEY";
+
+/// The options of `formation credentials` that select peat-node's settings.
+#[derive(Args, Debug)]
+pub(super) struct Settings {
+    /// Print peat-node's settings instead: as flags, environment variables or Helm values
+    #[arg(long, value_enum, value_name = "FORMAT")]
+    pub(super) peat_node: Option<Format>,
+    /// The device's node ID. Without one, peat-node gets a new identity at each start
+    #[arg(long, requires = "peat_node")]
+    name: Option<String>,
+    /// Where the device reaches the gateway [default: the formation's mesh addresses]
+    #[arg(long, value_name = "HOST:PORT", requires = "peat_node")]
+    address: Option<String>,
+}
+
+/// A way to configure peat-node.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(super) enum Format {
+    /// Command-line flags
+    Flags,
+    /// Lines for /etc/peat-node/peat-node.env
+    Env,
+    /// Values for peat-node's Helm chart
+    Helm,
+}
+
+impl Settings {
+    /// Renders the settings from the response of `GET …/credentials`.
+    pub(super) fn render(&self, format: Format, credentials: &Value) -> Result<String, Failure> {
+        let field = |name: &str| {
+            credentials[name].as_str().ok_or_else(|| {
+                Failure::new(Exit::Failed, "the gateway doesn't export a shared key; upgrade it")
+            })
+        };
+        let (app_id, key, gateway) =
+            (field("device_app_id")?, field("shared_key")?, field("gateway_id")?);
+        let advertised = credentials["mesh_addresses"].as_array().into_iter().flatten();
+        let addresses: Vec<&str> = match &self.address {
+            Some(address) => vec![address],
+            None => advertised.filter_map(Value::as_str).collect(),
+        };
+        if addresses.is_empty() {
+            let remedy = "the gateway doesn't know where devices reach it; pass --address HOST:PORT, or set \
+                          PEAT_MESH_BIND and PEAT_MESH_ADVERTISE on the gateway";
+            return Err(Failure::new(Exit::Usage, remedy));
+        }
+        if addresses.len() > 1 {
+            eprintln!(
+                "warning: peat-node tries these addresses in turn, and waits up to 90 s for each follower; \
+                 pass one DNS name for all gateway nodes as --address"
+            );
+        }
+        let peers: Vec<String> =
+            addresses.iter().map(|address| format!("{gateway}@{address}")).collect();
+        let joined = peers.join(",");
+        let name = self.name.as_deref();
+        let settings = [
+            ("node-id", "PEAT_NODE_NODE_ID", "nodeId", name),
+            ("app-id", "PEAT_NODE_APP_ID", "appId", Some(app_id)),
+            ("shared-key", KEY_VARIABLE, "sharedKey", Some(key)),
+            ("peer", "PEAT_NODE_PEERS", "peers", Some(joined.as_str())),
+        ];
+        let lines = settings.into_iter().filter_map(|(flag, variable, helm, value)| {
+            let value = value?;
+            Some(match format {
+                Format::Flags => format!("--{flag}={}", shell_word(value)),
+                Format::Env => format!("{variable}={}", shell_word(value)),
+                // JSON is valid YAML, and keeps a name such as `007` or `no` a string.
+                Format::Helm if helm == "peers" => {
+                    format!("{helm}: {}", Value::from(peers.clone()))
+                }
+                Format::Helm => format!("{helm}: {}", Value::from(value)),
+            })
+        });
+        let separator = if matches!(format, Format::Flags) { " " } else { "\n" };
+        Ok(lines.collect::<Vec<_>>().join(separator) + "\n")
+    }
+}
+
+/// Quotes text for a shell, unless it is safe as it is: Docker's `--env-file` doesn't remove quotes.
+fn shell_word(text: &str) -> String {
+    let is_safe =
+        |character: char| character.is_ascii_alphanumeric() || "+,-./:=@_".contains(character);
+    match !text.is_empty() && text.chars().all(is_safe) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
+}
+
+/// Reads a shared key from a file, or from stdin for `-`.
+pub(super) fn read_shared_key(path: &Path) -> Result<Zeroizing<String>, Failure> {
+    let failure = |reason: &dyn std::fmt::Display| {
+        Failure::new(
+            Exit::Usage,
+            format!("failed to read the shared key from {}: {reason}", path.display()),
+        )
+    };
+    let mut bytes = Zeroizing::new(Vec::new());
+    let read = match path == Path::new("-") {
+        true => std::io::stdin().take(KEY_FILE_BYTES_MAX + 1).read_to_end(&mut bytes),
+        false => std::fs::File::open(path)
+            .and_then(|file| file.take(KEY_FILE_BYTES_MAX + 1).read_to_end(&mut bytes)),
+    };
+    if read.map_err(|error| failure(&error))? as u64 > KEY_FILE_BYTES_MAX {
+        return Err(failure(&"the file is over 64 KiB"));
+    }
+    shared_key_in(&bytes).map_err(|reason| failure(&reason))
+}
+
+/// Finds the key in a file that holds only the key, or in peat-node's environment file.
+fn shared_key_in(file: &[u8]) -> Result<Zeroizing<String>, &'static str> {
+    let text = decode(file).map_err(|_| "the file is not text; it must hold the key in base64")?;
+    // As in a shell, the last assignment counts.
+    let assigned = text.lines().rev().find_map(|line| {
+        let (name, value) = line.split_once('=')?;
+        (name.trim().trim_start_matches("export ").trim() == KEY_VARIABLE).then_some(value)
+    });
+    if assigned.is_none() && text.contains("PEAT_NODE_") {
+        return Err("the file doesn't set PEAT_NODE_SHARED_KEY");
+    }
+    let key = assigned.map_or(&*text, |value| value.split('#').next().unwrap_or_default());
+    Ok(Zeroizing::new(key.trim().trim_matches(['"', '\'']).split_ascii_whitespace().collect()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn key_is_found_in_files_as_people_save_them() {
+        for file in [
+            "AQID+w==",
+            "\u{feff} AQID+w== \r\n",
+            "AQID\n+w==\n",
+            "# PEAT_NODE_SHARED_KEY=\nPEAT_NODE_APP_ID=a\r\nPEAT_NODE_SHARED_KEY=AQID+w==\r\n",
+            "export PEAT_NODE_SHARED_KEY = \"AQID+w==\" # field\n",
+        ] {
+            assert_eq!(*shared_key_in(file.as_bytes()).unwrap(), "AQID+w==", "{file:?}");
+        }
+        assert!(shared_key_in(b"# PEAT_NODE_SHARED_KEY=AQID\n").is_err());
+    }
+
+    #[test]
+    fn settings_are_quoted_for_their_format() {
+        let credentials = json!({
+            "device_app_id": "007", "shared_key": "A+/=", "gateway_id": "ab", "mesh_addresses": ["gw:1"],
+        });
+        let settings = Settings { peat_node: None, name: Some("it's $HOME".into()), address: None };
+        let render = |format| settings.render(format, &credentials).ok().unwrap();
+        let name = r"'it'\''s $HOME'";
+        assert_eq!(
+            render(Format::Flags),
+            format!("--node-id={name} --app-id=007 --shared-key=A+/= --peer=ab@gw:1\n")
+        );
+        assert_eq!(
+            render(Format::Env),
+            format!(
+                "PEAT_NODE_NODE_ID={name}\nPEAT_NODE_APP_ID=007\nPEAT_NODE_SHARED_KEY=A+/=\nPEAT_NODE_PEERS=ab@gw:1\n"
+            )
+        );
+        assert_eq!(
+            render(Format::Helm),
+            "nodeId: \"it's $HOME\"\nappId: \"007\"\nsharedKey: \"A+/=\"\npeers: [\"ab@gw:1\"]\n"
+        );
+    }
+}
