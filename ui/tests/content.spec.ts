@@ -98,3 +98,28 @@ test('a formation over its document quota shows as incomplete, also on the overv
     await site.api('DELETE', `/orgs/${org_id}`);
   }
 });
+
+test('connected devices are named before an action disconnects them', async ({ user, site }) => {
+  const org = await site.organization();
+  const { path, start } = await formationOf(site, org, ['north']);
+  const north = start('north');
+  const connected = async () => (await site.api('GET', `${path}/affected-devices`)).length;
+  await eventually(async () => expect(await connected()).toBe(1));
+  await user.enter(site, path);
+  await user.act('Change…', { 'Take changes from': 'certified devices only' });
+  await user.sees(/This disconnects 1 device: \w{12} \(127/);
+  await user.click('Cancel');
+  expect((await site.api('GET', path)).enrollment.mesh_access).toBe('automatic');
+
+  await user.jump(`${path}/certificates`);
+  await user.act('Issue…', { 'Device name': 'north' });
+  await user.click('Revoke…');
+  await user.sees('This disconnects 1 device: north');
+  await user.click('Cancel');
+  await user.jump(path);
+  await user.click('Suspend');
+  await user.sees('This disconnects 1 device: north');
+  await user.submit();
+  await user.sees('Suspended: no changes');
+  await north.stop();
+});

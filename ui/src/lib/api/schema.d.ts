@@ -1191,6 +1191,23 @@ export interface paths {
         patch: operations["update_formation"];
         trace?: never;
     };
+    "/orgs/{org_id}/formations/{app_id}/affected-devices": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the devices that an action would disconnect. Without parameters, the action is suspending the formation. */
+        get: operations["list_affected_devices"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/orgs/{org_id}/formations/{app_id}/certificates": {
         parameters: {
             query?: never;
@@ -2360,6 +2377,24 @@ export interface components {
             /** @description The client's address; empty for nodes. */
             source: string;
         };
+        /** @description A device that an action would disconnect. */
+        AffectedDevice: {
+            /** @description Where the device was last reached. */
+            addresses: string[];
+            /** @description The formation's ID. */
+            app_id: string;
+            /** @description False for a device that is offline, and would be rejected when it returns. */
+            connected: boolean;
+            /** @description The device's endpoint ID, which is its public key: 64 hexadecimal digits. */
+            endpoint_id: string;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the device was last connected, to within a minute.
+             */
+            last_seen: number;
+            /** @description The node ID in the device's certificate; null without a certificate, or if the caller may not read certificates. */
+            node_id?: string | null;
+        };
         /** @description Something that is wrong with a node. */
         AlarmView: {
             /**
@@ -2722,9 +2757,12 @@ export interface components {
         CertificateBody: {
             /**
              * Format: int64
-             * @description The certificate's lifetime in ms; 0 means no expiry. Default: the formation's setting.
+             * @description The certificate's lifetime in ms; 0 means no expiry. Default: the formation's setting; with
+             *     `derive_key` no expiry, because peat-node can't renew.
              */
             certificate_validity_ms?: number | null;
+            /** @description Certifies the key that peat-node derives from `node_id` and the formation's shared key. */
+            derive_key?: boolean;
             /** @description The mesh node's id: 1 to 255 bytes. */
             node_id: string;
             /**
@@ -2733,8 +2771,8 @@ export interface components {
              *     (administer).
              */
             permissions?: number;
-            /** @description The mesh node's public Ed25519 key: 64 hexadecimal digits. */
-            public_key: string;
+            /** @description The mesh node's public Ed25519 key: 64 hexadecimal digits. Required unless `derive_key` is set. */
+            public_key?: string | null;
             /** @description The tier that the certificate grants. */
             tier: components["schemas"]["TierName"];
         };
@@ -3058,10 +3096,16 @@ export interface components {
         CredentialsView: {
             /** @description Mesh credentials in base64, in the form that mesh nodes read. */
             credentials: string;
+            /** @description The app ID with which devices authenticate: `PEAT_NODE_APP_ID`. */
+            device_app_id: string;
             /** @description The gateway's endpoint id in the mesh, for devices that enrol there: 64 hexadecimal digits. Not secret. */
             gateway_id: string;
+            /** @description Where devices reach the gateway, as `host:port`; empty if the gateway doesn't know. */
+            mesh_addresses: string[];
             /** @description The id of the mesh that these credentials admit to. */
             mesh_id: string;
+            /** @description The formation's secret in base64: `PEAT_NODE_SHARED_KEY`. */
+            shared_key: string;
         };
         /** @description A sink's position in its organisation's journal. */
         CursorView: {
@@ -3144,6 +3188,8 @@ export interface components {
              * @description The number of valid certificates that would be deleted.
              */
             certificates: number;
+            /** @description The devices that would be disconnected; absent if there are none. */
+            connected_devices?: components["schemas"]["AffectedDevice"][];
             /**
              * Format: int64
              * @description The number of dead letters that would be deleted with their sinks.
@@ -3714,6 +3760,8 @@ export interface components {
         FormationBody: {
             /** @description The formation's id: 1 to 128 letters, digits, `_` and `-`, beginning with a letter or digit. */
             app_id: string;
+            /** @description With `shared_key`: the devices' app ID (`PEAT_NODE_APP_ID`), if it differs from `app_id`. */
+            device_app_id?: string | null;
             enrollment?: components["schemas"]["EnrollmentBody"] | null;
             /** @description What a device needs in order to be enrolled. */
             enrollment_policy?: components["schemas"]["Policy"];
@@ -3723,6 +3771,11 @@ export interface components {
              *     `app_id`.
              */
             genesis?: string | null;
+            /**
+             * @description The base64 key of an existing peat-node mesh (`PEAT_NODE_SHARED_KEY`), instead of `genesis`.
+             *     `mesh_access` then defaults to `secret`. Needs cluster version 8.
+             */
+            shared_key?: string | null;
             /**
              * @description Mesh nodes to dial: `host:port`, or `name@host:port` where the endpoint id is derived from the
              *     node's name. At most 64.
@@ -3772,6 +3825,11 @@ export interface components {
         };
         /** @description Changes to a formation. Omitted fields keep their values. */
         FormationPatch: {
+            /**
+             * @description Confirms that a new `mesh_access` may disconnect devices. Without it, such a change fails with
+             *     `confirmation_required`.
+             */
+            disconnect_devices?: boolean;
             enrollment?: components["schemas"]["EnrollmentBody"] | null;
             enrollment_policy?: components["schemas"]["Policy"] | null;
             /** @description Replaces the list of mesh nodes that the gateway dials: `host:port` or `name@host:port`. */
@@ -3911,7 +3969,7 @@ export interface components {
          * @description Why content is missing.
          * @enum {string}
          */
-        GapReason: "formation_unavailable" | "journal_full" | "handshake_failed" | "device_rejected" | "malformed_frame" | "document_too_large" | "key_too_long" | "nesting_too_deep" | "document_rejected" | "document_quota";
+        GapReason: "formation_unavailable" | "journal_full" | "handshake_failed" | "device_rejected" | "device_not_pushing" | "malformed_frame" | "document_too_large" | "key_too_long" | "nesting_too_deep" | "document_rejected" | "document_quota";
         /** @description A role, and the scope in which the role applies. */
         GrantView: {
             /** @description The only formation in which the role applies; null for the whole organisation. */
@@ -5171,6 +5229,11 @@ export interface components {
             sink_type: components["schemas"]["SinkType"];
             /** @description Decides which event the sink gets first. */
             start?: components["schemas"]["Start"];
+            /**
+             * @description Whether events show the JSON inside peat-node's `{"value": "<JSON text>"}`. Default: true,
+             *     since cluster version 8.
+             */
+            unwrap_value?: boolean | null;
         };
         /** @description A sink's state and position in the journal. */
         SinkFlow: {
@@ -5211,6 +5274,8 @@ export interface components {
             name?: string | null;
             order?: components["schemas"]["OrderView"] | null;
             sink_type?: components["schemas"]["SinkType"] | null;
+            /** @description Whether events show the JSON inside peat-node's `{"value": "<JSON text>"}`. Needs cluster version 8. */
+            unwrap_value?: boolean | null;
         };
         /**
          * @description Whether the sink is delivering, or why it isn't.
@@ -5333,6 +5398,8 @@ export interface components {
             sink_id: string;
             /** @description The kind of destination, with its settings. */
             sink_type: components["schemas"]["SinkType"];
+            /** @description Whether events show the JSON inside peat-node's `{"value": "<JSON text>"}`. */
+            unwrap_value: boolean;
         };
         /** @description The last change of a record. */
         StampView: {
@@ -10875,6 +10942,79 @@ export interface operations {
                 content: {
                     "application/json": components["schemas"]["FormationView"];
                 };
+            };
+            /** @description What went wrong */
+            default: {
+                headers: {
+                    /** @description Seconds until another try may succeed */
+                    "Retry-After"?: number;
+                    /** @description The log index that the answer reflects */
+                    "x-peat-index"?: number;
+                    /** @description Names the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_affected_devices: {
+        parameters: {
+            query?: {
+                /** @description Previews a change to this mesh access. */
+                mesh_access?: components["schemas"]["Access"];
+                /** @description Previews the revocation of this node ID. */
+                revoke?: string;
+                /** @description With `revoke`: a former key of the node ID. */
+                public_key?: string;
+                /** @description With `revoke`: also revokes the certificates that the device signed. */
+                eject?: boolean;
+                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                min_index?: number;
+                /** @description stale reads what this node has, without asking the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description With stale: contain all that was done this long ago, or refuse */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has: 304 where one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organisation */
+                org_id: string;
+                /** @description The formation */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the answer reflects */
+                    "x-peat-index"?: number;
+                    /** @description Names the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AffectedDevice"][];
+                };
+            };
+            /** @description If-None-Match names the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
             };
             /** @description What went wrong */
             default: {

@@ -1,6 +1,7 @@
 import { send } from '$lib/api/client';
 import type { InFormation, Schemas } from '$lib/api/routes';
 import type { Tone } from '$lib/components/tone';
+import { affectedDevices, whoIsDisconnected } from '$lib/devices/disconnections';
 import { RIGHTS_FIELDS, rightsOf } from '$lib/devices/rights';
 import { formationPage } from '$lib/formations/acts';
 import type { Act } from '$lib/forms/acts.svelte';
@@ -44,16 +45,21 @@ export function issueCertificate(formation: InFormation): Act {
           required: true,
           hint: nameWarnings(form.text('node_id'), []).map(asSentence).join(' '),
         },
-        { name: 'public_key', label: 'Public key', hint: 'Ed25519, 64 hexadecimal digits.', required: true },
+        {
+          name: 'public_key',
+          label: 'Public key',
+          hint: "Ed25519, 64 hexadecimal digits. Leave it empty for a peat-node: its key is derived from its name, and the certificate doesn't expire by default.",
+        },
         ...RIGHTS_FIELDS,
       ],
     },
     async run(form) {
+      const public_key = form.text('public_key').replace(/[\s:]/g, '').toLowerCase();
       const { node_id } = await send('post', '/orgs/{org_id}/formations/{app_id}/certificates', formation, {
         body: {
           ...rightsOf(form),
           node_id: form.text('node_id'),
-          public_key: form.text('public_key').replace(/[\s:]/g, '').toLowerCase(),
+          ...(public_key ? { public_key } : { derive_key: true }),
         },
       });
       return { address: devicePage(formation, node_id) };
@@ -103,6 +109,8 @@ export function revokeCertificate(
       typed: node_id,
       text: eject ? `Every certificate that this device has signed is revoked with its own. ${reach}` : reach,
       fields: [{ ...REASON, required: true }],
+      preview: () =>
+        affectedDevices({ org_id, app_id }, { revoke: node_id, public_key, eject }).then(whoIsDisconnected),
       command: (form) =>
         commandLine('certificate revoke', [node_id], {
           org: org_id,

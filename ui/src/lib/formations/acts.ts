@@ -1,6 +1,7 @@
 import { to } from '$lib/address';
 import { readOnce, send } from '$lib/api/client';
 import type { InFormation, InOrganization, Schemas } from '$lib/api/routes';
+import { affectedDevices, confirmDisconnecting } from '$lib/devices/disconnections';
 import { createToken } from '$lib/devices/tokens';
 import type { Act } from '$lib/forms/acts.svelte';
 import { Entered, type FieldSpec, REASON, reasonOption, toValues } from '$lib/forms/fields';
@@ -18,7 +19,7 @@ export const POLICIES: Record<Schemas['Policy'], string> = {
   Open: 'open: any device may enrol',
 };
 export const MESH_ACCESS: Record<Schemas['Access'], string> = {
-  automatic: 'certified devices, once there is one',
+  automatic: 'certified devices, and those that connected before the first was certified',
   certified: 'certified devices only',
   secret: "anybody with the formation's secret",
 };
@@ -67,6 +68,15 @@ export function createFormation({ org_id }: InOrganization): Act {
     hint: 'In base64. Left empty, a new mesh is made.',
     secret: true,
   };
+  const sharedKey: FieldSpec[] = [
+    {
+      name: 'shared_key',
+      label: 'Shared key of an existing peat-node mesh',
+      hint: 'PEAT_NODE_SHARED_KEY, instead of a genesis. The key alone then admits a device.',
+      secret: true,
+    },
+    { name: 'device_app_id', label: 'App ID on those devices', hint: "If it differs from the formation's." },
+  ];
   return {
     label: 'New formation',
     permission: 'formation:create',
@@ -78,17 +88,22 @@ export function createFormation({ org_id }: InOrganization): Act {
       fields: [
         { name: 'app_id', label: 'Id', hint: ID_HINT, required: true },
         POLICY,
-        ...[...SETTINGS, genesis].map((field) => ({ ...field, advanced: true })),
+        ...[...SETTINGS, genesis, ...sharedKey].map((field) => ({ ...field, advanced: true })),
       ],
     },
     async run(form) {
-      const formation = await send(
-        'post',
-        '/orgs/{org_id}/formations',
-        { org_id },
-        { body: { ...bodyOf(form), app_id: form.text('app_id'), genesis: form.optional('genesis') } },
-      );
-      return formation.enrollment_policy === 'Controlled'
+      const body = {
+        ...bodyOf(form),
+        app_id: form.text('app_id'),
+        genesis: form.optional('genesis'),
+        shared_key: form.optional('shared_key'),
+        device_app_id: form.optional('device_app_id'),
+      };
+      // The form's default must not override the API's default for a shared key.
+      if (body.shared_key && body.enrollment.mesh_access === 'automatic')
+        body.enrollment.mesh_access = undefined;
+      const formation = await send('post', '/orgs/{org_id}/formations', { org_id }, { body });
+      return formation.enrollment_policy === 'Controlled' && !body.shared_key
         ? { address: `${formationPage(formation)}/tokens`, next: createToken(formation) }
         : { address: formationPage(formation) };
     },
@@ -114,27 +129,34 @@ export function changeFormation(formation: Formation): Act {
       }),
     },
     async run(form, base) {
-      await send('patch', ROUTE, formation, { body: changedFields(bodyOf, form, base), revision });
-      return { message: 'Saved.' };
+      const changes = changedFields(bodyOf, form, base);
+      const mesh_access = changes.enrollment?.mesh_access;
+      const devices = mesh_access ? await affectedDevices(formation, { mesh_access }) : [];
+      const act = { label: 'Disconnect and save', permission: 'formation:update', scope: formation };
+      return confirmDisconnecting(devices, act, async (isConfirmed) => {
+        const body = { ...changes, disconnect_devices: isConfirmed || undefined };
+        await send('patch', ROUTE, formation, { body, revision });
+        return { message: 'Saved.' };
+      });
     },
   };
 }
 
 export function toggleFormation(formation: Formation): Act {
   const active = formation.status === 'active';
+  const act = { label: active ? 'Suspend' : 'Resume', permission: 'formation:update', scope: formation };
   return {
-    label: active ? 'Suspend' : 'Resume',
-    permission: 'formation:update',
-    scope: formation,
-    async run() {
-      const changed = await send(
-        'post',
-        active ? '/orgs/{org_id}/formations/{app_id}/suspend' : '/orgs/{org_id}/formations/{app_id}/resume',
-        formation,
-        { revision: formation.revision },
-      );
-      return { message: `${changed.app_id} is ${changed.status}.`, undo: toggleFormation(changed) };
-    },
+    ...act,
+    run: async () =>
+      confirmDisconnecting(active ? await affectedDevices(formation) : [], act, async () => {
+        const changed = await send(
+          'post',
+          active ? '/orgs/{org_id}/formations/{app_id}/suspend' : '/orgs/{org_id}/formations/{app_id}/resume',
+          formation,
+          { revision: formation.revision },
+        );
+        return { message: `${changed.app_id} is ${changed.status}.`, undo: toggleFormation(changed) };
+      }),
   };
 }
 

@@ -1,6 +1,7 @@
 import { to } from '$lib/address';
 import { send } from '$lib/api/client';
 import type { Schemas } from '$lib/api/routes';
+import { whoIsDisconnected } from '$lib/devices/disconnections';
 import type { Act } from '$lib/forms/acts.svelte';
 import { Entered, REASON, reasonOption, toValues } from '$lib/forms/fields';
 import { changedFields } from '$lib/forms/merge';
@@ -22,13 +23,14 @@ const COUNTED_QUOTAS = Object.entries({
 export const ID_HINT = "Letters, digits, _ and -. It can't be changed later.";
 
 /** Puts the counts of a deletion's dry run into a sentence. */
-export function whatGoes(counts: Record<string, number>): string {
+export function whatGoes({ connected_devices, ...counts }: Schemas['DeletionPreview']): string {
   const parts = Object.entries(counts)
     .filter(([, count]) => count)
     .map(([name, count]) => counted(count, inWords(name).replace(/s$/, '')));
-  return parts.length
+  const deleted = parts.length
     ? `This deletes ${new Intl.ListFormat('en-GB').format(parts)}, for good.`
     : "Nothing else goes with it. This can't be undone.";
+  return connected_devices ? `${deleted} ${whoIsDisconnected(connected_devices)}` : deleted;
 }
 
 export function createOrganization(): Act {

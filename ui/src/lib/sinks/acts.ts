@@ -67,10 +67,14 @@ export const DELIVERY_FIELDS: FieldSpec[] = [
     advanced: true,
   },
   { name: 'attempts_max', label: 'Tries before a dead letter', half: true, advanced: true },
+  { name: 'unwrap_value', label: "Unwrap the JSON in peat-node's documents", kind: 'check', advanced: true },
 ];
 
-export function sinkValues({ name, order, attempts_max, filter, sink_type }: Sink): Values {
-  return { ...toValues({ name, order, attempts_max, ...filter }), ...destinationValues(sink_type) };
+export function sinkValues({ name, order, attempts_max, unwrap_value, filter, sink_type }: Sink): Values {
+  return {
+    ...toValues({ name, order, attempts_max, unwrap_value, ...filter }),
+    ...destinationValues(sink_type),
+  };
 }
 
 function bodyOf(form: Entered, stored?: Sink) {
@@ -80,6 +84,8 @@ function bodyOf(form: Entered, stored?: Sink) {
     credentials: credentialsOf(form),
     order: form.optional<Sink['order']>('order'),
     attempts_max: form.integer('attempts_max'),
+    // Omitted if it is the default, which a cluster in the middle of an upgrade can't store.
+    unwrap_value: form.flag('unwrap_value') ? undefined : false,
     filter: {
       ...stored?.filter,
       app_ids: form.list('app_ids'),
@@ -105,7 +111,7 @@ export function createSink({ org_id }: InOrganization, values: Values = {}): Act
     dialog: {
       title: `New sink in ${org_id}`,
       submit: 'Create',
-      values: { kind: 'Webhook', ...values },
+      values: { kind: 'Webhook', unwrap_value: 'true', ...values },
       fields: (form) => [
         NAME,
         KIND_FIELD,
@@ -145,6 +151,7 @@ export function changeSink(sink: Sink): Act {
     ...bodyOf(form, sink),
     name: form.text('name'),
     attempts_max: form.integer('attempts_max') ?? 0,
+    unwrap_value: form.flag('unwrap_value'),
   });
   const credentials = credentialFields(values.kind);
   return {
