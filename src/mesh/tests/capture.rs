@@ -24,12 +24,12 @@ use crate::mesh::sighting::{Sighting, sightings};
 
 const LINK: u64 = 1;
 const CAPTURES: &[(&str, &str)] = &[
-    ("v060", include_str!("../../../mesh/tests/vectors/live_capture_v060.json")),
-    ("v081", include_str!("../../../mesh/tests/vectors/live_capture_v081.json")),
-    ("rc25", include_str!("../../../mesh/tests/vectors/live_capture_rc25.json")),
+    ("v060", include_str!("../../mesh-protocol/tests/vectors/live_capture_v060.json")),
+    ("v081", include_str!("../../mesh-protocol/tests/vectors/live_capture_v081.json")),
+    ("rc25", include_str!("../../mesh-protocol/tests/vectors/live_capture_rc25.json")),
     (
         "observer accepts",
-        include_str!("../../../mesh/tests/vectors/live_capture_observer_accepts.json"),
+        include_str!("../../mesh-protocol/tests/vectors/live_capture_observer_accepts.json"),
     ),
 ];
 

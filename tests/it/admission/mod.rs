@@ -3,7 +3,7 @@
 mod oauth;
 mod proofs;
 mod rules;
-#[path = "../../../identity/tests/it/support/mod.rs"]
+#[path = "../../../src/identity/tests/it/support/mod.rs"]
 mod signers;
 mod tokens;
 
