@@ -1,6 +1,6 @@
 //! The house rules that a tool can check: dependency edges, file sizes, documents that cite tests.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -10,9 +10,10 @@ use crate::support::root;
 
 /// Longest source file, lines. Generated code doesn't count.
 const FILE_LINES_MAX: usize = 500;
+/// Maximum lines per crate, including its tests.
+const CRATE_LINES_MAX: usize = 25_000;
 /// The folders that hold Rust code.
-const SOURCE_FOLDERS: [&str; 8] =
-    ["src", "cluster", "identity", "jepsen", "mesh", "proto", "tests", "tools"];
+const SOURCE_FOLDERS: [&str; 5] = ["src", "cluster", "jepsen", "proto", "tests"];
 
 /// Every file under `directory` with this extension, generated code left out.
 fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
@@ -68,15 +69,26 @@ fn dependencies_point_one_way() {
     assert_eq!(ours("peat-gateway-jepsen"), BTreeSet::new());
     let below: BTreeSet<String> = set(&["peat-gateway-proto", "peat-gateway-state"]);
     assert_eq!(ours("peat-gateway-cluster"), below);
-    for package in ["peat-gateway", "peat-gateway-state", "peat-gateway-mesh"] {
-        for only_cluster in ["openraft", "rocksdb"] {
-            assert!(!normal(package).contains(only_cluster), "{package} names {only_cluster}");
+    let packages = metadata["packages"].as_array().expect("packages");
+    for package in packages.iter().map(|package| package["name"].as_str().expect("a name")) {
+        for (library, users) in [
+            ("openraft", &["cluster"][..]),
+            ("rocksdb", &["cluster"]),
+            ("anyhow", &["bench", "jepsen"]),
+            ("ratatui", &["dev"]),
+            ("hyper", &["api"]),
+            ("axum", &["api", "bench", "cli"]),
+        ] {
+            let is_allowed = users.iter().any(|user| package == format!("peat-gateway-{user}"));
+            assert!(is_allowed || !normal(package).contains(library), "{package} uses {library}");
         }
     }
-    assert_eq!(ours("peat-gateway-dev"), set(&["peat-gateway"]));
-    assert_eq!(ours("peat-gateway-bench"), set(&["peat-gateway", "peat-gateway-mesh"]));
-    for only_tools in ["anyhow", "ratatui"] {
-        assert!(!normal("peat-gateway").contains(only_tools), "the gateway names {only_tools}");
+    // A change to the server must not rebuild its clients.
+    for client in ["api-types", "cli", "dev", "mesh-node"] {
+        let used = ours(&format!("peat-gateway-{client}"));
+        let server =
+            ["api", "cdc", "control", "observer"].map(|name| format!("peat-gateway-{name}"));
+        assert!(used.is_disjoint(&server.into()), "{client} depends on the server: {used:?}");
     }
     for impure in ["tokio", "rand", "getrandom", "tonic", "prost"] {
         assert!(!normal("peat-gateway-state").contains(impure), "the state machine sees {impure}");
@@ -97,66 +109,27 @@ fn naming(folder: &str, texts: &[&str]) -> Vec<PathBuf> {
 
 #[test]
 fn shapes_limits_and_the_counting_of_refusals_need_no_http() {
-    let http = ["axum", "hyper::", "hyper_util", "tower::", "crate::api"];
-    let rules: [(&str, &[&str], &str); 6] = [
-        ("src/shapes", &http, "HTTP belongs in src/api"),
-        ("src/service", &http, "HTTP belongs in src/api"),
-        ("src/service", &["crate::shapes"], "shapes depend on the service, not the reverse"),
-        ("src/api", &["ToSchema"], "JSON shapes belong in src/shapes"),
-        ("src/api", &["\"overloaded\""], "limits belong in src/service/limits.rs"),
-        ("src/api", &[".refusals()"], "report failures to `Service::note_failure`"),
+    let (shapes, routes) = (root().join("src/api/src/shapes"), root().join("src/api/src"));
+    let http = naming("src/api/src/shapes", &["axum", "hyper::", "hyper_util", "tower::"]);
+    assert!(http.is_empty(), "API types must not depend on HTTP: {http:#?}");
+    let rules: [(&[&str], &str); 3] = [
+        (&["ToSchema"], "API types belong in src/api/src/shapes"),
+        (&["\"overloaded\""], "limits belong in src/control/src/limits.rs"),
+        (&[".refusals()"], "report failures to `Service::note_failure`"),
     ];
-    for (folder, texts, rule) in rules {
-        let mut found = naming(folder, texts);
-        found.retain(|path| !path.starts_with(root().join(folder).join("tests")));
+    for (texts, rule) in rules {
+        let mut found = naming("src/api/src", texts);
+        found.retain(|path| !path.starts_with(routes.join("tests")) && !path.starts_with(&shapes));
         assert!(found.is_empty(), "{rule}: {found:#?}");
     }
 }
 
-/// Returns, for each module of `src/`, the other modules that its code names. Tests don't count.
-fn imports_of_modules() -> BTreeMap<String, BTreeSet<String>> {
-    let source = root().join("src");
-    let mut imports = BTreeMap::<_, BTreeSet<_>>::new();
-    for path in files(&source, "rs") {
-        let name = path.strip_prefix(&source).expect("below src").with_extension("");
-        if name.iter().any(|part| part == "tests") {
-            continue;
-        }
-        let module = name.iter().next().expect("a name").to_string_lossy().into_owned();
-        let text = std::fs::read_to_string(&path).expect("readable");
-        let code: String = text
-            .lines()
-            .take_while(|line| *line != "mod tests {")
-            .filter(|line| !line.trim_start().starts_with("//"))
-            .collect();
-        let named = code.split("crate::").skip(1).flat_map(first_segments);
-        let others = named.filter(|other| *other != module).map(str::to_owned);
-        imports.entry(module.clone()).or_default().extend(others);
-    }
-    imports
-}
-
-/// Returns `a` for a text that begins with `a::b`, and `a` and `b` for `{a, b}`.
-fn first_segments(text: &str) -> Vec<&str> {
-    let paths = match text.strip_prefix('{').and_then(|rest| rest.split_once('}')) {
-        Some((group, _)) => group.split(',').collect(),
-        None => vec![text],
-    };
-    let ends_name = |c: char| !c.is_alphanumeric() && c != '_';
-    paths.into_iter().filter_map(|path| path.trim_start().split(ends_name).next()).collect()
-}
-
 #[test]
-fn modules_of_the_gateway_import_each_other_in_no_circle() {
-    let mut left = imports_of_modules();
-    assert!(left["api"].contains("service"), "imports aren't recognised");
-    while !left.is_empty() {
-        let before: BTreeSet<String> = left.keys().cloned().collect();
-        left.retain(|_, imports| {
-            imports.retain(|other| before.contains(other));
-            !imports.is_empty()
-        });
-        assert!(left.len() < before.len(), "move the shared item into the lower module: {left:?}");
+fn no_crate_under_src_exceeds_its_size_limit() {
+    for entry in std::fs::read_dir(root().join("src")).expect("readable").flatten() {
+        let count = |path| std::fs::read_to_string(path).expect("readable").lines().count();
+        let lines: usize = files(&entry.path(), "rs").into_iter().map(count).sum();
+        assert!(lines <= CRATE_LINES_MAX, "split {}: {lines} lines", entry.path().display());
     }
 }
 
@@ -176,7 +149,7 @@ fn no_source_file_is_longer_than_five_hundred_lines() {
 #[test]
 fn no_test_reads_files_of_the_clone_that_compiled_it() {
     let compiled_in = concat!("env!(\"CARGO_MANIFEST", "_DIR\")");
-    let found: Vec<_> = ["src", "cluster", "identity", "mesh", "proto", "tests", "tools"]
+    let found: Vec<_> = ["src", "cluster", "proto", "tests"]
         .iter()
         .flat_map(|directory| files(&root().join(directory), "rs"))
         .filter(|path| std::fs::read_to_string(path).expect("readable").contains(compiled_in))
@@ -210,7 +183,7 @@ fn error_codes_in(path: &Path) -> Vec<String> {
     let lines = text.lines().take_while(|line| *line != "mod tests {");
     let source: String = lines.flat_map(str::split_whitespace).collect();
     let mut openings = vec!["(Kind::", "Error::field(", "map_err(invalid("];
-    if path.ends_with("service/error.rs") {
+    if path.ends_with("control/src/error.rs") {
         openings.push("=>");
     } else if path.ends_with("src/membership.rs") {
         openings.push(":&str=");
@@ -231,7 +204,7 @@ fn error_codes_in(path: &Path) -> Vec<String> {
 
 #[test]
 fn every_error_code_has_a_row_in_the_reference() {
-    let mut codes: BTreeSet<String> = ["src/api", "src/service", "src/shapes"]
+    let mut codes: BTreeSet<String> = ["src/api", "src/control"]
         .iter()
         .flat_map(|folder| files(&root().join(folder), "rs"))
         .chain([root().join("cluster/src/membership.rs")])

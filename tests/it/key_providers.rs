@@ -7,7 +7,7 @@ use aes_gcm::aead::{Aead, KeyInit};
 use aes_gcm::{Aes256Gcm, Nonce};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use peat_gateway::keys::{
+use peat_gateway_keys::{
     Binding, GivenSecret, Kek, KeyError, KeySource, Keyring, Login, SecretKind, TransitKey, Vault,
     VaultSettings,
 };
@@ -149,7 +149,7 @@ const KMS_KEYS: &str = "PEAT_TEST_KMS_KEYS";
 #[test]
 #[cfg(feature = "aws-kms")]
 fn aws_kms_keeps_the_promises_of_key_providers() {
-    use peat_gateway::keys::KmsKey;
+    use peat_gateway_keys::KmsKey;
     support::runtime().block_on(async {
         if let Ok(keys) = std::env::var(KMS_KEYS) {
             let (one, two) = keys.split_once(',').expect("two ARNs");

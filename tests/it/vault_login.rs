@@ -15,7 +15,7 @@ use axum::routing::post;
 use axum::{Json, Router};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use peat_gateway::keys::{
+use peat_gateway_keys::{
     Binding, GivenSecret, KeyError, KeySource, Keyring, Login, SecretKind, TransitKey, Vault,
     VaultSettings,
 };

@@ -53,7 +53,7 @@ RULES = {
 
 def declared_settings():
     """Returns the Rust type of each of the gateway's variables."""
-    sources = "".join(path.read_text() for path in sorted(Path("src/config").glob("*.rs")))
+    sources = "".join(path.read_text() for path in sorted(Path("src/config/src").glob("*.rs")))
     return {variable: kind for kind, variable in re.findall(r'\w+: (\S+) = "[^"]*", "(PEAT_\w+)"', sources)}
 
 

@@ -6,7 +6,7 @@ use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ed25519_dalek::{Signer as _, SigningKey};
-use peat_gateway::service::enrollment::proof::{Purpose, statement};
+use peat_gateway_api_types::statements::{Purpose, statement};
 use sha2::{Digest as _, Sha256};
 
 use super::http2::{Http2, Method, Request};

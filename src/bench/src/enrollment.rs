@@ -15,7 +15,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
-use peat_gateway::cli::tool::write;
+use peat_gateway_cli::tool::write;
 use serde_json::json;
 
 use super::BenchArguments;

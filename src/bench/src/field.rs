@@ -12,7 +12,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use peat_gateway::cli::tool::write;
+use peat_gateway_cli::tool::write;
 use peat_gateway_mesh::credentials::Credentials;
 use peat_gateway_mesh::node::habits::{Habits, PeatMesh};
 use peat_gateway_mesh::node::workload::{Changes, Workload};

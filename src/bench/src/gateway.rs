@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use peat_gateway::cli::tool::gateway_command;
+use peat_gateway_cli::tool::gateway_command;
 
 use super::cluster::{Cluster, fresh};
 use super::load::create_records;

@@ -60,8 +60,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Parser, ValueEnum};
-use peat_gateway::cli::tool::{SinkServers, on_all_cores};
-use peat_gateway::cli::{Exit, Failure, parse_and_run};
+use peat_gateway_cli::tool::{SinkServers, on_all_cores};
+use peat_gateway_cli::{Exit, Failure, parse_and_run};
 use serde_json::{Value, json};
 
 /// The load shares the processors with the servers, so its allocations must be cheap.

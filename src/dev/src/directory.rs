@@ -15,7 +15,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use peat_gateway::cli::tool::replace_private_file;
+use peat_gateway_cli::tool::replace_private_file;
 
 use super::DevError;
 

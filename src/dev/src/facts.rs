@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::time::Instant;
 
 use futures_util::future::join_all;
-use peat_gateway::cli::tool::cell;
-use peat_gateway::cli::{Call, Client};
+use peat_gateway_cli::tool::cell;
+use peat_gateway_cli::{Call, Client};
 use serde_json::Value;
 
 use super::names::ORG;

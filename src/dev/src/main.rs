@@ -28,9 +28,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use peat_gateway::cli::tool::{SinkServers, on_this_thread};
-use peat_gateway::cli::{CallError, Exit, Failure, chain, parse_and_run};
-use peat_gateway::config::path_argument;
+use peat_gateway_cli::tool::{SinkServers, on_this_thread};
+use peat_gateway_cli::{CallError, Exit, Failure, chain, parse_and_run};
+use peat_gateway_config::path_argument;
 use thiserror::Error;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{MissedTickBehavior, interval};

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use peat_gateway::cli::tool::gateway_command;
+use peat_gateway_cli::tool::gateway_command;
 use rustix::process::{Pid, Signal};
 use tokio::process::{Child, Command};
 

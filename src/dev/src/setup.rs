@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use peat_gateway::cli::{Call, CallError};
+use peat_gateway_cli::{Call, CallError};
 use reqwest::Method;
 use serde_json::{Value, json};
 

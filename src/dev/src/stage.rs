@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use peat_gateway::cli::{CallError, Client, chain, tool};
+use peat_gateway_cli::{CallError, Client, chain, tool};
 use serde_json::Value;
 
 use super::certificates::Secrets;

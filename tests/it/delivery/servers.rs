@@ -148,7 +148,7 @@ fn postgres_has_each_document_as_it_is_now_and_says_what_a_table_lacks() {
 fn postgres_adds_the_provenance_columns_if_permitted_and_delivers_either_way() {
     play(1, async |scene| {
         let Some(postgres) = Server::prepare(Kind::Postgres).started("").await else { return };
-        let tables = std::fs::read_to_string(root().join("src/cdc/sinks/postgres/tables.sql"))
+        let tables = std::fs::read_to_string(root().join("src/cdc/src/sinks/postgres/tables.sql"))
             .expect("the table definitions");
         for schema in ["owned", "granted"] {
             postgres.ask(&[&format!(

@@ -42,7 +42,7 @@ fn anybody_gets_the_page_at_every_address_with_its_protection() {
             assert!(header(name).starts_with(start), "{name}");
         }
         assert_eq!(fetch(&cluster, "/_/", &[("if-none-match", &header("etag"))]).await.status(), 304);
-        let is_built = !include_bytes!(concat!(env!("OUT_DIR"), "/policy")).is_empty();
+        let is_built = support::root().join("ui/dist/site/policy").exists();
         assert!(page.text().await.unwrap().contains(if is_built { "<script" } else { "npm --prefix ui run build" }));
         for path in ["/", "/_"] {
             assert_eq!(fetch(&cluster, path, &[("accept", "text/html,*/*;q=0.8")]).await.headers()["location"], "/_/");

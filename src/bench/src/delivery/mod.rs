@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::{Context, ensure};
-use peat_gateway::cli::tool::write;
 use peat_gateway::measure::{Ceiling, Changes, producer};
+use peat_gateway_cli::tool::write;
 use serde_json::{Value, json};
 use tokio_util::task::AbortOnDropHandle;
 

@@ -1,0 +1,91 @@
+//! The file formats of an export.
+
+use std::io;
+
+use serde::Deserialize;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+use utoipa::ToSchema;
+
+use super::entry::{AuditEntryView, summary};
+
+/// The first line of a CSV file. Without the byte order mark, Excel misreads names that are not ASCII.
+const CSV_HEADER: &str = "\u{feff}chain,number,time,principal,method,source,request_id,action,target,result,count,details,previous,hash\r\n";
+
+/// How entries are written into a file.
+#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum ExportFormat {
+    /// One entry a line, exactly; can be verified.
+    Jsonl,
+    /// RFC 4180, for spreadsheets.
+    Csv,
+}
+
+impl ExportFormat {
+    /// Returns the media type, the file name's extension, and the text that precedes the entries.
+    pub fn framing(self) -> (&'static str, &'static str, &'static str) {
+        match self {
+            Self::Jsonl => ("application/x-ndjson", "jsonl", ""),
+            Self::Csv => ("text/csv; charset=utf-8", "csv", CSV_HEADER),
+        }
+    }
+
+    /// Returns the lines of some entries.
+    pub fn lines(self, entries: impl Iterator<Item = AuditEntryView>) -> io::Result<Vec<u8>> {
+        let mut lines = Vec::new();
+        match self {
+            Self::Jsonl => {
+                for entry in entries {
+                    serde_json::to_writer(&mut lines, &entry)?;
+                    lines.push(b'\n');
+                }
+            }
+            Self::Csv => {
+                let mut table = csv::WriterBuilder::new()
+                    .terminator(csv::Terminator::CRLF)
+                    .from_writer(&mut lines);
+                for entry in entries {
+                    table.write_record(cells(entry).map(|cell| defused(&cell)))?;
+                }
+                table.flush()?;
+            }
+        }
+        Ok(lines)
+    }
+}
+
+fn cells(entry: AuditEntryView) -> [String; 14] {
+    let time =
+        OffsetDateTime::from_unix_timestamp_nanos(i128::from(entry.timestamp_ms) * 1_000_000);
+    [
+        entry.chain,
+        entry.number.to_string(),
+        time.ok().and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default(),
+        entry.actor.principal,
+        entry.actor.method.unwrap_or_default(),
+        entry.actor.source,
+        entry.actor.request_id,
+        entry.action,
+        entry.target,
+        entry.result,
+        entry.count.to_string(),
+        summary(&entry.details.unwrap_or_default()),
+        entry.previous,
+        entry.hash,
+    ]
+}
+
+/// Puts an apostrophe before text that a spreadsheet would run as a formula. In many locales spreadsheets split lines at
+/// semicolons or tabs, so a cell may also begin after one of those.
+fn defused(cell: &str) -> String {
+    let mut safe = String::with_capacity(cell.len());
+    for part in cell.split_inclusive([';', '\t', '\r', '\n']) {
+        let start = part.trim_start_matches(|first: char| first.is_whitespace() || first == '"');
+        if start.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']) {
+            safe.push('\'');
+        }
+        safe.push_str(part);
+    }
+    safe
+}

@@ -1,0 +1,104 @@
+//! Routes of API tokens. A secret is shown only in the answer to its creation or rotation.
+
+use axum::extract::State;
+use peat_gateway_control::Reply;
+use peat_gateway_control::access::Listing;
+use peat_gateway_control::access::api_tokens::{MadeApiToken, NewApiToken};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::listing::{self, OwnerQuery};
+use crate::Api;
+use crate::request::{Ask, Body, BodyOrNothing, Empty, Ids, Order, PageQuery};
+use crate::response::{Answer, Shown};
+use crate::shapes::api_tokens::{ApiTokenBody, ApiTokenRotation, ApiTokenView};
+use crate::shapes::grants;
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(list_api_tokens, create_api_token))
+        .routes(routes!(rotate_api_token))
+        .routes(routes!(delete_api_token))
+}
+
+fn with_secret(reply: Reply<MadeApiToken>) -> Shown<ApiTokenView> {
+    let revision = reply.value.0.stamp.revision;
+    let shown = Shown::of(reply, ApiTokenView::from);
+    shown.tagged(revision).secret()
+}
+
+/// Lists API tokens, without their secrets.
+#[utoipa::path(
+    get,
+    path = "/access/tokens",
+    tag = "access",
+    params(OwnerQuery, PageQuery),
+    responses((status = 200, body = [ApiTokenView]))
+)]
+async fn list_api_tokens(State(api): State<Api>, ask: Ask<Listing>) -> Answer<Vec<ApiTokenView>> {
+    let reply = api.service.api_tokens(&ask.call, &ask.parameters).await?;
+    Ok(listing::page("/access/tokens", &ask.parameters, reply, |token| token.id.clone()))
+}
+
+/// Makes an API token. The caller must have all permissions of the token's role.
+#[utoipa::path(
+    post,
+    path = "/access/tokens",
+    tag = "access",
+    request_body = ApiTokenBody,
+    responses((status = 201, body = ApiTokenView))
+)]
+async fn create_api_token(
+    State(api): State<Api>,
+    order: Order<Body<ApiTokenBody>>,
+) -> Answer<ApiTokenView> {
+    let Order { call, body: Body(body), .. } = order;
+    let new = NewApiToken {
+        grant: grants::grant(&body.role, body.org_id.as_deref(), body.app_id.as_deref())?,
+        name: body.name,
+        networks: body.networks.unwrap_or_default(),
+        valid_for_ms: body.valid_for_ms,
+    };
+    let reply = api.service.create_api_token(&call, new).await?;
+    let location = format!("/access/tokens/{}", reply.value.0.id);
+    Ok(with_secret(reply).created(&location))
+}
+
+/// Gives an API token a new secret; the old secret works on for the overlap.
+#[utoipa::path(
+    post,
+    path = "/access/tokens/{api_token_id}/rotate",
+    tag = "access",
+    request_body = Option<ApiTokenRotation>,
+    responses((status = 200, body = ApiTokenView))
+)]
+async fn rotate_api_token(
+    State(api): State<Api>,
+    Ids(id): Ids<String>,
+    order: Order<BodyOrNothing<ApiTokenRotation>>,
+) -> Answer<ApiTokenView> {
+    let Order { call, body: BodyOrNothing(body), expected_revision, .. } = order;
+    let rotated = api.service.rotate_api_token(
+        &call,
+        &id,
+        expected_revision,
+        body.valid_for_ms,
+        body.overlap_ms,
+    );
+    Ok(with_secret(rotated.await?))
+}
+
+/// Deletes an API token, and ends the sessions that were opened with the token.
+#[utoipa::path(
+    delete,
+    path = "/access/tokens/{api_token_id}",
+    tag = "access",
+    responses((status = 204))
+)]
+async fn delete_api_token(
+    State(api): State<Api>,
+    Ids(id): Ids<String>,
+    order: Order<Empty>,
+) -> Answer<()> {
+    Ok(Shown::nothing(api.service.delete_api_token(&order.call, &id).await?))
+}

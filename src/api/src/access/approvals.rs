@@ -1,0 +1,118 @@
+//! The two-person rule of an organisation, and requests for a second person's consent.
+
+use axum::extract::State;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::Api;
+use crate::request::{Ask, Body, Empty, Ids, Order};
+use crate::response::{Answer, Shown};
+use crate::shapes::approvals::{ActApprovalBody, ApprovalView, TwoPersonRule};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(get_two_person_rule, set_two_person_rule))
+        .routes(routes!(list_approvals, request_approval))
+        .routes(routes!(approve_act))
+        .routes(routes!(delete_approval))
+}
+
+/// Says whether dangerous acts take two people.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/two-person-rule",
+    tag = "access",
+    responses((status = 200, body = TwoPersonRule))
+)]
+async fn get_two_person_rule(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    ask: Ask<()>,
+) -> Answer<TwoPersonRule> {
+    Ok(Shown::of(api.service.two_person_rule(&ask.call, &org).await?, |enabled| TwoPersonRule {
+        enabled,
+    }))
+}
+
+/// Switches the two-person rule on or off. Switching it off takes two people.
+#[utoipa::path(
+    put,
+    path = "/orgs/{org_id}/two-person-rule",
+    tag = "access",
+    request_body = TwoPersonRule,
+    responses((status = 200, body = TwoPersonRule))
+)]
+async fn set_two_person_rule(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    order: Order<Body<TwoPersonRule>>,
+) -> Answer<TwoPersonRule> {
+    let reply = api.service.set_two_person_rule(&order.call, &org, order.body.0.enabled).await?;
+    Ok(Shown::of(reply, |enabled| TwoPersonRule { enabled }))
+}
+
+/// Lists the open requests for consent, oldest first. There are at most 100.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/approvals",
+    tag = "access",
+    responses((status = 200, body = [ApprovalView]))
+)]
+async fn list_approvals(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    ask: Ask<()>,
+) -> Answer<Vec<ApprovalView>> {
+    Ok(Shown::of(api.service.approvals(&ask.call, &org).await?, |open| {
+        open.into_iter().map(Into::into).collect()
+    }))
+}
+
+/// Asks for a second person's consent.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/approvals",
+    tag = "access",
+    request_body = ActApprovalBody,
+    responses((status = 201, body = ApprovalView))
+)]
+async fn request_approval(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    order: Order<Body<ActApprovalBody>>,
+) -> Answer<ApprovalView> {
+    let Order { call, body: Body(body), .. } = order;
+    let reply = api.service.request_approval(&call, &org, body.act.read()?, body.reason).await?;
+    let location = format!("/orgs/{org}/approvals/{}", reply.value.id.id);
+    Ok(Shown::of(reply, Into::into).created(&location))
+}
+
+/// Consents to another person's request.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/approvals/{approval_id}/approve",
+    tag = "access",
+    responses((status = 200, body = ApprovalView))
+)]
+async fn approve_act(
+    State(api): State<Api>,
+    Ids((org, id)): Ids<(String, String)>,
+    order: Order<Empty>,
+) -> Answer<ApprovalView> {
+    Ok(Shown::of(api.service.approve_act(&order.call, &org, &id).await?, Into::into))
+}
+
+/// Withdraws or denies a request for consent.
+#[utoipa::path(
+    delete,
+    path = "/orgs/{org_id}/approvals/{approval_id}",
+    tag = "access",
+    responses((status = 204))
+)]
+async fn delete_approval(
+    State(api): State<Api>,
+    Ids((org, id)): Ids<(String, String)>,
+    order: Order<Empty>,
+) -> Answer<()> {
+    Ok(Shown::nothing(api.service.delete_approval(&order.call, &org, &id).await?))
+}

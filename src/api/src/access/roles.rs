@@ -1,0 +1,113 @@
+//! Roles, their bindings to people and groups, and trying out what somebody may do.
+
+use axum::Json;
+use axum::extract::State;
+use peat_gateway_control::access::Listing;
+use peat_gateway_state::ids::ScopedId;
+use peat_gateway_state::record::{Grantee, Role, RoleBinding};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::listing::{self, OwnerQuery};
+use crate::Api;
+use crate::request::{Ask, Body, Empty, Ids, Order, PageQuery};
+use crate::response::{Answer, Shown};
+use crate::shapes::grants::{self, invalid};
+use crate::shapes::roles::{
+    AccessQuestion, AccessVerdict, BindingBody, BindingView, RoleView, SubjectKind,
+};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(list_roles))
+        .routes(routes!(list_bindings, create_binding))
+        .routes(routes!(delete_binding))
+        .routes(routes!(check_access))
+}
+
+/// Lists the roles with their permissions, to everybody who is signed in.
+#[utoipa::path(
+    get,
+    path = "/access/roles",
+    tag = "access",
+    responses((status = 200, body = [RoleView]))
+)]
+async fn list_roles(_: Ask<()>) -> Json<Vec<RoleView>> {
+    Json(Role::ALL.iter().copied().map(RoleView::from).collect())
+}
+
+/// Lists which people and groups have which roles.
+#[utoipa::path(
+    get,
+    path = "/access/bindings",
+    tag = "access",
+    params(OwnerQuery, PageQuery),
+    responses((status = 200, body = [BindingView]))
+)]
+async fn list_bindings(State(api): State<Api>, ask: Ask<Listing>) -> Answer<Vec<BindingView>> {
+    let reply = api.service.role_bindings(&ask.call, &ask.parameters).await?;
+    Ok(listing::page("/access/bindings", &ask.parameters, reply, RoleBinding::id))
+}
+
+/// Gives a role to a person or a group. The caller must have all of the role's permissions.
+#[utoipa::path(
+    post,
+    path = "/access/bindings",
+    tag = "access",
+    request_body = BindingBody,
+    responses((status = 201, body = BindingView), (status = 200, body = BindingView))
+)]
+async fn create_binding(
+    State(api): State<Api>,
+    order: Order<Body<BindingBody>>,
+) -> Answer<BindingView> {
+    let Order { call, body: Body(body), .. } = order;
+    let grant = grants::grant(&body.role, body.org_id.as_deref(), body.app_id.as_deref())?;
+    let provider = ScopedId::parse(body.subject.provider.trim())
+        .map_err(invalid("invalid_provider", "/subject/provider"))?;
+    let grantee = match body.subject.kind {
+        SubjectKind::Person => Grantee::person(provider, body.subject.name.trim()),
+        SubjectKind::Group => Grantee::group(provider, body.subject.name.trim()),
+    };
+    if body.dry_run == Some(true) {
+        return Ok(Shown::of(api.service.preview_grant(&call, grantee, grant).await?, Into::into));
+    }
+    let reply = api.service.grant_role(&call, grantee, grant).await?;
+    let location = format!("/access/bindings/{}", reply.value.id());
+    Ok(Shown::of(reply, Into::into).created(&location))
+}
+
+/// Takes a role away, at once and on every node.
+#[utoipa::path(
+    delete,
+    path = "/access/bindings/{binding_id}",
+    tag = "access",
+    responses((status = 204))
+)]
+async fn delete_binding(
+    State(api): State<Api>,
+    Ids(id): Ids<String>,
+    order: Order<Empty>,
+) -> Answer<()> {
+    Ok(Shown::nothing(api.service.withdraw_role(&order.call, &id).await?))
+}
+
+/// Says whether a person may do something, and why. Changes nothing.
+#[utoipa::path(
+    post,
+    path = "/access/check",
+    tag = "access",
+    request_body = AccessQuestion,
+    responses((status = 200, body = AccessVerdict))
+)]
+async fn check_access(
+    State(api): State<Api>,
+    order: Order<Body<AccessQuestion>>,
+) -> Answer<AccessVerdict> {
+    let Order { call, body: Body(body), .. } = order;
+    let question = body.parse()?;
+    let operation = question.operation;
+    Ok(Shown::of(api.service.try_out(&call, question).await?, |verdict| {
+        AccessVerdict::of(operation, verdict)
+    }))
+}

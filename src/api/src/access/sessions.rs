@@ -1,0 +1,136 @@
+//! The caller's own session, signing in with a token, signing out, and other people's sessions.
+
+use axum::Extension;
+use axum::extract::State;
+use axum::http::HeaderMap;
+use peat_gateway_cluster::Consistency;
+use peat_gateway_control::access::Listing;
+use peat_gateway_control::{Error, Reply};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::listing::{self, OwnerQuery};
+use crate::auth::BACKGROUND;
+use crate::bearer::bearer;
+use crate::origin::Origin;
+use crate::request::{
+    Ask, BodyOrNothing, Empty, Ids, Order, PageQuery, Pairs, Parameters, invalid_parameter,
+};
+use crate::response::{Answer, Shown};
+use crate::shapes::sessions::{OpenSessionView, SessionView, SignOutBody};
+use crate::{Api, cookie};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(get_session, create_session, delete_session))
+        .routes(routes!(list_sessions))
+        .routes(routes!(end_session))
+}
+
+/// Whether the caller's own sessions are asked for.
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct MineQuery {
+    /// Lists the caller's own sessions, for which no role is needed.
+    mine: Option<bool>,
+}
+
+impl Parameters for (MineQuery, Listing) {
+    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error> {
+        let mine = pairs.take("mine").map(|text| text.parse()).transpose();
+        let mine = mine.map_err(|_| invalid_parameter("mine", "must be true or false"))?;
+        Ok((MineQuery { mine }, Listing::take(pairs, headers)?))
+    }
+}
+
+/// Says who the caller is and what the caller may do.
+#[utoipa::path(
+    get,
+    path = "/session",
+    tag = "access",
+    responses((status = 200, body = SessionView))
+)]
+async fn get_session(
+    State(api): State<Api>,
+    headers: HeaderMap,
+    ask: Ask<()>,
+) -> Answer<SessionView> {
+    let reply = Reply { value: ask.call.caller, index: api.service.applied_index() };
+    Ok(Shown::of(reply, |caller| SessionView::of(&caller, !headers.contains_key(BACKGROUND)))
+        .secret())
+}
+
+/// Exchanges the bearer token for a session's cookie, so that no script of a page holds the token.
+#[utoipa::path(
+    post,
+    path = "/session",
+    tag = "access",
+    responses((status = 201, body = SessionView))
+)]
+async fn create_session(
+    State(api): State<Api>,
+    Extension(origin): Extension<Origin>,
+    headers: HeaderMap,
+    order: Order<Empty>,
+) -> Answer<SessionView> {
+    let reply =
+        api.service.exchange_for_session(&order.call, bearer(&headers).unwrap_or_default()).await?;
+    let cookie = cookie::set(&reply.value, &origin);
+    let since = Consistency { stale: true, min_index: reply.index, max_staleness: None };
+    let caller = api.service.identify(&api.credential(reply.value.clone(), &origin), since).await?;
+    Ok(Shown::of(reply, |_| SessionView::of(&caller, false))
+        .created("/session")
+        .with_cookie(&cookie))
+}
+
+/// Signs out: ends the current session, or all of the caller's sessions.
+#[utoipa::path(
+    delete,
+    path = "/session",
+    tag = "access",
+    request_body = Option<SignOutBody>,
+    responses((status = 204))
+)]
+async fn delete_session(
+    State(api): State<Api>,
+    Extension(origin): Extension<Origin>,
+    order: Order<BodyOrNothing<SignOutBody>>,
+) -> Answer<()> {
+    let reply = api.service.sign_out(&order.call, order.body.0.everywhere == Some(true)).await?;
+    Ok(Shown::nothing(reply).with_cookie(&cookie::clear(&origin)))
+}
+
+/// Lists the open sessions and their holders.
+#[utoipa::path(
+    get,
+    path = "/access/sessions",
+    tag = "access",
+    params(MineQuery, OwnerQuery, PageQuery),
+    responses((status = 200, body = [OpenSessionView]))
+)]
+async fn list_sessions(
+    State(api): State<Api>,
+    ask: Ask<(MineQuery, Listing)>,
+) -> Answer<Vec<OpenSessionView>> {
+    let (MineQuery { mine }, listing) = ask.parameters;
+    let reply = match mine {
+        Some(true) => api.service.own_sessions(&ask.call).await?,
+        _ => api.service.sessions(&ask.call, &listing).await?,
+    };
+    Ok(listing::page("/access/sessions", &listing, reply, |session| session.id.clone()))
+}
+
+/// Ends a session, at once and on every node.
+#[utoipa::path(
+    delete,
+    path = "/access/sessions/{session_id}",
+    tag = "access",
+    responses((status = 204))
+)]
+async fn end_session(
+    State(api): State<Api>,
+    Ids(id): Ids<String>,
+    order: Order<Empty>,
+) -> Answer<()> {
+    Ok(Shown::nothing(api.service.end_session(&order.call, &id).await?))
+}

@@ -1,0 +1,72 @@
+//! Forwarding a chain to a SIEM or to files.
+
+use axum::extract::State;
+use peat_gateway_control::Reply;
+use peat_gateway_control::audit::forwarding::ForwardingStatus;
+use peat_gateway_state::record::ForwardingSettings;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::{ChainPath, for_both_chains};
+use crate::Api;
+use crate::request::{Ask, Body, Empty, Ids, Order};
+use crate::response::{Answer, Shown};
+use crate::shapes::audit::{ForwardingAnswer, ForwardingBody};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    for_both_chains(routes!(get_audit_forwarding, set_audit_forwarding, end_audit_forwarding))
+}
+
+fn shown(reply: Reply<ForwardingStatus>) -> Shown<ForwardingAnswer> {
+    Shown::of(reply, ForwardingAnswer::from)
+}
+
+/// Shows the destination and progress of the audit chain's forwarding.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/audit/forwarding",
+    tag = "audit",
+    responses((status = 200, body = ForwardingAnswer))
+)]
+async fn get_audit_forwarding(
+    State(api): State<Api>,
+    Ids(path): Ids<ChainPath>,
+    ask: Ask<()>,
+) -> Answer<ForwardingAnswer> {
+    Ok(shown(api.service.forwarding(&ask.call, path.org_id.as_deref()).await?))
+}
+
+/// Forwards the audit chain from its first entry on. Replacing a forwarding keeps its position.
+#[utoipa::path(
+    put,
+    path = "/orgs/{org_id}/audit/forwarding",
+    tag = "audit",
+    request_body = ForwardingBody,
+    responses((status = 200, body = ForwardingAnswer))
+)]
+async fn set_audit_forwarding(
+    State(api): State<Api>,
+    Ids(path): Ids<ChainPath>,
+    order: Order<Body<ForwardingBody>>,
+) -> Answer<ForwardingAnswer> {
+    let Body(ForwardingBody { sink_type, credentials, checkpoints_only, all_chains }) = order.body;
+    let settings =
+        ForwardingSettings { sink_type: sink_type.stored(), checkpoints_only, all_chains };
+    let (org, credentials) = (path.org_id.as_deref(), credentials.map(Into::into));
+    let reply = api
+        .service
+        .set_forwarding(&order.call, org, settings, credentials, order.expected_revision)
+        .await?;
+    Ok(shown(reply).secret())
+}
+
+/// Stops forwarding the audit chain, and deletes the forwarding's credentials and positions.
+#[utoipa::path(delete, path = "/orgs/{org_id}/audit/forwarding", tag = "audit", responses((status = 204)))]
+async fn end_audit_forwarding(
+    State(api): State<Api>,
+    Ids(path): Ids<ChainPath>,
+    order: Order<Empty>,
+) -> Answer<()> {
+    let org = path.org_id.as_deref();
+    Ok(Shown::nothing(api.service.end_forwarding(&order.call, org, order.expected_revision).await?))
+}

@@ -1,0 +1,143 @@
+//! The audit chains. Each route of an organisation's chain is served for the cluster's chain too.
+
+mod forwarding;
+mod search;
+
+use axum::extract::State;
+use peat_gateway_api_types::audit::entry::{AuditEntryView, action_word, actions};
+use peat_gateway_control::audit::admission::DeviceAdmission;
+use serde::Deserialize;
+use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
+use utoipa_axum::routes;
+
+use super::Api;
+use super::request::{Ask, Empty, Ids, Order};
+use super::response::{Answer, Shown};
+use crate::shapes::audit::{ChainStatusView, ReportView};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .merge(for_both_chains(routes!(get_audit_entry)))
+        .merge(for_both_chains(routes!(get_audit_status)))
+        .merge(for_both_chains(routes!(verify_audit)))
+        .merge(for_both_chains(routes!(sign_audit)))
+        .routes(routes!(get_admission))
+        .merge(search::routes())
+        .merge(forwarding::routes())
+}
+
+/// Serves and documents routes below `/orgs/{org_id}/audit` a second time, below `/cluster/audit`.
+fn for_both_chains(routes: UtoipaMethodRouter<Api>) -> OpenApiRouter<Api> {
+    let (schemas, mut paths, handlers) = routes.clone();
+    for (path, mut item) in std::mem::take(&mut paths.paths) {
+        for operation in
+            [&mut item.get, &mut item.post, &mut item.put, &mut item.delete].into_iter().flatten()
+        {
+            operation.operation_id =
+                operation.operation_id.take().map(|id| id.replace("audit", "cluster_audit"));
+        }
+        paths.paths.insert(path.replace("/orgs/{org_id}", "/cluster"), item);
+    }
+    OpenApiRouter::new().routes(routes).routes((schemas, paths, handlers))
+}
+
+/// The chain in a path: without an organisation, the cluster's.
+#[derive(Deserialize)]
+struct ChainPath {
+    org_id: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct EntryPath {
+    org_id: Option<String>,
+    number: u64,
+}
+
+/// Returns the names of the actions that this build knows, for the OpenAPI document.
+pub(super) fn action_names() -> Vec<String> {
+    actions().map(|(_, action)| action_word(action)).collect()
+}
+
+/// Shows one entry of the audit chain.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/audit/entries/{number}",
+    tag = "audit",
+    responses((status = 200, body = AuditEntryView))
+)]
+async fn get_audit_entry(
+    State(api): State<Api>,
+    Ids(path): Ids<EntryPath>,
+    ask: Ask<()>,
+) -> Answer<AuditEntryView> {
+    let reply = api.service.audit_entry(&ask.call, path.org_id.as_deref(), path.number).await?;
+    Ok(Shown::of(reply, |entry| entry))
+}
+
+/// Shows where the audit chain begins and ends, and its newest checkpoint.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/audit/status",
+    tag = "audit",
+    responses((status = 200, body = ChainStatusView))
+)]
+async fn get_audit_status(
+    State(api): State<Api>,
+    Ids(path): Ids<ChainPath>,
+    ask: Ask<()>,
+) -> Answer<ChainStatusView> {
+    let reply = api.service.audit_status(&ask.call, path.org_id.as_deref()).await?;
+    Ok(Shown::of(reply, ChainStatusView::from))
+}
+
+/// Verifies the audit chain from its first entry to its head. For a very long chain, start a job
+/// instead.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/audit/verify",
+    tag = "audit",
+    responses((status = 200, body = ReportView))
+)]
+async fn verify_audit(
+    State(api): State<Api>,
+    Ids(path): Ids<ChainPath>,
+    ask: Ask<()>,
+) -> Answer<ReportView> {
+    let reply = api.service.verify_audit(&ask.call, path.org_id.as_deref()).await?;
+    Ok(Shown::of(reply, ReportView::from))
+}
+
+/// Signs the audit chain now, and shows the checkpoint. If all entries are signed already, shows
+/// the newest checkpoint.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/audit/checkpoints",
+    tag = "audit",
+    responses((status = 200, body = AuditEntryView))
+)]
+async fn sign_audit(
+    State(api): State<Api>,
+    Ids(path): Ids<ChainPath>,
+    order: Order<Empty>,
+) -> Answer<AuditEntryView> {
+    Ok(Shown::of(api.service.sign_audit(&order.call, path.org_id.as_deref()).await?, |entry| entry))
+}
+
+/// Says who let a device in, and when.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/certificates/{node_id}/admission",
+    tag = "audit",
+    params(("node_id" = String, Path, description = "The device's id in the mesh, percent-encoded")),
+    responses((status = 200, body = DeviceAdmission))
+)]
+async fn get_admission(
+    State(api): State<Api>,
+    Ids((org, app, node)): Ids<(String, String, String)>,
+    ask: Ask<()>,
+) -> Answer<DeviceAdmission> {
+    Ok(Shown::of(
+        api.service.device_admission(&ask.call, (&org, &app), &node).await?,
+        |admission| admission,
+    ))
+}

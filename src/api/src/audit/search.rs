@@ -1,0 +1,261 @@
+//! Searching and exporting a chain.
+
+use std::io;
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, Uri, header};
+use axum::response::{IntoResponse, Response};
+use futures_util::{StreamExt, stream};
+use peat_gateway_api_types::audit::entry::{AuditEntryView, action_word, actions};
+use peat_gateway_api_types::audit::export::ExportFormat;
+use peat_gateway_cluster::saved_text::trim;
+use peat_gateway_control::audit::search::{AuditPage, COUNTED_ENTRIES_MAX, Search};
+use peat_gateway_control::{Error, Reply};
+use peat_gateway_state::audit::CLUSTER_CHAIN;
+use peat_gateway_state::ids::AppId;
+use peat_gateway_state::record::AuditAction;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::{ChainPath, action_names, for_both_chains};
+use crate::Api;
+use crate::layers::INDEX;
+use crate::problem::Failure;
+use crate::request::{Ask, Ids, Pairs, Parameters, continued, invalid_parameter, limit};
+use crate::response::{Answer, Shown};
+use crate::shapes::audit::AuditCountView;
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    for_both_chains(routes!(get_audit))
+        .merge(for_both_chains(routes!(count_audit)))
+        .merge(for_both_chains(routes!(export_audit)))
+        .routes(routes!(get_refused_devices))
+}
+
+/// Which entries of a chain are asked for.
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct SearchQuery {
+    /// Only entries about this formation, with its certificates, tokens and documents.
+    app_id: Option<String>,
+    /// Only entries whose principal's name contains this text, in any letter case.
+    actor: Option<String>,
+    /// Only entries with one of these actions, separated by commas.
+    action: Option<String>,
+    /// Only entries about this target or a target below it, such as `certificate/acme/field`.
+    target: Option<String>,
+    /// Only entries with this result: `done`, a refusal's code, or `refused` for every refusal.
+    result: Option<String>,
+    /// Only entries of the request with this `x-request-id`.
+    request_id: Option<String>,
+    /// Only entries whose target or details contain this text, in any letter case, or the entry
+    /// with this hash.
+    text: Option<String>,
+    /// Only entries written at this Unix time in ms or later.
+    from: Option<u64>,
+    /// Only entries written before this Unix time in ms.
+    until: Option<u64>,
+    /// Entries with numbers above this one.
+    after: Option<u64>,
+    /// Entries with numbers below this one.
+    before: Option<u64>,
+}
+
+impl Parameters for SearchQuery {
+    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+        let app_id = pairs.take("app_id");
+        if app_id.as_deref().is_some_and(|app| AppId::parse(app).is_err()) {
+            return Err(invalid_parameter("app_id", "is no formation's id"));
+        }
+        let mut typed = |name| {
+            pairs.take(name).map(|text| trim(&text).to_owned()).filter(|text| !text.is_empty())
+        };
+        Ok(Self {
+            app_id,
+            actor: typed("actor"),
+            action: typed("action"),
+            target: typed("target"),
+            result: typed("result"),
+            request_id: typed("request_id"),
+            text: typed("text"),
+            from: pairs.number("from")?,
+            until: pairs.number("until")?,
+            after: pairs.number("after")?,
+            before: pairs.number("before")?,
+        })
+    }
+}
+
+impl SearchQuery {
+    fn parse(self) -> Result<Search, Error> {
+        let Self { app_id: app, target, request_id, from, until, after, before, .. } = self;
+        let [actor, result, text] =
+            [self.actor, self.result, self.text].map(|text| text.as_deref().map(str::to_lowercase));
+        let actions = self
+            .action
+            .iter()
+            .flat_map(|words| words.split(','))
+            .map(action)
+            .collect::<Result<_, _>>()?;
+        Ok(Search {
+            app,
+            actor,
+            actions,
+            target,
+            result,
+            request_id,
+            text,
+            from,
+            until,
+            after,
+            before,
+        })
+    }
+}
+
+/// Reads an action. A misspelt one is refused, because an empty answer would say that nobody did it.
+fn action(typed: &str) -> Result<AuditAction, Error> {
+    let word = trim(typed).to_lowercase().replace([' ', '-'], "_");
+    let known = actions().map(|(_, action)| action).find(|action| action_word(*action) == word);
+    known.ok_or_else(|| {
+        invalid_parameter("action", &format!("takes only {}", action_names().join(", ")))
+    })
+}
+
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct LimitQuery {
+    /// The page size: 1 to 1000 entries. One request looks through 10 000 entries, so a short page
+    /// may still have a `Link` header.
+    #[param(default = 100, minimum = 1, maximum = 1000)]
+    limit: usize,
+}
+
+impl Parameters for LimitQuery {
+    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+        Ok(Self { limit: limit(pairs)? })
+    }
+}
+
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct FormatQuery {
+    /// The file format: `jsonl`, the default, can be verified; `csv` is for spreadsheets.
+    #[param(required = false, inline)]
+    format: ExportFormat,
+}
+
+impl Parameters for FormatQuery {
+    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+        let format = match pairs.take("format").as_deref() {
+            None | Some("jsonl") => ExportFormat::Jsonl,
+            Some("csv") => ExportFormat::Csv,
+            Some(_) => return Err(invalid_parameter("format", "is neither jsonl nor csv")),
+        };
+        Ok(Self { format })
+    }
+}
+
+fn views(AuditPage { chain, entries, .. }: AuditPage) -> impl Iterator<Item = AuditEntryView> {
+    entries.into_iter().map(move |entry| AuditEntryView::of(chain.as_ref(), entry))
+}
+
+fn shown(uri: &Uri, reply: Reply<AuditPage>) -> Shown<Vec<AuditEntryView>> {
+    let left = &reply.value.left;
+    let next = (!left.is_empty()).then(|| continued(uri, "before", left.end));
+    Shown::of(reply, |page| views(page).collect()).followed_by(next)
+}
+
+/// Searches the audit chain, the newest entry first.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/audit",
+    tag = "audit",
+    params(SearchQuery, LimitQuery),
+    responses((status = 200, body = [AuditEntryView]))
+)]
+async fn get_audit(
+    State(api): State<Api>,
+    Ids(path): Ids<ChainPath>,
+    uri: Uri,
+    ask: Ask<(SearchQuery, LimitQuery)>,
+) -> Answer<Vec<AuditEntryView>> {
+    let (search, LimitQuery { limit }) = ask.parameters;
+    Ok(shown(
+        &uri,
+        api.service.audit(&ask.call, path.org_id.as_deref(), search.parse()?, limit).await?,
+    ))
+}
+
+/// Counts the entries that a search matches.
+///
+/// A count by times and numbers alone is always exact. With other conditions, one request looks through 100 000 entries.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/audit/count",
+    tag = "audit",
+    params(SearchQuery),
+    responses((status = 200, body = AuditCountView))
+)]
+async fn count_audit(
+    State(api): State<Api>,
+    Ids(path): Ids<ChainPath>,
+    ask: Ask<SearchQuery>,
+) -> Answer<AuditCountView> {
+    let (org, search) = (path.org_id.as_deref(), ask.parameters.parse()?);
+    let reply = api.service.count_audit(&ask.call, org, search, COUNTED_ENTRIES_MAX).await?;
+    Ok(Shown::of(reply, AuditCountView::from))
+}
+
+/// Shows refused requests of an organisation's devices, the newest first, counted per source and minute. They are
+/// entries of the cluster's chain.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/audit/refused-devices",
+    tag = "audit",
+    params(SearchQuery, LimitQuery),
+    responses((status = 200, body = [AuditEntryView]))
+)]
+async fn get_refused_devices(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    uri: Uri,
+    ask: Ask<(SearchQuery, LimitQuery)>,
+) -> Answer<Vec<AuditEntryView>> {
+    let (search, LimitQuery { limit }) = ask.parameters;
+    Ok(shown(&uri, api.service.refused_devices(&ask.call, &org, search.parse()?, limit).await?))
+}
+
+/// Streams the matching entries as a file, the oldest first. A failure on the way breaks the connection off.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/audit/export",
+    tag = "audit",
+    params(SearchQuery, FormatQuery),
+    responses((status = 200, content((String = "application/x-ndjson"), (String = "text/csv"))))
+)]
+async fn export_audit(
+    State(api): State<Api>,
+    Ids(path): Ids<ChainPath>,
+    ask: Ask<(SearchQuery, FormatQuery)>,
+) -> Result<Response, Failure> {
+    let (org, (search, FormatQuery { format })) = (path.org_id.as_deref(), ask.parameters);
+    let place = api.service.capacity().streams.take()?;
+    let Reply { value: export, index } =
+        api.service.export_audit(&ask.call, org, search.parse()?).await?;
+    let parts = stream::try_unfold((export, place), move |(mut export, place)| async move {
+        let page = export.next().await.map_err(io::Error::other)?;
+        page.map(|page| format.lines(views(page)).map(|lines| (lines, (export, place)))).transpose()
+    });
+    let (media_type, extension, preamble) = format.framing();
+    let name = format!("audit-{}-{index}.{extension}", org.unwrap_or(CLUSTER_CHAIN));
+    let headers = [
+        (INDEX, index.to_string()),
+        (header::CONTENT_TYPE, media_type.to_owned()),
+        (header::CACHE_CONTROL, "no-store".to_owned()),
+        (header::CONTENT_DISPOSITION, format!("attachment; filename=\"{name}\"")),
+    ];
+    let body = stream::iter([Ok(preamble.as_bytes().to_vec())]).chain(parts);
+    Ok((headers, Body::from_stream(body)).into_response())
+}

@@ -1,0 +1,245 @@
+//! Finds a request's caller: the holder of a token or a session, else the node's own machine where
+//! no token is configured.
+
+use std::net::IpAddr;
+
+use axum::extract::MatchedPath;
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, Uri, header};
+use peat_gateway_cluster::Consistency;
+use peat_gateway_control::access::{Credential, Secret, Tokens, unauthenticated};
+use peat_gateway_control::{Caller, Error, Kind};
+use reqwest::Url;
+
+use super::bearer::{access_token, bearer, bearer_of};
+use super::origin::Origin;
+use super::request::asked_consistency;
+use super::{Api, cookie};
+
+/// Routes that are read without a majority even where the request doesn't ask for a stale answer.
+const LOCAL: &[&str] = &[
+    "/cluster",
+    "/cluster/backups",
+    "/cluster/vitals",
+    "/completeness",
+    "/flow",
+    "/metrics",
+    "/openapi.json",
+    "/watch",
+];
+
+/// Routes that people and their providers use before a session exists. The service checks the
+/// proofs.
+const SIGN_IN: &[&str] = &[
+    "/session/callback/{provider}",
+    "/session/device/{provider}",
+    "/session/login/{provider}",
+    "/session/logout/{provider}",
+    "/session/metadata/{provider}",
+    "/session/methods",
+    "/session/token/{provider}",
+];
+
+/// The header of a request that a page sends by itself, and that therefore keeps no session alive.
+pub(super) const BACKGROUND: &str = "x-peat-background";
+
+/// Routes for probes and scrapers, which need no authentication. An organisation is shown only to
+/// its readers.
+pub(super) const PUBLIC: &[&str] = &["/livez", "/readyz", "/health", "/metrics"];
+
+/// Routes for devices, which have no account. The service checks the device's key or certificate,
+/// and counts every refusal for the audit log.
+pub(super) const DEVICES: &[&str] = &[
+    "/orgs/{org_id}/formations/{app_id}/enroll",
+    "/orgs/{org_id}/formations/{app_id}/renew",
+    "/orgs/{org_id}/formations/{app_id}/token",
+    "/orgs/{org_id}/formations/{app_id}/device-code",
+];
+
+/// The callers that are let in besides the people and API tokens that have roles.
+#[derive(Clone, Debug)]
+pub enum Access {
+    /// Holders of one of these tokens.
+    Tokens(Tokens),
+    /// Processes on this machine: a loopback address, a loopback `Host` (so that no web page can
+    /// reach in by a name that it resolves to loopback), no foreign `Origin`, no proxy.
+    Loopback,
+    /// Everybody. For closed test networks only.
+    Open,
+}
+
+/// Authenticates the caller. An unknown path needs no authentication for its 404.
+///
+/// Every route but the public ones takes or shows secrets, if only the token that is asked for: where others could
+/// read along, nobody is heard unless the configuration says so.
+///
+/// # Errors
+/// The caller isn't authenticated, or not over this transport.
+pub(super) async fn authenticate(
+    api: &Api,
+    route: Option<&MatchedPath>,
+    request: &Parts,
+    origin: &Origin,
+) -> Result<Caller, Error> {
+    match route.map(MatchedPath::as_str) {
+        None => Ok(Caller::Anonymous),
+        // `/metrics` shows more to an authenticated caller. A wrong token is refused as elsewhere:
+        // here nobody would notice guesses.
+        Some("/metrics") if origin.private || api.allow_plain_http => {
+            match identify(api, "/metrics", request, origin).await {
+                Err(error)
+                    if matches!(api.access, Access::Tokens(_))
+                        && bearer(&request.headers).is_some() =>
+                {
+                    Err(error)
+                }
+                identified => Ok(identified.unwrap_or(Caller::Anonymous)),
+            }
+        }
+        Some(route) if PUBLIC.contains(&route) => Ok(Caller::Anonymous),
+        Some(_) if !origin.private && !api.allow_plain_http => Err(insecure_transport()),
+        Some(route) if is_for_anybody(route) => Ok(Caller::Anonymous),
+        Some(route) => identify(api, route, request, origin).await,
+    }
+}
+
+/// Whether a route takes requests without authentication by this module.
+pub(super) fn is_for_anybody(route: &str) -> bool {
+    PUBLIC.contains(&route) || DEVICES.contains(&route) || SIGN_IN.contains(&route)
+}
+
+fn insecure_transport() -> Error {
+    let detail = "this request came over plain HTTP, where others can read tokens and secrets: ask over https. For \
+                  that the node needs a certificate (PEAT_TLS_CERT, PEAT_TLS_KEY), or a proxy that it trusts \
+                  (PEAT_TRUSTED_PROXIES) and that says X-Forwarded-Proto: https. In a closed test network, \
+                  PEAT_ALLOW_PLAIN_HTTP=true lets plain HTTP pass";
+    Error::new(Kind::Forbidden, "insecure_transport", detail)
+}
+
+async fn identify(
+    api: &Api,
+    route: &str,
+    request: &Parts,
+    origin: &Origin,
+) -> Result<Caller, Error> {
+    let caller = match bearer(&request.headers).map(Secret::parse) {
+        Some(Some(secret)) => {
+            Box::pin(look_up(api, route, request, api.credential(secret, origin))).await?
+        }
+        Some(None) if let Some(token) = access_token(api, request) => {
+            Box::pin(bearer_of(api, request, token, consistency(route, request)))
+                .await?
+                .map_or_else(|| configured(&api.access, request, origin), Ok)?
+        }
+        None if let Some(secret) = cookie::session(request, origin)? => {
+            match Box::pin(look_up(api, route, request, api.credential(secret, origin))).await {
+                // An old cookie must not lock out a browser that needs none.
+                Err(ended) if ended.kind == Kind::Unauthenticated => {
+                    configured(&api.access, request, origin).map_err(|_| ended)?
+                }
+                found => found?,
+            }
+        }
+        _ => configured(&api.access, request, origin)?,
+    };
+    api.service.note_use(&caller, request.headers.contains_key(BACKGROUND));
+    Ok(caller)
+}
+
+/// Looks a credential up in a view that is as new as the request's own: what was withdrawn before a request began is
+/// refused, unless the request only reads what this node has.
+async fn look_up(
+    api: &Api,
+    route: &str,
+    request: &Parts,
+    credential: Credential,
+) -> Result<Caller, Error> {
+    api.service.identify(&credential, consistency(route, request)).await
+}
+
+fn consistency(route: &str, request: &Parts) -> Consistency {
+    let asked = asked_consistency(request);
+    let stale = request.method.is_safe() && (asked.stale || LOCAL.contains(&route));
+    Consistency { stale, max_staleness: None, ..asked }
+}
+
+impl Api {
+    /// Puts beside a secret what this node checks the secret against.
+    pub(super) fn credential(&self, secret: Secret, origin: &Origin) -> Credential {
+        let admin_tokens = match &self.access {
+            Access::Tokens(tokens) => Some(tokens.clone()),
+            Access::Loopback | Access::Open => None,
+        };
+        Credential::Secret { secret, address: origin.address, admin_tokens }
+    }
+}
+
+/// Returns the caller that the node's configuration lets in.
+fn configured(access: &Access, request: &Parts, origin: &Origin) -> Result<Caller, Error> {
+    match access {
+        Access::Open => Ok(Caller::Open),
+        Access::Loopback => {
+            check_loopback(request, origin).map(|()| Caller::Loopback).map_err(|why| {
+                let detail = format!(
+                    "no token is configured, so only this machine is served, and {why}; set \
+                     PEAT_ADMIN_TOKEN to serve others"
+                );
+                Error::new(Kind::Forbidden, "loopback_only", detail)
+            })
+        }
+        Access::Tokens(tokens) => match bearer(&request.headers) {
+            Some(token) if tokens.contain(token) => Ok(Caller::Admin),
+            _ => Err(unauthenticated()),
+        },
+    }
+}
+
+fn check_loopback(request: &Parts, origin: &Origin) -> Result<(), &'static str> {
+    if origin.forwarded {
+        return Err("the request came through a proxy");
+    }
+    if !origin.address.is_some_and(|address| address.is_loopback()) {
+        return Err("the request came from another one");
+    }
+    if !host(&request.uri, &request.headers).is_some_and(is_loopback_host) {
+        return Err("the request's Host is not a loopback name");
+    }
+    let origin = request.headers.get(header::ORIGIN);
+    if origin.is_some_and(|origin| !is_loopback_origin(origin.as_bytes())) {
+        return Err("the request was made by a web page of another host");
+    }
+    if !request.method.is_safe() && cookie::is_from_own_page(request) == Some(false) {
+        return Err("the request was made by a web page of another port");
+    }
+    Ok(())
+}
+
+/// The host that the client named, without port.
+fn host<'r>(uri: &'r Uri, headers: &'r HeaderMap) -> Option<&'r str> {
+    if let Some(host) = uri.host() {
+        return Some(host);
+    }
+    let mut values = headers.get_all(header::HOST).iter();
+    let (Some(value), None) = (values.next(), values.next()) else {
+        return None;
+    };
+    let value = value.to_str().ok()?;
+    match value.strip_prefix('[') {
+        Some(rest) => rest.split_once(']').map(|(host, _)| host),
+        None => Some(value.split(':').next().unwrap_or(value)),
+    }
+}
+
+fn is_loopback_host(host: &str) -> bool {
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    host.eq_ignore_ascii_case("localhost")
+        || host.parse::<IpAddr>().is_ok_and(|address| address.to_canonical().is_loopback())
+}
+
+fn is_loopback_origin(origin: &[u8]) -> bool {
+    std::str::from_utf8(origin)
+        .ok()
+        .and_then(|origin| Url::parse(origin).ok())
+        .and_then(|origin| origin.host_str().map(is_loopback_host))
+        .unwrap_or(false)
+}

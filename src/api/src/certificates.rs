@@ -1,0 +1,207 @@
+//! Certificates of mesh nodes: the inventory, what operators issue and revoke.
+
+use axum::extract::State;
+use axum::http::HeaderMap;
+use peat_gateway_control::enrollment::certificates::{NewCertificate, Revoking};
+use peat_gateway_control::{Error, Kind};
+use serde::Deserialize;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::request::{
+    Ask, Body, BodyOrNothing, Ids, Order, PageQuery, Pairs, Parameters, cursor_after,
+};
+use super::response::{Answer, Shown};
+use crate::shapes::certificates::{
+    CertificateBody, CertificateView, RegistrationBody, RevocationBody, RevocationView,
+    RevokedView, Rights, encoded, public_key,
+};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(list_certificates, issue_certificate))
+        .routes(routes!(register_certificate))
+        .routes(routes!(get_certificate))
+        .routes(routes!(revoke_certificate))
+        .routes(routes!(list_revocations))
+}
+
+/// Which certificates are asked for.
+#[derive(Debug, Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct CertificatesQuery {
+    /// The maximum number of items on a page: 1 to 1000.
+    #[param(default = 100, minimum = 1, maximum = 1000)]
+    limit: usize,
+    /// The opaque position at which the page begins, from the previous page's `Link` header.
+    cursor: Option<String>,
+    /// Only valid certificates that expire within this many ms, the soonest first. The answer is a
+    /// single page, and `cursor` is ignored.
+    expiring_within_ms: Option<u64>,
+}
+
+impl Parameters for CertificatesQuery {
+    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error> {
+        let expiring_within_ms = pairs.number("expiring_within_ms")?;
+        let PageQuery { limit, cursor } = PageQuery::take(pairs, headers)?;
+        Ok(Self { limit, cursor, expiring_within_ms })
+    }
+}
+
+/// Lists a formation's certificates by node id. Expired and revoked ones are among them for 30 days.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/certificates",
+    tag = "certificates",
+    params(CertificatesQuery),
+    responses((status = 200, body = [CertificateView]))
+)]
+async fn list_certificates(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    ask: Ask<CertificatesQuery>,
+) -> Answer<Vec<CertificateView>> {
+    let CertificatesQuery { limit, cursor, expiring_within_ms } = ask.parameters;
+    let service = &api.service;
+    if let Some(within_ms) = expiring_within_ms {
+        let reply = service.expiring_certificates(&ask.call, &org, &app, within_ms, limit).await?;
+        return Ok(Shown::of(reply, |found| found.into_iter().map(Into::into).collect()));
+    }
+    let reply = service.certificates(&ask.call, &org, &app, cursor.as_deref(), limit).await?;
+    let page = &reply.value;
+    let next = page.items.last().filter(|_| page.more).map(|last| {
+        let cursor = cursor_after(last.node_id.as_str());
+        format!("/orgs/{org}/formations/{app}/certificates?limit={limit}&cursor={cursor}")
+    });
+    let shown = Shown::of(reply, |page| page.items.into_iter().map(Into::into).collect());
+    Ok(shown.followed_by(next))
+}
+
+/// Certifies a key, or certifies it anew with other rights.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations/{app_id}/certificates",
+    tag = "certificates",
+    request_body = CertificateBody,
+    responses((status = 201, body = CertificateView))
+)]
+async fn issue_certificate(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    order: Order<Body<CertificateBody>>,
+) -> Answer<CertificateView> {
+    let Order { call, body: Body(body), .. } = order;
+    let key = match (&body.public_key, body.derive_key) {
+        (Some(given), false) => public_key(given)?,
+        (None, true) => api.service.key_of_node_name(&call, (&org, &app), &body.node_id).await?,
+        _ => {
+            let error = Error::field(
+                "invalid_body",
+                "/public_key",
+                "send either `public_key` or `derive_key`",
+            );
+            return Err(Error { kind: Kind::Unprocessable, ..error }.into());
+        }
+    };
+    let new = NewCertificate {
+        key,
+        node_id: body.node_id,
+        tier: body.tier.into(),
+        permissions: Rights::on_wire(body.permissions)?,
+        validity_ms: body.certificate_validity_ms.or_else(|| body.derive_key.then_some(0)),
+    };
+    let reply = api.service.issue_certificate(&call, &org, &app, new).await?;
+    Ok(created(&org, &app, Shown::of(reply, Into::into)))
+}
+
+/// Registers a certificate that a mesh node with the permission to enrol others has signed.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations/{app_id}/delegated-certificates",
+    tag = "certificates",
+    request_body = RegistrationBody,
+    responses((status = 201, body = CertificateView))
+)]
+async fn register_certificate(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    order: Order<Body<RegistrationBody>>,
+) -> Answer<CertificateView> {
+    let Order { call, body: Body(body), .. } = order;
+    let signed = encoded(&body.certificate)?;
+    let reply = api.service.register_certificate(&call, &org, &app, signed).await?;
+    Ok(created(&org, &app, Shown::of(reply, Into::into)))
+}
+
+fn created(org: &str, app: &str, shown: Shown<CertificateView>) -> Shown<CertificateView> {
+    let node = shown.value().map(|view| view.peer_id.clone()).unwrap_or_default();
+    // A node id that would need escaping is left out of the location; the client knows the id.
+    shown.created(&format!("/orgs/{org}/formations/{app}/certificates/{node}"))
+}
+
+/// Shows a mesh node's newest certificate.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/certificates/{node_id}",
+    tag = "certificates",
+    params(("node_id" = String, Path, description = "The mesh node's id, percent-encoded")),
+    responses((status = 200, body = CertificateView))
+)]
+async fn get_certificate(
+    State(api): State<Api>,
+    Ids((org, app, node)): Ids<(String, String, String)>,
+    ask: Ask<()>,
+) -> Answer<CertificateView> {
+    let reply = api.service.certificate(&ask.call, &org, &app, &node).await?;
+    Ok(Shown::of(reply, Into::into))
+}
+
+/// Revokes a mesh node's certificate, and its key for as long as the formation exists.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations/{app_id}/certificates/{node_id}/revoke",
+    tag = "certificates",
+    params(("node_id" = String, Path, description = "The mesh node's id, percent-encoded")),
+    request_body = RevocationBody,
+    responses((status = 200, body = RevokedView))
+)]
+async fn revoke_certificate(
+    State(api): State<Api>,
+    Ids((org, app, node)): Ids<(String, String, String)>,
+    order: Order<BodyOrNothing<RevocationBody>>,
+) -> Answer<RevokedView> {
+    let Order { call, body: BodyOrNothing(body), .. } = order;
+    let key = body.public_key.as_deref().map(public_key).transpose()?;
+    let revoking = Revoking { reason: body.reason, eject: body.eject, key };
+    let reply = api.service.revoke_certificate(&call, &org, &app, &node, revoking).await?;
+    Ok(Shown::of(reply, |(certificate, others)| RevokedView {
+        certificate: certificate.map(Into::into),
+        others,
+    }))
+}
+
+/// Lists the keys that were revoked in a formation.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/revocations",
+    tag = "certificates",
+    params(PageQuery),
+    responses((status = 200, body = [RevocationView]))
+)]
+async fn list_revocations(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    ask: Ask<PageQuery>,
+) -> Answer<Vec<RevocationView>> {
+    let PageQuery { limit, cursor } = ask.parameters;
+    let service = &api.service;
+    let reply = service.revocations(&ask.call, &org, &app, cursor.as_deref(), limit).await?;
+    let page = &reply.value;
+    let next = page.items.last().filter(|_| page.more).map(|last| {
+        let cursor = cursor_after(&last.subject.to_string());
+        format!("/orgs/{org}/formations/{app}/revocations?limit={limit}&cursor={cursor}")
+    });
+    let shown = Shown::of(reply, |page| page.items.into_iter().map(Into::into).collect());
+    Ok(shown.followed_by(next))
+}

@@ -1,0 +1,78 @@
+//! The session's cookie, and the rule that keeps other sites from using the cookie.
+
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, header};
+use peat_gateway_control::access::Secret;
+use peat_gateway_control::{Error, Kind};
+
+use super::origin::Origin;
+
+/// The header that every change by cookie carries. A page of another origin can't send it, because there is no CORS.
+const UI: &str = "x-peat-ui";
+
+/// Returns the cookie's name and its last attribute. Over plain HTTP of another machine, browsers keep no Secure cookie.
+pub(super) fn form(origin: &Origin) -> (&'static str, &'static str) {
+    if origin.private { ("__Host-peat", "; Secure") } else { ("peat", "") }
+}
+
+/// Returns the `Set-Cookie` value that signs a browser in.
+pub(super) fn set(secret: &Secret, origin: &Origin) -> String {
+    let (name, secure) = form(origin);
+    format!("{name}={}; Path=/; HttpOnly; SameSite=Strict{secure}", *secret.text())
+}
+
+/// Returns the `Set-Cookie` value that signs a browser out.
+pub(super) fn clear(origin: &Origin) -> String {
+    let (name, secure) = form(origin);
+    format!("{name}=; Max-Age=0; Path=/; HttpOnly; SameSite=Strict{secure}")
+}
+
+/// Returns the value of the first cookie with this name.
+pub(super) fn value<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
+    // Split as bytes: another application's cookie on the same host need not be ASCII.
+    let pairs = headers
+        .get_all(header::COOKIE)
+        .into_iter()
+        .flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+    pairs
+        .filter_map(|pair| str::from_utf8(pair).ok())
+        .find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='))
+}
+
+/// Returns the session that a request's cookie names.
+///
+/// # Errors
+/// `cross_site_request` where another page made the request, or a change lacks the marks of the gateway's own page.
+pub(super) fn session(request: &Parts, origin: &Origin) -> Result<Option<Secret>, Error> {
+    let Some(secret) = value(&request.headers, form(origin).0).and_then(Secret::parse) else {
+        return Ok(None);
+    };
+    let is_trusted = match is_from_own_page(request) {
+        Some(true) => request.method.is_safe() || request.headers.contains_key(UI),
+        Some(false) => false,
+        None => request.method.is_safe(),
+    };
+    if !is_trusted {
+        let detail = "a session's cookie counts only in requests of the gateway's own page, and a change must carry \
+                      `x-peat-ui: 1`; programs send `Authorization: Bearer <token>`";
+        return Err(Error::new(Kind::Forbidden, "cross_site_request", detail));
+    }
+    Ok(Some(secret))
+}
+
+/// Whether the page that made a request has the gateway's origin; `None` where no page made the request.
+pub(super) fn is_from_own_page(request: &Parts) -> Option<bool> {
+    if let Some(site) = request.headers.get("sec-fetch-site") {
+        // `none` is an address that the person typed.
+        return (site != "none").then(|| site == "same-origin");
+    }
+    let page = request
+        .headers
+        .get(header::ORIGIN)?
+        .to_str()
+        .ok()
+        .and_then(|origin| origin.split_once("://"));
+    let host = request.uri.authority().map(|authority| authority.as_str());
+    let host = host.or_else(|| request.headers.get(header::HOST)?.to_str().ok());
+    Some(page.zip(host).is_some_and(|((_, page), host)| page.eq_ignore_ascii_case(host)))
+}

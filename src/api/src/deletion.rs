@@ -1,0 +1,51 @@
+//! Deletions that can be tried out with `dry_run=true`.
+
+use axum::http::HeaderMap;
+use peat_gateway_control::Error;
+use peat_gateway_control::removal::{Part, Removal};
+use utoipa::IntoParams;
+
+use super::Api;
+use super::request::{Empty, OrderWith, Pairs, Parameters, invalid_parameter};
+use super::response::{Answer, Shown};
+
+/// Whether a deletion is only tried out.
+#[derive(IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct DryRun {
+    /// Deletes nothing, and answers 200 with what would be removed.
+    #[param(default = false)]
+    dry_run: bool,
+}
+
+impl Parameters for DryRun {
+    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+        let dry_run = pairs.take("dry_run").map_or(Ok(false), |text| text.parse());
+        Ok(Self {
+            dry_run: dry_run
+                .map_err(|_| invalid_parameter("dry_run", "must be 'true' or 'false'"))?,
+        })
+    }
+}
+
+/// A request to delete.
+pub(super) type Deletion = OrderWith<Empty, DryRun>;
+
+/// Deletes a part of an organisation, or counts what that would remove.
+pub(super) async fn delete(
+    api: &Api,
+    org: &str,
+    part: Part,
+    deletion: Deletion,
+) -> Answer<Removal> {
+    let OrderWith(order, DryRun { dry_run }) = deletion;
+    let (service, call, revision) = (&api.service, &order.call, order.expected_revision);
+    if dry_run {
+        return Ok(Shown::of(service.removal(call, org, part, revision).await?, |removal| removal));
+    }
+    Ok(Shown::nothing(match part {
+        Part::Whole => service.delete_organization(call, org, revision).await?,
+        Part::Formation(app) => service.delete_formation(call, org, &app, revision).await?,
+        Part::Sink(sink) => service.delete_sink(call, org, &sink, revision).await?,
+    }))
+}

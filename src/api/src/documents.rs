@@ -1,0 +1,231 @@
+//! Routes that list and show a formation's documents.
+
+use axum::extract::State;
+use axum::http::{HeaderMap, Uri};
+use peat_gateway_control::Error;
+use peat_gateway_control::documents::history::DocumentChange;
+use peat_gateway_control::documents::listing::{DocumentCounts, Position, Selection, SummaryView};
+use peat_gateway_control::documents::{DocumentView, Form, Reading};
+use peat_gateway_state::ids::DocumentKey;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::request::{
+    Ask, Ids, PageQuery, Pairs, Parameters, continued, cursor_after, invalid_parameter, limit,
+};
+use super::response::{Answer, Shown};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(list_documents))
+        .routes(routes!(count_documents))
+        .routes(routes!(get_document))
+        .routes(routes!(list_document_changes))
+}
+
+/// Takes a parameter that is one of two words; returns whether it is not the default.
+fn deviates(pairs: &mut Pairs, name: &str, [default, other]: [&str; 2]) -> Result<bool, Error> {
+    match pairs.take(name) {
+        Some(word) if word == other => Ok(true),
+        Some(word) if word != default => {
+            Err(invalid_parameter(name, &format!("is neither {default} nor {other}")))
+        }
+        _ => Ok(false),
+    }
+}
+
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct SelectionQuery {
+    /// Only this collection: the part of the key before the first `:`.
+    collection: Option<String>,
+    /// Only documents whose key begins with this text; with `collection`, whose id after the `:`
+    /// does.
+    prefix: Option<String>,
+    /// `true` selects only diverged documents, `false` only the others.
+    diverged: Option<bool>,
+}
+
+impl Parameters for SelectionQuery {
+    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+        Ok(Self {
+            collection: pairs.take("collection").filter(|name| !name.is_empty()),
+            prefix: pairs.take("prefix"),
+            diverged: (pairs.take("diverged").map(|word| word.parse()).transpose())
+                .map_err(|_| invalid_parameter("diverged", "is neither false nor true"))?,
+        })
+    }
+}
+
+impl From<SelectionQuery> for Selection {
+    fn from(query: SelectionQuery) -> Self {
+        Self {
+            collection: query.collection,
+            prefix: query.prefix.unwrap_or_default(),
+            diverged: query.diverged,
+        }
+    }
+}
+
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct OrderQuery {
+    /// The sort order: `key`, the default, or `newest` for the last changed document first.
+    #[param(rename = "order", required = false, value_type = String)]
+    newest_first: bool,
+}
+
+impl Parameters for OrderQuery {
+    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+        Ok(Self { newest_first: deviates(pairs, "order", ["key", "newest"])? })
+    }
+}
+
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct ReadingQuery {
+    /// The form of the content. `said`, the default, is the document's JSON. `stored` is the
+    /// document as the mesh stores it: peat-protocol's document API, for example, keeps the JSON as
+    /// bytes in the field `data`, shown in base64.
+    #[param(required = false, value_type = String)]
+    form: Form,
+    /// Shows the document as it was after these changes: hashes, separated by commas.
+    heads: Option<String>,
+    /// Also lists each field with its type, its last change, and values that were written concurrently.
+    #[param(default = false)]
+    fields: bool,
+}
+
+impl Parameters for ReadingQuery {
+    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+        let form =
+            if deviates(pairs, "form", ["said", "stored"])? { Form::Stored } else { Form::Said };
+        Ok(Self {
+            form,
+            heads: pairs.take("heads"),
+            fields: deviates(pairs, "fields", ["false", "true"])?,
+        })
+    }
+}
+
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct ChangesQuery {
+    /// Changes with numbers below this one.
+    before: Option<usize>,
+    /// The page size: 1 to 1000 changes. A page of large changes ends early, and its `Link` header
+    /// leads to the rest.
+    #[param(default = 100, minimum = 1, maximum = 1000)]
+    limit: usize,
+}
+
+impl Parameters for ChangesQuery {
+    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+        Ok(Self { before: pairs.number("before")?, limit: limit(pairs)? })
+    }
+}
+
+/// Lists a formation's documents, deleted ones too.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/documents",
+    tag = "documents",
+    params(SelectionQuery, OrderQuery, PageQuery),
+    responses((status = 200, body = [SummaryView]))
+)]
+async fn list_documents(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    uri: Uri,
+    ask: Ask<(SelectionQuery, (OrderQuery, PageQuery))>,
+) -> Answer<Vec<SummaryView>> {
+    let (selection, (OrderQuery { newest_first }, PageQuery { limit, cursor })) = ask.parameters;
+    let position = match newest_first {
+        true => Position::NewestFirst(cursor.as_deref().map(time_and_key).transpose()?),
+        false => Position::ByKey(cursor.map(DocumentKey::from_trusted)),
+    };
+    let reply =
+        api.service.documents(&ask.call, (&org, &app), selection.into(), position, limit).await?;
+    let next = reply.value.items.last().filter(|_| reply.value.more).map(|last| {
+        let time = if newest_first { format!("{} ", last.last_modified) } else { String::new() };
+        continued(&uri, "cursor", cursor_after(&format!("{time}{}", last.doc_id)))
+    });
+    Ok(Shown::of(reply, |page| page.items).followed_by(next))
+}
+
+fn time_and_key(cursor: &str) -> Result<(u64, DocumentKey), Error> {
+    let read = cursor
+        .split_once(' ')
+        .and_then(|(time, key)| Some((time.parse().ok()?, DocumentKey::from_trusted(key))));
+    read.ok_or_else(|| invalid_parameter("cursor", "belongs to another order"))
+}
+
+/// Counts a formation's documents and their bytes, in all and per collection.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/collections",
+    tag = "documents",
+    params(SelectionQuery),
+    responses((status = 200, body = DocumentCounts))
+)]
+async fn count_documents(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    ask: Ask<SelectionQuery>,
+) -> Answer<DocumentCounts> {
+    let reply = api.service.count_documents(&ask.call, (&org, &app), ask.parameters.into()).await?;
+    Ok(Shown::of(reply, |counts| counts))
+}
+
+/// Shows a document with its content. Percent-encode the key; a `/` in it is `%2F`.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}",
+    tag = "documents",
+    params(ReadingQuery),
+    responses((status = 200, body = DocumentView))
+)]
+async fn get_document(
+    State(api): State<Api>,
+    Ids((org, app, key)): Ids<(String, String, String)>,
+    ask: Ask<ReadingQuery>,
+) -> Answer<DocumentView> {
+    let ReadingQuery { form, heads, fields } = ask.parameters;
+    let heads: Result<_, _> = heads
+        .iter()
+        .flat_map(|heads| heads.split(','))
+        .map(|hash| hash.trim().parse::<automerge::ChangeHash>())
+        .collect();
+    let heads = heads.map_err(|_| {
+        invalid_parameter("heads", "takes hashes of 64 hexadecimal digits, separated by commas")
+    })?;
+    let reading = Reading { form, heads, with_fields: fields };
+    Ok(Shown::of(api.service.document(&ask.call, &org, &app, &key, reading).await?, |document| {
+        document
+    }))
+}
+
+/// Lists a document's changes, the newest first. A deleted document has none.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/changes",
+    tag = "documents",
+    params(ChangesQuery),
+    responses((status = 200, body = [DocumentChange]))
+)]
+async fn list_document_changes(
+    State(api): State<Api>,
+    Ids((org, app, key)): Ids<(String, String, String)>,
+    uri: Uri,
+    ask: Ask<ChangesQuery>,
+) -> Answer<Vec<DocumentChange>> {
+    let ChangesQuery { before, limit } = ask.parameters;
+    let reply = api.service.document_changes(&ask.call, (&org, &app), &key, before, limit).await?;
+    let next = reply
+        .value
+        .last()
+        .filter(|last| last.number > 1)
+        .map(|last| continued(&uri, "before", last.number));
+    Ok(Shown::of(reply, |changes| changes).followed_by(next))
+}

@@ -1,0 +1,179 @@
+//! Enrolment: devices ask here without an account of their own; operators decide.
+
+use axum::Extension;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use peat_gateway_control::enrollment::Admission;
+use peat_gateway_control::enrollment::certificates::Renewal;
+use peat_gateway_control::enrollment::proof::Proof;
+use peat_gateway_control::{Error, Kind, Reply};
+use peat_gateway_state::record::EnrollmentRequest;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::applicant::applicant;
+use super::asker::Asker;
+use super::client_certificate::ClientChain;
+use super::problem::Failure;
+use super::request::{Ask, Body, BodyOrNothing, Ids, Order, PageQuery, cursor_after};
+use super::response::{Answer, Shown};
+use crate::shapes::applicant::{EnrollBody, signature};
+use crate::shapes::certificates::{CertificateView, encoded};
+use crate::shapes::enrollment::{
+    ApprovalBody, Decision, DenialBody, EnrolledView, EnrollmentRequestView, RenewBody,
+};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(enroll))
+        .routes(routes!(renew_certificate))
+        .routes(routes!(list_enrollment_requests))
+        .routes(routes!(approve_enrollment))
+        .routes(routes!(deny_enrollment))
+}
+
+/// Refuses a device whose request an operator denied.
+pub(super) fn check_not_denied(request: &EnrollmentRequest) -> Result<(), Error> {
+    let Some(reason) = &request.denied else { return Ok(()) };
+    Err(Error::new(
+        Kind::Forbidden,
+        "enrollment_denied",
+        format!("an operator denied this device: {reason}"),
+    ))
+}
+
+/// Enrols a device in a formation, or notes that it waits for an operator (202). The device repeats
+/// the request with the same key until there is a decision, and after a lost answer. A repetition
+/// gets the same certificate, or a new one from `renew_after` on.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations/{app_id}/enroll",
+    tag = "enrollment",
+    request_body = EnrollBody,
+    responses((status = 200, body = EnrolledView), (status = 202, body = EnrolledView))
+)]
+async fn enroll(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    Extension(asker): Extension<Asker>,
+    handshake: Option<Extension<ClientChain>>,
+    headers: HeaderMap,
+    order: Result<Order<Body<EnrollBody>>, Failure>,
+) -> Answer<EnrolledView> {
+    let (applicant, proof) = order
+        .and_then(|order| Ok(applicant((&org, &app), &headers, handshake.as_deref(), order)?))
+        .inspect_err(|_| api.service.device_refused(&asker.source, &org))?;
+    let Reply { value, index } = api.service.enroll_with_proof(applicant, &proof).await?;
+    let pending = match value {
+        Admission::Enrolled(enrolled) => {
+            return Ok(
+                Shown::of(Reply { value: *enrolled, index }, EnrolledView::enrolled).secret()
+            );
+        }
+        Admission::Waiting(request) => {
+            check_not_denied(&request)?;
+            EnrolledView::pending(Decision::Pending, request.revision)
+        }
+        Admission::Unapproved { slow_down: false } => EnrolledView::pending(Decision::Pending, 0),
+        Admission::Unapproved { slow_down: true } => EnrolledView::pending(Decision::SlowDown, 0),
+    };
+    Ok(Shown::of(Reply { value: pending, index }, |view| view).with_status(StatusCode::ACCEPTED))
+}
+
+/// Converts a renewal request for the service.
+fn renewal(org: &str, app: &str, order: Order<Body<RenewBody>>) -> Result<Renewal, Error> {
+    let Order { call, body: Body(body), .. } = order;
+    Ok(Renewal {
+        org: org.to_owned(),
+        app: app.to_owned(),
+        certificate: encoded(&body.certificate)?,
+        proof: Proof { timestamp_ms: body.timestamp_ms, signature: signature(&body.signature)? },
+        source: call.source,
+        request_id: call.request_id,
+    })
+}
+
+/// Renews a certificate for the holder of its key, once two thirds of its time are over. An earlier
+/// request, or one with a replaced certificate, gets the newest existing certificate.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations/{app_id}/renew",
+    tag = "enrollment",
+    request_body = RenewBody,
+    responses((status = 200, body = CertificateView))
+)]
+async fn renew_certificate(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    Extension(asker): Extension<Asker>,
+    order: Result<Order<Body<RenewBody>>, Failure>,
+) -> Answer<CertificateView> {
+    let renewal = order
+        .and_then(|order| Ok(renewal(&org, &app, order)?))
+        .inspect_err(|_| api.service.device_refused(&asker.source, &org))?;
+    let reply = api.service.renew_certificate(renewal).await?;
+    Ok(Shown::of(reply, CertificateView::renewed))
+}
+
+/// Lists the devices that wait for an operator or were denied.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/enrollments",
+    tag = "enrollment",
+    params(PageQuery),
+    responses((status = 200, body = [EnrollmentRequestView]))
+)]
+async fn list_enrollment_requests(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    ask: Ask<PageQuery>,
+) -> Answer<Vec<EnrollmentRequestView>> {
+    let PageQuery { limit, cursor } = ask.parameters;
+    let service = &api.service;
+    let reply =
+        service.enrollment_requests(&ask.call, &org, &app, cursor.as_deref(), limit).await?;
+    let page = &reply.value;
+    let next = page.items.last().filter(|_| page.more).map(|last| {
+        let cursor = cursor_after(&last.subject.to_string());
+        format!("/orgs/{org}/formations/{app}/enrollments?limit={limit}&cursor={cursor}")
+    });
+    let shown = Shown::of(reply, |page| page.items.into_iter().map(Into::into).collect());
+    Ok(shown.followed_by(next))
+}
+
+/// Admits a waiting device. The device's next request returns the certificate.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/approve",
+    tag = "enrollment",
+    request_body = ApprovalBody,
+    responses((status = 200, body = CertificateView))
+)]
+async fn approve_enrollment(
+    State(api): State<Api>,
+    Ids((org, app, key)): Ids<(String, String, String)>,
+    order: Order<Body<ApprovalBody>>,
+) -> Answer<CertificateView> {
+    let Order { call, body: Body(body), .. } = order;
+    let reply = api.service.approve_enrollment(&call, &org, &app, &key, body.parse()?).await?;
+    Ok(Shown::of(reply, Into::into))
+}
+
+/// Denies a waiting device. For 7 days, the device's requests are answered with the denial.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/deny",
+    tag = "enrollment",
+    request_body = DenialBody,
+    responses((status = 200, body = EnrollmentRequestView))
+)]
+async fn deny_enrollment(
+    State(api): State<Api>,
+    Ids((org, app, key)): Ids<(String, String, String)>,
+    order: Order<BodyOrNothing<DenialBody>>,
+) -> Answer<EnrollmentRequestView> {
+    let Order { call, body: BodyOrNothing(body), .. } = order;
+    let reply = api.service.deny_enrollment(&call, &org, &app, &key, body.reason).await?;
+    Ok(Shown::of(reply, Into::into))
+}

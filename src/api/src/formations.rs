@@ -1,0 +1,207 @@
+//! Formations: one mesh each.
+
+use axum::extract::State;
+use peat_gateway_control::formations::{
+    EnrollmentChanges, FormationChanges, NewFormation, SharedKey,
+};
+use peat_gateway_control::removal::{Part, Removal};
+use peat_gateway_control::{Error, Reply};
+use peat_gateway_state::record::{EnrollmentPolicy, Formation, FormationStatus};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::deletion::{Deletion, DryRun, delete};
+use super::request::{Ask, Body, Empty, Ids, Order, PageQuery, cursor_after};
+use super::response::{Answer, Shown};
+use crate::shapes::formations::{CredentialsView, FormationBody, FormationPatch, FormationView};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(list_formations, create_formation))
+        .routes(routes!(get_formation, update_formation, delete_formation))
+        .routes(routes!(suspend_formation))
+        .routes(routes!(resume_formation))
+        .routes(routes!(get_mesh_credentials))
+}
+
+fn shown(api: &Api, reply: Reply<Formation>) -> Shown<FormationView> {
+    let revision = reply.value.revision;
+    let addresses = api.service.mesh_addresses();
+    Shown::of(reply, |formation| FormationView::of(formation, addresses)).tagged(revision)
+}
+
+/// Lists an organisation's formations by id.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations",
+    tag = "formations",
+    params(PageQuery),
+    responses((status = 200, body = [FormationView]))
+)]
+async fn list_formations(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    ask: Ask<PageQuery>,
+) -> Answer<Vec<FormationView>> {
+    let PageQuery { limit, cursor } = ask.parameters;
+    let reply = api.service.formations(&ask.call, &org, cursor.as_deref(), limit).await?;
+    let page = &reply.value;
+    let next = page.items.last().filter(|_| page.more).map(|last| {
+        let cursor = cursor_after(last.app_id.as_str());
+        format!("/orgs/{org}/formations?limit={limit}&cursor={cursor}")
+    });
+    let addresses = api.service.mesh_addresses();
+    let show = |formation| FormationView::of(formation, addresses);
+    Ok(Shown::of(reply, |page| page.items.into_iter().map(show).collect()).followed_by(next))
+}
+
+/// Creates a formation with its root of trust.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations",
+    tag = "formations",
+    request_body = FormationBody,
+    responses((status = 201, body = FormationView))
+)]
+async fn create_formation(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    order: Order<Body<FormationBody>>,
+) -> Answer<FormationView> {
+    let Body(body) = order.body;
+    let location = format!("/orgs/{org}/formations/{}", body.app_id);
+    let new = NewFormation {
+        app_id: body.app_id,
+        enrollment_policy: body.enrollment_policy.into(),
+        static_peers: body.static_peers,
+        enrollment: body.enrollment.map(|body| EnrollmentChanges::from(body).over_default()),
+    };
+    let (service, call) = (&api.service, &order.call);
+    let created = match (body.genesis, body.shared_key, body.device_app_id) {
+        (None, None, None) => service.create_formation(call, &org, new).await?,
+        (Some(genesis), None, None) => service.import_formation(call, &org, new, &genesis).await?,
+        (None, Some(key), device_app_id) => {
+            service.attach_formation(call, &org, new, &SharedKey { key, device_app_id }).await?
+        }
+        _ => {
+            let detail = "send either `genesis`, or `shared_key` with an optional `device_app_id`";
+            return Err(Error::field("invalid_shared_key", "/shared_key", detail).into());
+        }
+    };
+    Ok(shown(&api, created).created(&location))
+}
+
+/// Shows a formation.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}",
+    tag = "formations",
+    responses((status = 200, body = FormationView))
+)]
+async fn get_formation(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    ask: Ask<()>,
+) -> Answer<FormationView> {
+    Ok(shown(&api, api.service.formation(&ask.call, &org, &app).await?))
+}
+
+/// Changes a formation.
+#[utoipa::path(
+    patch,
+    path = "/orgs/{org_id}/formations/{app_id}",
+    tag = "formations",
+    request_body = FormationPatch,
+    responses((status = 200, body = FormationView))
+)]
+async fn update_formation(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    order: Order<Body<FormationPatch>>,
+) -> Answer<FormationView> {
+    let Order { call, body: Body(body), expected_revision } = order;
+    let changes = FormationChanges {
+        enrollment_policy: body.enrollment_policy.map(EnrollmentPolicy::from),
+        status: None,
+        static_peers: body.static_peers,
+        enrollment: body.enrollment.map(EnrollmentChanges::from),
+        disconnect_devices: body.disconnect_devices,
+    };
+    let service = &api.service;
+    Ok(shown(&api, service.update_formation(&call, &org, &app, expected_revision, changes).await?))
+}
+
+/// Deletes a formation with its root of trust, peers and documents. Its events stay in the journal.
+#[utoipa::path(
+    delete,
+    path = "/orgs/{org_id}/formations/{app_id}",
+    tag = "formations",
+    params(DryRun),
+    responses((status = 204), (status = 200, body = Removal, description = "With dry_run: what would be removed"))
+)]
+async fn delete_formation(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    deletion: Deletion,
+) -> Answer<Removal> {
+    delete(&api, &org, Part::Formation(app), deletion).await
+}
+
+/// Stops observing a formation's mesh. Events already in the journal are still delivered.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations/{app_id}/suspend",
+    tag = "formations",
+    responses((status = 200, body = FormationView))
+)]
+async fn suspend_formation(
+    State(api): State<Api>,
+    Ids(ids): Ids<(String, String)>,
+    order: Order<Empty>,
+) -> Answer<FormationView> {
+    set_status(&api, &ids, order, FormationStatus::Suspended).await
+}
+
+/// Observes a formation's mesh again.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations/{app_id}/resume",
+    tag = "formations",
+    responses((status = 200, body = FormationView))
+)]
+async fn resume_formation(
+    State(api): State<Api>,
+    Ids(ids): Ids<(String, String)>,
+    order: Order<Empty>,
+) -> Answer<FormationView> {
+    set_status(&api, &ids, order, FormationStatus::Active).await
+}
+
+async fn set_status(
+    api: &Api,
+    (org, app): &(String, String),
+    order: Order<Empty>,
+    status: FormationStatus,
+) -> Answer<FormationView> {
+    let Order { call, expected_revision, .. } = order;
+    let changes = FormationChanges { status: Some(status), ..FormationChanges::default() };
+    let service = &api.service;
+    Ok(shown(api, service.update_formation(&call, org, app, expected_revision, changes).await?))
+}
+
+/// Shows the secret credentials with which a node joins the formation's mesh.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/credentials",
+    tag = "formations",
+    responses((status = 200, body = CredentialsView))
+)]
+async fn get_mesh_credentials(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    ask: Ask<()>,
+) -> Answer<CredentialsView> {
+    let reply = api.service.mesh_credentials(&ask.call, &org, &app).await?;
+    Ok(Shown::of(reply, CredentialsView::from).secret())
+}

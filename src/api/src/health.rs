@@ -1,0 +1,106 @@
+//! The public routes for health probes and metrics scrapers.
+
+use axum::extract::State;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use peat_gateway_control::access::{Operation, Resource};
+use peat_gateway_control::{Error, Kind};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::asker::Asker;
+use super::problem::Failure;
+use crate::shapes::health::{HealthStatus, HealthView};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(livez))
+        .routes(routes!(readyz))
+        .routes(routes!(health))
+        .routes(routes!(metrics))
+        .routes(routes!(openapi))
+}
+
+/// Reports whether the process is alive, regardless of the cluster. Answers 503 when the disk has
+/// been stuck for so long that the process should be restarted.
+#[utoipa::path(get, path = "/livez", tag = "health", responses((status = 200, body = HealthView)))]
+async fn livez(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
+    match api.service.alive() {
+        Ok(()) => Ok(Json(HealthView::of(Ok(()), Vec::new()))),
+        Err(reason) => Err(Failure(Error::new(Kind::Unavailable, "stuck", reason))),
+    }
+}
+
+/// Says whether this node can serve; 503 while it can't. Route requests elsewhere then.
+#[utoipa::path(get, path = "/readyz", tag = "health", responses((status = 200, body = HealthView)))]
+async fn readyz(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
+    match api.ready() {
+        Ok(()) => {
+            let mut health = HealthView::of(Ok(()), api.service.node_health().alarms);
+            // A key problem leaves the node ready: reads, and writes that need no key, still work.
+            health.problems = api.service.key_problems();
+            Ok(Json(health))
+        }
+        Err(reason) => Err(Failure(Error::new(Kind::Unavailable, "not_ready", reason))),
+    }
+}
+
+impl Api {
+    /// Whether requests should be sent here; else what the node waits for.
+    fn ready(&self) -> Result<(), String> {
+        if self.draining.is_cancelled() || self.shutdown.is_cancelled() {
+            return Err("the node is draining".to_owned());
+        }
+        self.service.ready()
+    }
+}
+
+/// Shows the node's health. Always answers 200, as scripts for earlier gateways expect.
+#[utoipa::path(get, path = "/health", tag = "health", responses((status = 200, body = HealthView)))]
+async fn health(State(api): State<Api>) -> Json<HealthView> {
+    let mut health = HealthView::of(api.ready(), api.service.node_health().alarms);
+    health.completeness = api.service.worst_completeness();
+    health.problems = api.notices.all();
+    health.problems.extend(api.service.key_problems());
+    health.problems.extend(api.service.admin_token_notice().await);
+    if !health.problems.is_empty() {
+        health.status = HealthStatus::Degraded;
+    }
+    Json(health)
+}
+
+/// Shows this node's metrics as Prometheus text. Series that name organisations are shown only to
+/// callers who may read them.
+#[utoipa::path(
+    get,
+    path = "/metrics",
+    tag = "health",
+    responses((status = 200, body = String, content_type = "text/plain"))
+)]
+async fn metrics(
+    State(api): State<Api>,
+    Extension(asker): Extension<Asker>,
+) -> Result<Response, Failure> {
+    let node = api.service.local_status();
+    let ready = api.ready().is_ok();
+    let version = api.service.cluster_version();
+    let health = api.service.node_health();
+    let with_organizations = asker.caller.may(Operation::ReadMetrics, Resource::Platform);
+    let rendered = api.metrics.render(&node, &health, version, ready, with_organizations);
+    let text = rendered.map_err(Error::internal)?;
+    Ok(([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response())
+}
+
+/// Shows the OpenAPI document of this API.
+#[utoipa::path(
+    get,
+    path = "/openapi.json",
+    tag = "health",
+    responses((status = 200, body = Object, content_type = "application/json"))
+)]
+async fn openapi(State(api): State<Api>) -> Response {
+    let document = api.openapi.clone();
+    ([(header::CONTENT_TYPE, "application/json")], document).into_response()
+}

@@ -1,0 +1,162 @@
+//! Devices that wait, over formations: listed, counted, and decided several at a time.
+
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, Uri};
+use futures_util::{StreamExt, stream};
+use peat_gateway_control::enrollment::inbox::{InboxCounts, PlacedRequest, RequestState};
+use peat_gateway_control::reach::{Bookmark, Reach};
+use peat_gateway_control::{Call, Error, Operation, Reply};
+use sha2::{Digest, Sha256};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::reach::{ReachQuery, paged, word};
+use super::request::{Ask, Body, Empty, Ids, Order, PageQuery, Pairs, Parameters};
+use super::response::{Answer, Shown};
+use super::{Api, problem};
+use crate::shapes::enrollment::EnrollmentRequestView;
+use crate::shapes::inbox::{
+    ApprovalOrDenial, DecisionResult, DecisionsBody, DeviceDecision, InboxEntry,
+};
+
+/// Most decisions in one request; more are refused.
+const DECISIONS_MAX: usize = 100;
+
+/// Decisions of one request that are under way at once.
+const DECIDING_MAX: usize = 8;
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(list_all_enrollments))
+        .routes(routes!(count_enrollments))
+        .routes(routes!(decide_enrollments))
+        .routes(routes!(reopen_enrollment))
+}
+
+/// Which requests are asked for.
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct StateQuery {
+    /// Only requests in this state.
+    #[param(inline)]
+    state: Option<RequestState>,
+}
+
+impl Parameters for StateQuery {
+    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+        Ok(Self { state: pairs.take("state").map(|text| word("state", &text)).transpose()? })
+    }
+}
+
+/// Lists the devices that wait or were denied in all formations that the caller may read.
+#[utoipa::path(
+    get,
+    path = "/enrollments",
+    tag = "enrollment",
+    params(ReachQuery, StateQuery, PageQuery),
+    responses((status = 200, body = [InboxEntry]))
+)]
+async fn list_all_enrollments(
+    State(api): State<Api>,
+    uri: Uri,
+    ask: Ask<(ReachQuery, StateQuery, PageQuery)>,
+) -> Answer<Vec<InboxEntry>> {
+    let (reach, StateQuery { state }, page) = ask.parameters;
+    let reply = api
+        .service
+        .inbox(&ask.call, reach.into(), state, Bookmark::read(page.cursor.as_deref()), page.limit)
+        .await?;
+    let key = |(org, app, last): &PlacedRequest| Bookmark::write(org, app, &last.subject);
+    Ok(paged(&uri, reply, key, InboxEntry::from))
+}
+
+/// Counts the devices that wait or were denied, by formation.
+#[utoipa::path(
+    get,
+    path = "/enrollments/counts",
+    tag = "enrollment",
+    params(ReachQuery),
+    responses((status = 200, body = InboxCounts))
+)]
+async fn count_enrollments(State(api): State<Api>, ask: Ask<ReachQuery>) -> Answer<InboxCounts> {
+    Ok(Shown::of(api.service.inbox_counts(&ask.call, ask.parameters.into()).await?, |counts| {
+        counts
+    }))
+}
+
+/// Approves or denies several devices. Each decision succeeds or fails alone; the results are in their order.
+#[utoipa::path(
+    post,
+    path = "/enrollments/decisions",
+    tag = "enrollment",
+    request_body = DecisionsBody,
+    responses((status = 200, body = [DecisionResult]))
+)]
+async fn decide_enrollments(
+    State(api): State<Api>,
+    order: Order<Body<DecisionsBody>>,
+) -> Answer<Vec<DecisionResult>> {
+    let Order { call, body: Body(DecisionsBody { decisions }), .. } = order;
+    Reach::default().authorize(&call.caller, Operation::DecideEnrollment)?;
+    if decisions.len() > DECISIONS_MAX {
+        let detail = format!(
+            "a request may hold {DECISIONS_MAX} decisions, not {}; send them in parts",
+            decisions.len()
+        );
+        return Err(Error::field("too_many_decisions", "/decisions", detail).into());
+    }
+    let deciding = stream::iter(decisions)
+        .enumerate()
+        .map(|(number, one)| decide(&api, part_of(&call, number), one));
+    let (indexes, value): (Vec<u64>, Vec<_>) = deciding.buffered(DECIDING_MAX).unzip().await;
+    let index = indexes.into_iter().fold(api.service.applied_index(), u64::max);
+    Ok(Shown::of(Reply { value, index }, |results| results))
+}
+
+/// Gives a decision an idempotency key of its own, so that a repeated request does only what is left.
+fn part_of(call: &Call, number: usize) -> Call {
+    let mut part = call.clone();
+    if let Some(idempotency) = &mut part.idempotency {
+        idempotency.key = format!("{}/{number}", hex::encode(Sha256::digest(&idempotency.key)));
+    }
+    part
+}
+
+/// Carries a decision out; returns the log index that contains it, or 0, and the result.
+async fn decide(api: &Api, call: Call, one: DeviceDecision) -> (u64, DecisionResult) {
+    let DeviceDecision { org_id, app_id, public_key, decision } = one;
+    let (service, org, app, key) = (&api.service, &org_id, &app_id, &public_key);
+    let deciding = async {
+        Ok::<_, Error>(match decision {
+            ApprovalOrDenial::Approve(body) => {
+                service.approve_enrollment(&call, org, app, key, body.parse()?).await?.index
+            }
+            ApprovalOrDenial::Deny(body) => {
+                service.deny_enrollment(&call, org, app, key, body.reason).await?.index
+            }
+        })
+    };
+    let (index, status, code, detail) = match deciding.await {
+        Ok(index) => (index, StatusCode::OK, None, None),
+        Err(error) => {
+            problem::log_fault(&error, &call.request_id);
+            (0, problem::status(error.kind), Some(error.code.into_owned()), Some(error.detail))
+        }
+    };
+    (index, DecisionResult { org_id, app_id, public_key, status: status.as_u16(), code, detail })
+}
+
+/// Takes a denial back: the device waits again. Needs cluster version 7.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/reopen",
+    tag = "enrollment",
+    responses((status = 200, body = EnrollmentRequestView))
+)]
+async fn reopen_enrollment(
+    State(api): State<Api>,
+    Ids((org, app, key)): Ids<(String, String, String)>,
+    order: Order<Empty>,
+) -> Answer<EnrollmentRequestView> {
+    Ok(Shown::of(api.service.reopen_enrollment(&order.call, &org, &app, &key).await?, Into::into))
+}

@@ -1,0 +1,64 @@
+//! Jobs: redrives, re-wraps, verifications and backups.
+
+use axum::extract::State;
+use axum::http::HeaderMap;
+use peat_gateway_control::Error;
+use peat_gateway_control::jobs::JobView;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::request::{Ask, Body, Empty, Ids, Order, Pairs, Parameters};
+use super::response::{Answer, Shown};
+use crate::shapes::jobs::JobBody;
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(list_jobs, start_job))
+        .routes(routes!(get_job))
+        .routes(routes!(cancel_job))
+}
+
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct OwnerQuery {
+    /// The organisation whose jobs are listed. Default: the cluster's own jobs.
+    org_id: Option<String>,
+}
+
+impl Parameters for OwnerQuery {
+    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+        Ok(Self { org_id: pairs.take("org_id") })
+    }
+}
+
+/// Lists the last 50 jobs of an organisation or of the cluster, the newest first.
+#[utoipa::path(get, path = "/jobs", tag = "jobs", params(OwnerQuery), responses((status = 200, body = [JobView])))]
+async fn list_jobs(State(api): State<Api>, ask: Ask<OwnerQuery>) -> Answer<Vec<JobView>> {
+    Ok(Shown::of(api.service.jobs(&ask.call, ask.parameters.org_id.as_deref()).await?, |jobs| jobs))
+}
+
+/// Starts the verification of an audit chain, or a backup.
+#[utoipa::path(post, path = "/jobs", tag = "jobs", request_body = JobBody, responses((status = 201, body = JobView)))]
+async fn start_job(State(api): State<Api>, order: Order<Body<JobBody>>) -> Answer<JobView> {
+    let Body(JobBody { kind, org_id }) = order.body;
+    let reply = api.service.start_job(&order.call, kind, org_id.as_deref()).await?;
+    let location = format!("/jobs/{}", reply.value.job_id);
+    Ok(Shown::of(reply, |job| job).created(&location))
+}
+
+/// Shows a job and its progress.
+#[utoipa::path(get, path = "/jobs/{job_id}", tag = "jobs", responses((status = 200, body = JobView)))]
+async fn get_job(State(api): State<Api>, Ids(id): Ids<String>, ask: Ask<()>) -> Answer<JobView> {
+    Ok(Shown::of(api.service.job(&ask.call, &id).await?, |job| job))
+}
+
+/// Cancels a redrive or a verification. Letters that are being sent at that moment may still arrive.
+#[utoipa::path(post, path = "/jobs/{job_id}/cancel", tag = "jobs", responses((status = 200, body = JobView)))]
+async fn cancel_job(
+    State(api): State<Api>,
+    Ids(id): Ids<String>,
+    order: Order<Empty>,
+) -> Answer<JobView> {
+    Ok(Shown::of(api.service.cancel_job(&order.call, &id).await?, |job| job))
+}

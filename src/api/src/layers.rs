@@ -1,0 +1,132 @@
+//! The steps around every handler: request id, limits, authentication, metrics and common headers.
+
+use std::panic::AssertUnwindSafe;
+use std::pin::pin;
+use std::time::Instant;
+
+use axum::RequestExt as _;
+use axum::extract::{MatchedPath, Path, Request, State};
+use axum::http::{HeaderName, HeaderValue, Method, Version, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use futures_util::FutureExt;
+use peat_gateway_control::Caller;
+use peat_gateway_control::limits::Effect;
+use peat_gateway_control::refusals::FailedRequest;
+
+use super::Api;
+use super::asker::Asker;
+use super::auth::{DEVICES, authenticate};
+use super::metrics::known;
+use super::origin::Origin;
+use super::problem::{self, Failed, Failure};
+use super::protection::protect;
+use super::transfer::Wishes;
+
+/// The header of a request's id.
+pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+/// The header of the index that an answer reflects.
+pub(super) const INDEX: HeaderName = HeaderName::from_static("x-peat-index");
+/// Most bytes of a request's id; a longer one is replaced.
+const REQUEST_ID_BYTES_MAX: usize = 128;
+
+/// A request's id: the client's, where it is harmless in logs, else a new one.
+fn request_id(request: &Request) -> String {
+    let harmless = |text: &&str| {
+        (1..=REQUEST_ID_BYTES_MAX).contains(&text.len())
+            && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.:/+=@".contains(&b))
+    };
+    let given = request.headers().get(REQUEST_ID).and_then(|value| value.to_str().ok());
+    match given.filter(harmless) {
+        Some(given) => given.to_owned(),
+        None => ulid::Ulid::generate().to_string(),
+    }
+}
+
+/// What surrounds every request, in this order: its id; a place and a limit in time;
+/// authentication; the handler; then the count of refusals, the document of a failure, the index,
+/// and what is measured.
+///
+/// One function and not a layer for each: every layer has its own box and is cloned for every request.
+pub(super) async fn surround(State(api): State<Api>, mut request: Request, next: Next) -> Response {
+    let began = Instant::now();
+    let method = request.method().clone();
+    let version = request.version();
+    let wishes = Wishes::of(&request);
+    let route = request.extensions().get::<MatchedPath>().cloned();
+    let origin = Origin::of(&request, &api.trusted_proxies.current());
+    let mut asker = Asker {
+        caller: Caller::Anonymous,
+        source: origin.source(),
+        request_id: request_id(&request),
+    };
+    let is_device = route.as_ref().is_some_and(|route| DEVICES.contains(&route.as_str()));
+    let formation: Option<Path<(String, String)>> = match is_device {
+        true => request.extract_parts().await.ok(),
+        false => None,
+    };
+    let answer = bound(&api, &method, async {
+        let (mut parts, body) = request.into_parts();
+        asker.caller = match authenticate(&api, route.as_ref(), &parts, &origin).await {
+            Ok(caller) => caller,
+            Err(error) => return Failure(error).into_response(),
+        };
+        parts.extensions.insert(asker.clone());
+        parts.extensions.insert(origin);
+        next.run(Request::from_parts(parts, body)).await
+    });
+    let mut response = answer.await;
+    if let Some((wishes, route)) = wishes.zip(route.as_ref()) {
+        response = wishes.apply(route.as_str(), response).await;
+    }
+    let status = response.status();
+    let route = route.as_ref().map_or("unknown", MatchedPath::as_str);
+    if let Some(Failed(error)) = response.extensions().get::<Failed>() {
+        let failed = FailedRequest {
+            source: &asker.source,
+            caller: &asker.caller,
+            asked: format!("{} {route}", known(&method)),
+            is_device,
+            formation: formation.as_ref().map(|Path((org, app))| (org.as_str(), app.as_str())),
+        };
+        api.service.note_failure(failed, error).await;
+    }
+    response = problem::describe(response, &asker.request_id);
+    let headers = response.headers_mut();
+    protect(&method, headers);
+    if !headers.contains_key(INDEX) {
+        // Nothing newer was read for this answer than what is applied here by now.
+        headers.insert(INDEX, api.service.applied_index().into());
+    }
+    if !method.is_safe()
+        && let Some(index) = headers.get_mut(INDEX)
+    {
+        // Each write has a new index, which would only push useful entries out of HTTP/2's header
+        // table.
+        index.set_sensitive(true);
+    }
+    // HTTP/2 has no such header; its connections get a GOAWAY when the server drains.
+    if version <= Version::HTTP_11 && api.draining.is_cancelled() {
+        headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
+    if let Ok(mut value) = HeaderValue::from_str(&asker.request_id) {
+        // Request ids never repeat, so they stay out of HTTP/2's header table too.
+        value.set_sensitive(true);
+        headers.insert(REQUEST_ID, value);
+    }
+    api.metrics.observe(route, &method, status, began.elapsed());
+    response
+}
+
+/// Runs a handler within the node's capacity, and answers a panic as an internal failure.
+async fn bound(api: &Api, method: &Method, handler: impl Future<Output = Response>) -> Response {
+    let effect =
+        if matches!(*method, Method::GET | Method::HEAD) { Effect::Read } else { Effect::Write };
+    // Pinned here, so that the large future isn't copied into each future that wraps it.
+    let handler = pin!(AssertUnwindSafe(handler).catch_unwind());
+    match api.service.capacity().run(effect, handler).await {
+        Ok(Ok(response)) => response,
+        Ok(Err(panic)) => problem::panicked(&*panic),
+        Err(error) => Failure(error).into_response(),
+    }
+}

@@ -1,0 +1,120 @@
+//! Routes that create, show, change and delete organisations.
+
+use axum::extract::State;
+use peat_gateway_control::removal::{Part, Removal};
+use peat_gateway_state::record::Organization;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::deletion::{Deletion, DryRun, delete};
+use super::request::{Ask, Body, Ids, Order, PageQuery, cursor_after};
+use super::response::{Answer, Shown};
+use crate::shapes::organizations::{NewOrganization, OrganizationPatch, OrganizationView};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new().routes(routes!(list_organizations, create_organization)).routes(routes!(
+        get_organization,
+        update_organization,
+        delete_organization
+    ))
+}
+
+fn shown(reply: peat_gateway_control::Reply<Organization>) -> Shown<OrganizationView> {
+    let revision = reply.value.revision;
+    Shown::of(reply, OrganizationView::from).tagged(revision)
+}
+
+/// Lists organisations by id.
+#[utoipa::path(
+    get,
+    path = "/orgs",
+    tag = "organizations",
+    params(PageQuery),
+    responses((status = 200, body = [OrganizationView]))
+)]
+async fn list_organizations(
+    State(api): State<Api>,
+    ask: Ask<PageQuery>,
+) -> Answer<Vec<OrganizationView>> {
+    let PageQuery { limit, cursor } = ask.parameters;
+    let reply = api.service.organizations(&ask.call, cursor.as_deref(), limit).await?;
+    let page = &reply.value;
+    let next =
+        page.items.last().filter(|_| page.more).map(|last| {
+            format!("/orgs?limit={limit}&cursor={}", cursor_after(last.org_id.as_str()))
+        });
+    Ok(Shown::of(reply, |page| page.items.into_iter().map(OrganizationView::from).collect())
+        .followed_by(next))
+}
+
+/// Creates an organisation.
+#[utoipa::path(
+    post,
+    path = "/orgs",
+    tag = "organizations",
+    request_body = NewOrganization,
+    responses((status = 201, body = OrganizationView))
+)]
+async fn create_organization(
+    State(api): State<Api>,
+    order: Order<Body<NewOrganization>>,
+) -> Answer<OrganizationView> {
+    let Body(NewOrganization { org_id, display_name, quotas }) = order.body;
+    let quotas = quotas.unwrap_or_default().into();
+    let reply = api.service.create_organization(&order.call, &org_id, display_name, quotas).await?;
+    Ok(shown(reply).created(&format!("/orgs/{org_id}")))
+}
+
+/// Shows an organisation.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}",
+    tag = "organizations",
+    responses((status = 200, body = OrganizationView))
+)]
+async fn get_organization(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    ask: Ask<()>,
+) -> Answer<OrganizationView> {
+    Ok(shown(api.service.organization(&ask.call, &org).await?))
+}
+
+/// Changes an organisation.
+#[utoipa::path(
+    patch,
+    path = "/orgs/{org_id}",
+    tag = "organizations",
+    request_body = OrganizationPatch,
+    responses((status = 200, body = OrganizationView))
+)]
+async fn update_organization(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    order: Order<Body<OrganizationPatch>>,
+) -> Answer<OrganizationView> {
+    let Body(OrganizationPatch { display_name, quotas }) = order.body;
+    let quotas = quotas.unwrap_or_default().into();
+    let reply = api
+        .service
+        .update_organization(&order.call, &org, order.expected_revision, display_name, quotas)
+        .await?;
+    Ok(shown(reply))
+}
+
+/// Deletes an organisation with its formations, sinks, documents and journal. Its audit chain stays.
+#[utoipa::path(
+    delete,
+    path = "/orgs/{org_id}",
+    tag = "organizations",
+    params(DryRun),
+    responses((status = 204), (status = 200, body = Removal, description = "With dry_run: what would be removed"))
+)]
+async fn delete_organization(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    deletion: Deletion,
+) -> Answer<Removal> {
+    delete(&api, &org, Part::Whole, deletion).await
+}

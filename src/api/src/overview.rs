@@ -1,0 +1,111 @@
+//! Routes for search, the flow of events, completeness, and the usage of quotas.
+
+use axum::extract::State;
+use axum::http::{HeaderMap, Uri};
+use peat_gateway_control::Error;
+use peat_gateway_control::completeness::FormationCompleteness;
+use peat_gateway_control::flow::FlowSeries;
+use peat_gateway_control::reach::Reach;
+use peat_gateway_control::search::SearchHit;
+use peat_gateway_control::usage::Usage;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::reach::{ReachQuery, paged};
+use super::request::{Ask, Ids, PageQuery, Pairs, Parameters};
+use super::response::{Answer, Shown};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(search))
+        .routes(routes!(get_flow))
+        .routes(routes!(list_completeness))
+        .routes(routes!(get_usage))
+}
+
+/// What is searched for.
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct SearchQuery {
+    /// The beginning of an id or a name, or at least 8 digits of a device's key.
+    q: Option<String>,
+}
+
+impl Parameters for SearchQuery {
+    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+        Ok(Self { q: pairs.take("q") })
+    }
+}
+
+/// Searches by id, name or key. Returns at most 20 hits that the caller may read, exact matches
+/// first.
+#[utoipa::path(get, path = "/search", tag = "overview", params(SearchQuery), responses((status = 200, body = [SearchHit])))]
+async fn search(State(api): State<Api>, ask: Ask<SearchQuery>) -> Answer<Vec<SearchHit>> {
+    Ok(Shown::of(
+        api.service.search(&ask.call, &ask.parameters.q.unwrap_or_default()).await?,
+        |hits| hits,
+    ))
+}
+
+/// Which part of the flow is asked for.
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct FlowQuery {
+    /// Only the flow of this organisation.
+    org_id: Option<String>,
+    /// Only points from this Unix time in ms on.
+    since: Option<u64>,
+}
+
+impl Parameters for (FlowQuery, PageQuery) {
+    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error> {
+        let flow = FlowQuery { org_id: pairs.take("org_id"), since: pairs.number("since")? };
+        Ok((flow, PageQuery::take(pairs, headers)?))
+    }
+}
+
+/// Shows journal heads and sinks' cursors over the last 15 minutes, or since this node started.
+#[utoipa::path(
+    get,
+    path = "/flow",
+    tag = "overview",
+    params(FlowQuery, PageQuery),
+    responses((status = 200, body = [FlowSeries]))
+)]
+async fn get_flow(
+    State(api): State<Api>,
+    uri: Uri,
+    ask: Ask<(FlowQuery, PageQuery)>,
+) -> Answer<Vec<FlowSeries>> {
+    let (FlowQuery { org_id, since }, PageQuery { limit, cursor }) = ask.parameters;
+    let reach = Reach { org: org_id, app: None };
+    let reply =
+        api.service.flow(&ask.call, reach, since.unwrap_or(0), cursor.as_deref(), limit).await?;
+    Ok(paged(&uri, reply, |series| series.org_id.clone(), |series| series))
+}
+
+/// Lists each active formation's completeness, with the document, device, reason and remedy of
+/// anything that is missing. The data comes from the leader and is about a second old.
+#[utoipa::path(
+    get,
+    path = "/completeness",
+    tag = "overview",
+    params(ReachQuery, PageQuery),
+    responses((status = 200, body = [FormationCompleteness]))
+)]
+async fn list_completeness(
+    State(api): State<Api>,
+    uri: Uri,
+    ask: Ask<(ReachQuery, PageQuery)>,
+) -> Answer<Vec<FormationCompleteness>> {
+    let (reach, PageQuery { limit, cursor }) = ask.parameters;
+    let reply = api.service.completeness(&ask.call, reach.into(), cursor.as_deref(), limit).await?;
+    Ok(paged(&uri, reply, |one| format!("{}/{}", one.org_id, one.app_id), |one| one))
+}
+
+/// Shows what an organisation uses of each quota.
+#[utoipa::path(get, path = "/orgs/{org_id}/usage", tag = "organizations", responses((status = 200, body = Usage)))]
+async fn get_usage(State(api): State<Api>, Ids(org): Ids<String>, ask: Ask<()>) -> Answer<Usage> {
+    Ok(Shown::of(api.service.usage(&ask.call, &org).await?, |usage| usage))
+}

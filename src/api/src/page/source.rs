@@ -1,0 +1,122 @@
+//! Where the UI's bytes come from: the binary, or the folder of `PEAT_UI_DIR`.
+
+use std::fs;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+use axum::body::Bytes;
+use axum::http::HeaderValue;
+use flate2::read::GzDecoder;
+use percent_encoding::percent_decode_str;
+
+use crate::protection::NOTHING_LOADS;
+use crate::transfer::fingerprint;
+
+const HTML: &str = "text/html; charset=utf-8";
+/// The policy of a folder that has no file `policy`: its own files may load, and nothing of another origin.
+const FOLDER_POLICY: &str = "default-src 'self' 'unsafe-inline'; img-src 'self' data:; base-uri 'self'; frame-ancestors 'none'";
+
+/// The page in the binary. `build.rs` leaves the files empty where the UI wasn't built.
+static EMBEDDED: LazyLock<Asset> = LazyLock::new(|| {
+    let brotli = Bytes::from_static(include_bytes!(concat!(env!("OUT_DIR"), "/index.html.br")));
+    let gzip = Bytes::from_static(include_bytes!(concat!(env!("OUT_DIR"), "/index.html.gz")));
+    policy(include_str!(concat!(env!("OUT_DIR"), "/policy")))
+        .and_then(|policy| Asset::packed(Some(brotli), gzip, policy))
+        .unwrap_or_else(|_| {
+            Asset::new(
+                include_str!("unbuilt.html").into(),
+                HTML,
+                HeaderValue::from_static(NOTHING_LOADS),
+            )
+        })
+});
+
+/// The UI that a node serves.
+#[derive(Clone, Debug, Default)]
+pub struct Ui {
+    /// The folder that is served instead of the page in the binary.
+    pub folder: Option<PathBuf>,
+}
+
+/// A file of the UI, ready to be sent.
+#[derive(Clone)]
+pub(super) struct Asset {
+    pub(super) plain: Bytes,
+    /// The same bytes by content coding, the smallest first.
+    pub(super) encoded: Vec<(&'static str, Bytes)>,
+    pub(super) content_type: &'static str,
+    pub(super) policy: HeaderValue,
+    pub(super) hash: String,
+}
+
+impl Ui {
+    /// Returns the page's hash, which tells builds of the UI apart; empty where the folder can't be read. Blocks.
+    pub fn hash(&self) -> String {
+        self.asset("").map(|page| page.hash).unwrap_or_default()
+    }
+
+    /// Returns the folder's file at an address below `/_/`, and the page for every other address. Blocks.
+    pub(super) fn asset(&self, address: &str) -> io::Result<Asset> {
+        let Some(folder) = &self.folder else { return Ok(EMBEDDED.clone()) };
+        let policy = match fs::read_to_string(folder.join("policy")) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                HeaderValue::from_static(FOLDER_POLICY)
+            }
+            text => policy(&text?)?,
+        };
+        if let Some((bytes, content_type)) = file_within(folder, address) {
+            return Ok(Asset::new(bytes, content_type, policy));
+        }
+        let read = |name| fs::read(folder.join(name)).map(Bytes::from);
+        match read("index.html.gz") {
+            Ok(gzip) => Asset::packed(read("index.html.br").ok(), gzip, policy),
+            Err(_) => Ok(Asset::new(read("index.html")?, HTML, policy)),
+        }
+    }
+}
+
+impl Asset {
+    fn new(plain: Bytes, content_type: &'static str, policy: HeaderValue) -> Self {
+        Self { hash: fingerprint(&plain), plain, encoded: Vec::new(), content_type, policy }
+    }
+
+    fn packed(brotli: Option<Bytes>, gzip: Bytes, policy: HeaderValue) -> io::Result<Self> {
+        let mut plain = Vec::new();
+        GzDecoder::new(gzip.as_ref()).read_to_end(&mut plain)?;
+        let encoded =
+            brotli.map(|bytes| ("br", bytes)).into_iter().chain([("gzip", gzip)]).collect();
+        Ok(Self { encoded, ..Self::new(plain.into(), HTML, policy) })
+    }
+}
+
+/// Makes a header of a policy that may be written over several lines.
+fn policy(text: &str) -> io::Result<HeaderValue> {
+    let words: Vec<_> = text.trim_start_matches('\u{feff}').split_whitespace().collect();
+    let header = HeaderValue::from_str(&words.join(" ")).ok().filter(|header| !header.is_empty());
+    header.ok_or_else(|| io::Error::other("the file `policy` holds no content security policy"))
+}
+
+/// Reads a file of a kind that pages load. Hidden files and whatever lies outside the folder, by a link too, aren't found.
+fn file_within(folder: &Path, address: &str) -> Option<(Bytes, &'static str)> {
+    let address = percent_decode_str(address).decode_utf8().ok()?;
+    let content_type = match address.rsplit_once('.')?.1 {
+        "html" => HTML,
+        "js" | "mjs" => "text/javascript",
+        "css" => "text/css",
+        "json" => "application/json",
+        "svg" => "image/svg+xml",
+        "png" => "image/png",
+        "jpg" | "jpeg" => "image/jpeg",
+        "ico" => "image/x-icon",
+        "woff2" => "font/woff2",
+        _ => return None,
+    };
+    let path = folder.join(&*address).canonicalize().ok()?;
+    if address.split('/').any(|part| part.starts_with('.'))
+        || !path.starts_with(folder.canonicalize().ok()?)
+    {
+        return None;
+    }
+    Some((fs::read(path).ok()?.into(), content_type))
+}

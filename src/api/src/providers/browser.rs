@@ -1,0 +1,207 @@
+//! The routes that a browser passes while a person signs in.
+
+use axum::Extension;
+use axum::extract::State;
+use axum::http::header::{ACCEPT, CACHE_CONTROL, LOCATION, REFERRER_POLICY, SET_COOKIE};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{AppendHeaders, Html, IntoResponse, Response};
+use peat_gateway_cluster::Consistency;
+use peat_gateway_control::Error;
+use peat_gateway_control::providers::{self, Described, Destination, ProviderKind, TICKET_LIFE_S};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::programs::Form;
+use crate::client_certificate::ClientChain;
+use crate::origin::Origin;
+use crate::problem::Failure;
+use crate::request::{self, Ask, Ids, Order, Pairs, Parameters};
+use crate::response::{Answer, Shown};
+use crate::shapes::sign_in::{SignInMethod, SignInMethods};
+use crate::{Api, cookie};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(list_sign_in_methods))
+        .routes(routes!(begin_sign_in))
+        .routes(routes!(take_redirected_answer, take_posted_answer))
+}
+
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct MethodsQuery {
+    /// Adds this organisation's providers to the platform's.
+    org_id: Option<String>,
+}
+
+impl Parameters for MethodsQuery {
+    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+        Ok(Self { org_id: pairs.take("org_id") })
+    }
+}
+
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct LoginQuery {
+    /// The path of the UI page to show after sign-in, beginning with `/_/`.
+    return_to: Option<String>,
+}
+
+impl Parameters for LoginQuery {
+    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+        Ok(Self { return_to: pairs.take("return_to") })
+    }
+}
+
+/// Lists the providers to sign in with. The answer reveals no organisation other than `org_id`.
+#[utoipa::path(
+    get,
+    path = "/session/methods",
+    tag = "providers",
+    params(MethodsQuery),
+    responses((status = 200, body = SignInMethods))
+)]
+async fn list_sign_in_methods(
+    State(api): State<Api>,
+    ask: Ask<MethodsQuery>,
+) -> Answer<SignInMethods> {
+    let reply = api.service.sign_in_methods(&ask.call, ask.parameters.org_id.as_deref()).await?;
+    let method = |Described { record, definition }| SignInMethod {
+        provider: record.name.to_string(),
+        kind: definition.protocol.kind(),
+        display_name: definition.display_name,
+        login_url: api.service.provider_url("login", &record.name),
+    };
+    Ok(Shown::of(reply, |all| SignInMethods { providers: all.into_iter().map(method).collect() }))
+}
+
+/// Sends the browser to the provider, or signs the holder of the connection's client certificate in.
+#[utoipa::path(
+    get,
+    path = "/session/login/{provider}",
+    tag = "providers",
+    params(LoginQuery),
+    responses((status = 303, description = "On to the provider, or to the UI"))
+)]
+async fn begin_sign_in(
+    State(api): State<Api>,
+    Ids(provider): Ids<String>,
+    Extension(origin): Extension<Origin>,
+    request: Parts,
+    ask: Ask<LoginQuery>,
+) -> Response {
+    let begun = async {
+        let destination = Destination::page(ask.parameters.return_to.as_deref().unwrap_or("/_/"))?;
+        let same_site = match api.service.sign_in_kind(&provider).await? {
+            ProviderKind::Oidc => "; SameSite=Lax",
+            // A SAML answer is a POST from another site. Browsers take `None` only together with `Secure`.
+            ProviderKind::Saml if origin.private => "; SameSite=None",
+            ProviderKind::Saml => "",
+            ProviderKind::Certificate => {
+                let ClientChain(chain) = request.extensions.get().cloned().unwrap_or_default();
+                let opened =
+                    api.service.sign_in_with_certificate(&ask.call, &provider, &chain).await?;
+                return Ok(redirect(
+                    destination.location(),
+                    [cookie::set(&opened.value.secret, &origin)],
+                ));
+            }
+        };
+        let begun = api.service.begin_sign_in(&provider, destination).await?;
+        let ticket = ticket_cookie(&origin, &begun.state, &begun.ticket, TICKET_LIFE_S);
+        Ok(redirect(begun.url, [ticket + same_site]))
+    };
+    begun.await.unwrap_or_else(|error| failed(&request.headers, error))
+}
+
+/// Takes an OpenID provider's answer, and signs the browser in.
+#[utoipa::path(
+    get,
+    path = "/session/callback/{provider}",
+    tag = "providers",
+    responses((status = 303, description = "On to the UI"), (status = 307, description = "On to the command line"))
+)]
+async fn take_redirected_answer(
+    State(api): State<Api>,
+    Ids(provider): Ids<String>,
+    Extension(origin): Extension<Origin>,
+    request: Parts,
+) -> Response {
+    let answer = providers::Answer::read(request.uri.query().unwrap_or_default().as_bytes());
+    finish(&api, &provider, &origin, request, &answer).await
+}
+
+/// Takes a SAML provider's answer, and signs the browser in.
+#[utoipa::path(
+    post,
+    path = "/session/callback/{provider}",
+    tag = "providers",
+    request_body(content = Object, content_type = "application/x-www-form-urlencoded"),
+    responses((status = 303, description = "On to the UI"), (status = 307, description = "On to the command line"))
+)]
+async fn take_posted_answer(
+    State(api): State<Api>,
+    Ids(provider): Ids<String>,
+    Extension(origin): Extension<Origin>,
+    request: Parts,
+    order: Order<Form>,
+) -> Response {
+    finish(&api, &provider, &origin, request, &order.body.0).await
+}
+
+async fn finish(
+    api: &Api,
+    provider: &str,
+    origin: &Origin,
+    mut request: Parts,
+    answer: &providers::Answer,
+) -> Response {
+    if let Some(terminal) = Destination::in_state(answer.state()) {
+        let query = request.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        // 307 makes the browser post a form again.
+        return (StatusCode::TEMPORARY_REDIRECT, redirect(terminal.location() + &query, []))
+            .into_response();
+    }
+    let call = request::call(&mut request, Consistency::default(), None);
+    let ticket =
+        cookie::value(&request.headers, &ticket_name(origin, answer.state())).unwrap_or_default();
+    match api.service.finish_sign_in(&call, provider, ticket, answer).await {
+        Ok((opened, destination)) => {
+            let spent = ticket_cookie(origin, answer.state(), "", 0);
+            redirect(destination.location(), [cookie::set(&opened.value.secret, origin), spent])
+        }
+        Err(error) => failed(&request.headers, error),
+    }
+}
+
+/// Each sign-in has a cookie of its own, so that several tabs can be under way.
+fn ticket_name(origin: &Origin, state: &str) -> String {
+    format!("{}-login-{state}", cookie::form(origin).0)
+}
+
+fn ticket_cookie(origin: &Origin, state: &str, ticket: &str, life_s: u64) -> String {
+    let (name, secure) = (ticket_name(origin, state), cookie::form(origin).1);
+    format!("{name}={ticket}; Max-Age={life_s}; Path=/; HttpOnly{secure}")
+}
+
+fn redirect<const N: usize>(location: String, cookies: [String; N]) -> Response {
+    let private = [(CACHE_CONTROL, "no-store"), (REFERRER_POLICY, "no-referrer")];
+    let cookies = AppendHeaders(cookies.map(|cookie| (SET_COOKIE, cookie)));
+    (StatusCode::SEE_OTHER, [(LOCATION, location)], private, cookies, ()).into_response()
+}
+
+/// Answers a person with a page, and a program with the usual problem document.
+fn failed(headers: &HeaderMap, error: Error) -> Response {
+    let why = error.detail.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    let failure = Failure(error).into_response();
+    if !headers.get(ACCEPT).is_some_and(|accepted| accepted.as_bytes().starts_with(b"text/html")) {
+        return failure;
+    }
+    let page = format!(
+        "<!doctype html><html lang=\"en\"><meta name=\"viewport\" content=\"width=device-width\">\
+         <title>Not signed in</title><main><h1>You are not signed in</h1><p>The reason: {why}</p>\
+         <p><a href=\"/_/login\" rel=\"noreferrer\">Back to the sign-in page</a></p></main></html>"
+    );
+    (failure.into_parts().0, Html(page)).into_response()
+}

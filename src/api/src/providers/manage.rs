@@ -1,0 +1,167 @@
+//! `/orgs/{org_id}/idps` and `/access/idps`: the same routes for an organisation and for the platform.
+
+use axum::extract::State;
+use peat_gateway_control::Reply;
+use peat_gateway_control::providers::Described;
+use serde::Deserialize;
+use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
+use utoipa_axum::routes;
+
+use crate::Api;
+use crate::request::{Ask, Body, Empty, Ids, Order};
+use crate::response::{Answer, Shown};
+use crate::shapes::providers::{ProviderBody, ProviderCheckView, ProviderView};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    let of_organization = [
+        routes!(create_provider, list_providers),
+        routes!(get_provider, update_provider, delete_provider),
+        routes!(check_provider),
+    ];
+    let of_platform = of_organization.clone().map(for_platform);
+    of_organization.into_iter().chain(of_platform).fold(OpenApiRouter::new(), OpenApiRouter::routes)
+}
+
+/// Moves routes to the platform's path. Nesting would hide the owner from the digest of an idempotent request.
+fn for_platform(
+    (schemas, mut documented, handlers): UtoipaMethodRouter<Api>,
+) -> UtoipaMethodRouter<Api> {
+    for (path, mut item) in std::mem::take(&mut documented.paths) {
+        let operations = [&mut item.get, &mut item.post, &mut item.patch, &mut item.delete];
+        for id in operations.into_iter().flatten().filter_map(|one| one.operation_id.as_mut()) {
+            id.push_str("_of_platform");
+        }
+        documented.paths.insert(path.replace("/orgs/{org_id}", "/access"), item);
+    }
+    (schemas, documented, handlers)
+}
+
+/// The owner in a path; `None` is the platform.
+#[derive(Deserialize)]
+struct Owner {
+    org_id: Option<String>,
+}
+
+/// The provider in a path.
+#[derive(Deserialize)]
+struct Named {
+    org_id: Option<String>,
+    idp_id: String,
+}
+
+/// Adds an identity provider without contacting it. The route `check` tests the provider.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/idps",
+    tag = "providers",
+    request_body = ProviderBody,
+    responses((status = 201, body = ProviderView))
+)]
+async fn create_provider(
+    State(api): State<Api>,
+    Ids(owner): Ids<Owner>,
+    order: Order<Body<ProviderBody>>,
+) -> Answer<ProviderView> {
+    let Order { call, body: Body(mut body), .. } = order;
+    let (id, kind) = (body.idp_id.take(), body.kind.take().unwrap_or_default());
+    let reply = api
+        .service
+        .create_provider(&call, owner.org_id.as_deref(), id, kind, body.changes()?)
+        .await?;
+    let base = owner.org_id.map_or_else(|| "/access".to_owned(), |org| format!("/orgs/{org}"));
+    let location = format!("{base}/idps/{}", reply.value.record.name.id);
+    Ok(shown(&api, reply).created(&location))
+}
+
+/// Lists the identity providers; there are at most 16.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/idps",
+    tag = "providers",
+    responses((status = 200, body = [ProviderView]))
+)]
+async fn list_providers(
+    State(api): State<Api>,
+    Ids(owner): Ids<Owner>,
+    ask: Ask<()>,
+) -> Answer<Vec<ProviderView>> {
+    let reply = api.service.providers(&ask.call, owner.org_id.as_deref()).await?;
+    Ok(Shown::of(reply, |all| {
+        all.into_iter().map(|one| ProviderView::new(&api.service, one)).collect()
+    }))
+}
+
+/// Shows an identity provider, without its secret.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/idps/{idp_id}",
+    tag = "providers",
+    responses((status = 200, body = ProviderView))
+)]
+async fn get_provider(
+    State(api): State<Api>,
+    Ids(named): Ids<Named>,
+    ask: Ask<()>,
+) -> Answer<ProviderView> {
+    Ok(shown(&api, api.service.provider(&ask.call, named.org_id.as_deref(), &named.idp_id).await?))
+}
+
+/// Changes the given fields of an identity provider.
+#[utoipa::path(
+    patch,
+    path = "/orgs/{org_id}/idps/{idp_id}",
+    tag = "providers",
+    request_body = ProviderBody,
+    responses((status = 200, body = ProviderView))
+)]
+async fn update_provider(
+    State(api): State<Api>,
+    Ids(named): Ids<Named>,
+    order: Order<Body<ProviderBody>>,
+) -> Answer<ProviderView> {
+    let Order { call, body: Body(body), expected_revision } = order;
+    let (org, id) = (named.org_id.as_deref(), &named.idp_id);
+    Ok(shown(
+        &api,
+        api.service.update_provider(&call, org, id, body.changes()?, expected_revision).await?,
+    ))
+}
+
+/// Deletes an identity provider, with the roles and sessions of its people.
+#[utoipa::path(
+    delete,
+    path = "/orgs/{org_id}/idps/{idp_id}",
+    tag = "providers",
+    responses((status = 204))
+)]
+async fn delete_provider(
+    State(api): State<Api>,
+    Ids(named): Ids<Named>,
+    order: Order<Empty>,
+) -> Answer<()> {
+    let (org, id) = (named.org_id.as_deref(), &named.idp_id);
+    let reply = api.service.delete_provider(&order.call, org, id, order.expected_revision).await?;
+    Ok(Shown::nothing(reply))
+}
+
+/// Tries an identity provider from this node, and says in words what is wrong.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/idps/{idp_id}/check",
+    tag = "providers",
+    responses((status = 200, body = ProviderCheckView))
+)]
+async fn check_provider(
+    State(api): State<Api>,
+    Ids(named): Ids<Named>,
+    order: Order<Empty>,
+) -> Answer<ProviderCheckView> {
+    let reply =
+        api.service.check_provider(&order.call, named.org_id.as_deref(), &named.idp_id).await?;
+    Ok(Shown::of(reply, Into::into))
+}
+
+fn shown(api: &Api, reply: Reply<Described>) -> Shown<ProviderView> {
+    let revision = reply.value.record.stamp.revision;
+    Shown::of(reply, |provider| ProviderView::new(&api.service, provider)).tagged(revision)
+}

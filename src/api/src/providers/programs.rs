@@ -1,0 +1,157 @@
+//! The sign-in routes that programs ask: `peat-gateway login`, and the providers themselves.
+
+use axum::Extension;
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::IntoResponse;
+use peat_gateway_control::providers::{self, Begun, Destination, Opened};
+use peat_gateway_control::{Error, Kind, Reply};
+use peat_gateway_identity::{DeviceCode, Polled};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::Api;
+use crate::client_certificate::ClientChain;
+use crate::problem::Failure;
+use crate::request::{Body, BodyOrNothing, Empty, Ids, Order, Readable};
+use crate::response::{Answer, Shown};
+use crate::shapes::sign_in::{RedeemBody, Redeemed, TerminalBody, TerminalSignIn};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(begin_terminal_sign_in))
+        .routes(routes!(begin_sign_in_by_code))
+        .routes(routes!(redeem_sign_in))
+        .routes(routes!(back_channel_logout))
+        .routes(routes!(service_provider_metadata))
+}
+
+/// A form that a provider posts.
+pub(super) struct Form(pub(super) providers::Answer);
+
+impl Readable for Form {
+    fn read(_: &HeaderMap, bytes: &Bytes) -> Result<Self, Error> {
+        Ok(Self(providers::Answer::read(bytes)))
+    }
+}
+
+/// Begins a program's sign-in with a browser on the same machine.
+#[utoipa::path(
+    post,
+    path = "/session/login/{provider}",
+    tag = "providers",
+    request_body = TerminalBody,
+    responses((status = 200, body = TerminalSignIn))
+)]
+async fn begin_terminal_sign_in(
+    State(api): State<Api>,
+    Ids(provider): Ids<String>,
+    order: Order<Body<TerminalBody>>,
+) -> Answer<TerminalSignIn> {
+    let terminal = Destination::Terminal(order.body.0.port);
+    let Begun { url, state, ticket } = api.service.begin_sign_in(&provider, terminal).await?;
+    Ok(unstored(&api, TerminalSignIn { url, state, ticket }))
+}
+
+/// Begins a program's sign-in with a code that the person approves on any machine.
+#[utoipa::path(
+    post,
+    path = "/session/device/{provider}",
+    tag = "providers",
+    responses((status = 200, body = DeviceCode))
+)]
+async fn begin_sign_in_by_code(
+    State(api): State<Api>,
+    Ids(provider): Ids<String>,
+    _order: Order<Empty>,
+) -> Answer<DeviceCode> {
+    Ok(unstored(&api, api.service.begin_sign_in_by_code(&provider).await?))
+}
+
+/// Finishes a program's sign-in, and shows the session's secret once.
+#[utoipa::path(
+    post,
+    path = "/session/token/{provider}",
+    tag = "providers",
+    request_body = RedeemBody,
+    responses((status = 201, description = "Signed in", body = Redeemed), (status = 202, description = "Not approved yet", body = Redeemed))
+)]
+async fn redeem_sign_in(
+    State(api): State<Api>,
+    Ids(provider): Ids<String>,
+    chain: Option<Extension<ClientChain>>,
+    order: Order<BodyOrNothing<RedeemBody>>,
+) -> Answer<Redeemed> {
+    let Order { call, body: BodyOrNothing(body), .. } = order;
+    let waiting = |status| Ok(unstored(&api, status).with_status(StatusCode::ACCEPTED));
+    let opened = match (body.ticket, body.answer, body.device_code) {
+        (Some(ticket), Some(answer), None) => {
+            let answer = providers::Answer::read(answer.as_bytes());
+            api.service.finish_sign_in(&call, &provider, &ticket, &answer).await?.0
+        }
+        (None, None, Some(code)) => {
+            match api.service.poll_sign_in(&call, &provider, &code).await? {
+                Polled::Pending => return waiting(Redeemed::Pending),
+                Polled::SlowDown => return waiting(Redeemed::SlowDown),
+                Polled::Done(opened) => opened,
+            }
+        }
+        (None, None, None) => {
+            let Extension(ClientChain(chain)) = chain.unwrap_or_default();
+            api.service.sign_in_with_certificate(&call, &provider, &chain).await?
+        }
+        _ => {
+            let detail = "give either ticket and answer, or device_code";
+            return Err(Error::new(Kind::Unprocessable, "invalid_body", detail).into());
+        }
+    };
+    let shown = Shown::of(opened, |Opened { secret, name, expires_at }| Redeemed::SignedIn {
+        token: secret.text().to_string(),
+        name,
+        expires_at,
+    });
+    Ok(shown.created("/session").secret())
+}
+
+/// Ends the sessions that an OpenID provider's `logout_token` names. (OpenID Connect Back-Channel Logout 1.0)
+#[utoipa::path(
+    post,
+    path = "/session/logout/{provider}",
+    tag = "providers",
+    request_body(content = Object, content_type = "application/x-www-form-urlencoded"),
+    responses((status = 200))
+)]
+async fn back_channel_logout(
+    State(api): State<Api>,
+    Ids(provider): Ids<String>,
+    order: Order<Form>,
+) -> Answer<()> {
+    match api.service.back_channel_logout(&order.call, &provider, &order.body.0).await {
+        // §2.8 of the standard demands 400 for a token that is refused.
+        Err(error) if error.kind == Kind::Unauthenticated => {
+            Err(Error { kind: Kind::Invalid, ..error }.into())
+        }
+        ended => Ok(Shown::nothing(ended?).with_status(StatusCode::OK).secret()),
+    }
+}
+
+/// Shows the gateway's metadata as a SAML service provider.
+#[utoipa::path(
+    get,
+    path = "/session/metadata/{provider}",
+    tag = "providers",
+    responses((status = 200, body = String, content_type = "application/samlmetadata+xml"))
+)]
+async fn service_provider_metadata(
+    State(api): State<Api>,
+    Ids(provider): Ids<String>,
+) -> Result<impl IntoResponse, Failure> {
+    let metadata = api.service.service_provider_metadata(&provider).await?;
+    Ok(([(header::CONTENT_TYPE, "application/samlmetadata+xml")], metadata))
+}
+
+/// Shows a secret value that doesn't come from the replicated state.
+fn unstored<T>(api: &Api, value: T) -> Shown<T> {
+    Shown::of(Reply { value, index: api.service.applied_index() }, |value| value).secret()
+}

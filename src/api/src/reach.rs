@@ -1,0 +1,63 @@
+//! What the lists over organisations and formations share: their filter, and links to their next pages.
+
+use axum::http::{HeaderMap, Uri};
+use peat_gateway_control::reach::Reach;
+use peat_gateway_control::{Error, Page, Reply};
+use serde::de::DeserializeOwned;
+use serde::de::value::{Error as WordError, StrDeserializer};
+use utoipa::IntoParams;
+
+use super::request::{Pairs, Parameters, cursor_after, invalid_parameter};
+use super::response::Shown;
+
+/// Which formations are asked for; without a filter, all that the caller may read.
+#[derive(IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct ReachQuery {
+    /// Only formations of this organisation.
+    org_id: Option<String>,
+    /// Only formations of this id.
+    app_id: Option<String>,
+}
+
+impl Parameters for ReachQuery {
+    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+        Ok(Self { org_id: pairs.take("org_id"), app_id: pairs.take("app_id") })
+    }
+}
+
+impl From<ReachQuery> for Reach {
+    fn from(query: ReachQuery) -> Self {
+        Self { org: query.org_id, app: query.app_id }
+    }
+}
+
+impl<A: Parameters, B: Parameters, C: Parameters> Parameters for (A, B, C) {
+    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error> {
+        Ok((A::take(pairs, headers)?, B::take(pairs, headers)?, C::take(pairs, headers)?))
+    }
+}
+
+/// Reads a parameter's value as a variant of an enum. The error lists the variants.
+pub(super) fn word<T: DeserializeOwned>(name: &str, text: &str) -> Result<T, Error> {
+    T::deserialize(StrDeserializer::<WordError>::new(text.trim()))
+        .map_err(|error| invalid_parameter(name, &format!("has an {error}")))
+}
+
+/// Shows a page. Its link repeats the request with the cursor behind the last item.
+pub(super) fn paged<T, V>(
+    uri: &Uri,
+    reply: Reply<Page<T>>,
+    key: impl Fn(&T) -> String,
+    show: impl Fn(T) -> V,
+) -> Shown<Vec<V>> {
+    let next = reply.value.items.last().filter(|_| reply.value.more).map(|last| {
+        let asked = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+        let query = form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(asked.filter(|(name, _)| name != "cursor"))
+            .append_pair("cursor", &cursor_after(&key(last)))
+            .finish();
+        format!("{}?{query}", uri.path())
+    });
+    Shown::of(reply, |page| page.items.into_iter().map(show).collect()).followed_by(next)
+}

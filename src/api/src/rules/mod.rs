@@ -1,0 +1,109 @@
+//! Admission rules: what a device gets for a proof from its organisation's identity provider.
+
+mod simulation;
+
+use axum::extract::State;
+use peat_gateway_control::Reply;
+use peat_gateway_control::enrollment::rules::Rule;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::request::{Ask, Body, Empty, Ids, Order};
+use super::response::{Answer, Shown};
+use crate::shapes::rules::{RuleBody, RuleView};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(create_rule, list_rules))
+        .routes(routes!(get_rule, replace_rule, delete_rule))
+        .routes(routes!(simulation::simulate_rules))
+}
+
+fn shown(reply: Reply<Rule>) -> Shown<RuleView> {
+    let revision = reply.value.stored.stamp.revision;
+    Shown::of(reply, RuleView::from).tagged(revision)
+}
+
+/// Creates an admission rule.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/policy-rules",
+    tag = "rules",
+    request_body = RuleBody,
+    responses((status = 201, body = RuleView))
+)]
+async fn create_rule(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    order: Order<Body<RuleBody>>,
+) -> Answer<RuleView> {
+    let reply = api.service.put_rule(&order.call, &org, None, order.body.0.terms()?, None).await?;
+    let location = format!("/orgs/{org}/policy-rules/{}", reply.value.stored.id.id);
+    Ok(shown(reply).created(&location))
+}
+
+/// Lists all admission rules in the order in which they are tried.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/policy-rules",
+    tag = "rules",
+    responses((status = 200, body = [RuleView]))
+)]
+async fn list_rules(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    ask: Ask<()>,
+) -> Answer<Vec<RuleView>> {
+    let reply = api.service.rules(&ask.call, &org).await?;
+    Ok(Shown::of(reply, |rules| rules.into_iter().map(Into::into).collect()))
+}
+
+/// Shows an admission rule.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/policy-rules/{rule_id}",
+    tag = "rules",
+    responses((status = 200, body = RuleView))
+)]
+async fn get_rule(
+    State(api): State<Api>,
+    Ids((org, id)): Ids<(String, String)>,
+    ask: Ask<()>,
+) -> Answer<RuleView> {
+    Ok(shown(api.service.rule(&ask.call, &org, &id).await?))
+}
+
+/// Replaces an admission rule as a whole.
+#[utoipa::path(
+    put,
+    path = "/orgs/{org_id}/policy-rules/{rule_id}",
+    tag = "rules",
+    request_body = RuleBody,
+    responses((status = 200, body = RuleView))
+)]
+async fn replace_rule(
+    State(api): State<Api>,
+    Ids((org, id)): Ids<(String, String)>,
+    order: Order<Body<RuleBody>>,
+) -> Answer<RuleView> {
+    let Order { call, body: Body(body), expected_revision } = order;
+    Ok(shown(api.service.put_rule(&call, &org, Some(&id), body.terms()?, expected_revision).await?))
+}
+
+/// Deletes an admission rule. Devices that the rule admitted keep their certificates.
+#[utoipa::path(
+    delete,
+    path = "/orgs/{org_id}/policy-rules/{rule_id}",
+    tag = "rules",
+    responses((status = 204))
+)]
+async fn delete_rule(
+    State(api): State<Api>,
+    Ids((org, id)): Ids<(String, String)>,
+    order: Order<Empty>,
+) -> Answer<()> {
+    Ok(Shown::nothing(
+        api.service.delete_rule(&order.call, &org, &id, order.expected_revision).await?,
+    ))
+}

@@ -1,0 +1,50 @@
+//! Trying admission rules out.
+
+use axum::extract::State;
+use peat_gateway_control::Error;
+use peat_gateway_control::enrollment::rules::Specimen;
+use peat_gateway_control::providers::Proof;
+use peat_gateway_identity::Claims;
+
+use crate::Api;
+use crate::request::{Body, Ids, Order};
+use crate::response::{Answer, Shown};
+use crate::shapes::applicant::chain;
+use crate::shapes::simulation::{SimulationBody, SimulationView};
+
+/// More plain claims than a token could carry are refused, counted as JSON.
+const CLAIMS_BYTES_MAX: usize = 32 << 10;
+
+/// Shows each rule's verdict on a proof or on plain claims. Nothing is stored, and the proof isn't used up.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/policy-rules/simulate",
+    tag = "rules",
+    request_body = SimulationBody,
+    responses((status = 200, body = SimulationView))
+)]
+pub(super) async fn simulate_rules(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    order: Order<Body<SimulationBody>>,
+) -> Answer<SimulationView> {
+    let Order { call, body: Body(body), .. } = order;
+    let is_small = |claims: &Claims| {
+        serde_json::to_vec(claims).is_ok_and(|json| json.len() <= CLAIMS_BYTES_MAX)
+    };
+    let specimen = match (body.claims, body.token, body.assertion, body.certificate) {
+        (Some(claims), None, None, None) if is_small(&claims) => Specimen::Claims(claims),
+        (None, Some(token), None, None) => Specimen::Proof(Proof::Token(token.trim().to_owned())),
+        (None, None, Some(assertion), None) => Specimen::Proof(Proof::Assertion(assertion)),
+        (None, None, None, Some(pem)) => Specimen::Proof(Proof::Certificate(chain(&pem)?)),
+        _ => {
+            let detail = format!(
+                "give exactly one of `claims` (at most {CLAIMS_BYTES_MAX} bytes), `token`, `assertion` and `certificate`"
+            );
+            return Err(Error::field("invalid_proof", "/claims", detail).into());
+        }
+    };
+    let reply =
+        api.service.simulate_rules(&call, (&org, &body.app_id), body.idp_id, specimen).await?;
+    Ok(Shown::of(reply, SimulationView::from).secret())
+}

@@ -1,0 +1,84 @@
+//! The JSON of API tokens.
+
+use peat_gateway_control::access::api_tokens::MadeApiToken;
+use peat_gateway_state::record::ApiToken;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::grants::{GrantView, StampView};
+
+/// An API token to make.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ApiTokenBody {
+    /// The token's name in the audit log; unique in the organisation.
+    pub(crate) name: String,
+    /// The role's name, as `GET /access/roles` lists it.
+    pub(crate) role: String,
+    /// The organisation in which the role applies; omit it for a platform role.
+    pub(crate) org_id: Option<String>,
+    /// The only formation in which the role applies; omit it for the whole organisation.
+    pub(crate) app_id: Option<String>,
+    /// The client networks from which the token is accepted, such as `10.0.0.0/8`. Default: all.
+    pub(crate) networks: Option<Vec<String>>,
+    /// The token's lifetime in ms, at most 365 days. Default: 90 days.
+    pub(crate) valid_for_ms: Option<u64>,
+}
+
+/// How an API token's secret is replaced.
+#[derive(Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ApiTokenRotation {
+    /// How long the old secret still works, in ms; 0 ends it at once. Default: one hour.
+    pub(crate) overlap_ms: Option<u64>,
+    /// The new secret's lifetime in ms, at most 365 days. Default: 90 days.
+    pub(crate) valid_for_ms: Option<u64>,
+}
+
+/// An API token: a program's credential, with one role.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ApiTokenView {
+    /// The token's id, which is no secret.
+    pub(crate) api_token_id: String,
+    /// The token's name in the audit log.
+    pub(crate) name: String,
+    #[serde(flatten)]
+    pub(crate) grant: GrantView,
+    /// The client networks from which the token is accepted; empty means all.
+    pub(crate) networks: Vec<String>,
+    /// Unix time in ms at which the token expires.
+    pub(crate) expires_at: u64,
+    /// Unix time in ms of the last use, to within five minutes; null if the token was never used.
+    pub(crate) last_used_at: Option<u64>,
+    /// Unix time in ms at which the secret from before the last rotation expires; null if there is
+    /// no such secret.
+    pub(crate) previous_valid_until: Option<u64>,
+    #[serde(flatten)]
+    pub(crate) stamp: StampView,
+    /// The secret to send as `Authorization: Bearer`. Present only in the answer to a creation or
+    /// rotation, and not in the answer to a retry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) secret: Option<String>,
+}
+
+impl From<ApiToken> for ApiTokenView {
+    fn from(token: ApiToken) -> Self {
+        Self {
+            api_token_id: token.id.to_string(),
+            name: token.name,
+            grant: token.grant.into(),
+            networks: token.networks,
+            expires_at: token.secret.until,
+            last_used_at: token.last_used_at,
+            previous_valid_until: token.previous.map(|previous| previous.until),
+            stamp: token.stamp.into(),
+            secret: None,
+        }
+    }
+}
+
+impl From<MadeApiToken> for ApiTokenView {
+    fn from((token, secret): MadeApiToken) -> Self {
+        Self { secret: secret.map(|secret| secret.text().to_string()), ..token.into() }
+    }
+}

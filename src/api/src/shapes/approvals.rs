@@ -1,0 +1,103 @@
+//! The JSON of the two-person rule and its approvals.
+
+use peat_gateway_control::Error;
+use peat_gateway_state::ids::{AppId, MeshNodeId};
+use peat_gateway_state::record::{Approval, GuardedAct};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::grants::invalid;
+
+/// An organisation's two-person rule: whether dangerous acts need a second person's approval.
+#[derive(Deserialize, Serialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TwoPersonRule {
+    /// Whether deleting the organisation, showing mesh credentials and ejecting a mesh node take two people.
+    pub(crate) enabled: bool,
+}
+
+/// An act that takes two people.
+#[derive(Deserialize, Serialize, ToSchema)]
+#[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
+pub(crate) enum ApprovalAct {
+    /// Deleting the organisation.
+    DeleteOrganization,
+    /// Showing a formation's mesh credentials.
+    ExportCredentials { app_id: String },
+    /// Revoking a mesh node's certificate and all certificates that the node has signed.
+    EjectNode { app_id: String, node_id: String },
+    /// Switching the two-person rule off.
+    LiftRule,
+}
+
+impl ApprovalAct {
+    pub(crate) fn read(&self) -> Result<GuardedAct, Error> {
+        let app = |id: &str| AppId::parse(id).map_err(invalid("invalid_app_id", "/act/app_id"));
+        Ok(match self {
+            Self::DeleteOrganization => GuardedAct::DeleteOrganization,
+            Self::ExportCredentials { app_id } => GuardedAct::ExportCredentials(app(app_id)?),
+            Self::EjectNode { app_id, node_id } => GuardedAct::EjectNode {
+                app_id: app(app_id)?,
+                node_id: MeshNodeId::parse(node_id)
+                    .map_err(invalid("invalid_node_id", "/act/node_id"))?,
+            },
+            Self::LiftRule => GuardedAct::LiftRule,
+        })
+    }
+}
+
+/// A request for a second person's approval of a dangerous act.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ActApprovalBody {
+    pub(crate) act: ApprovalAct,
+    /// Why the act is needed; shown to the approver and kept in the audit log.
+    pub(crate) reason: String,
+}
+
+/// A request for consent. Once approved, the requester may do the act one time.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ApprovalView {
+    /// The id by which the request is approved or denied.
+    pub(crate) approval_id: String,
+    pub(crate) act: ApprovalAct,
+    /// The act in words.
+    pub(crate) description: String,
+    /// Why the act is needed, in the requester's words.
+    pub(crate) reason: String,
+    /// The principal that may do the act.
+    pub(crate) requested_by: String,
+    /// Unix time of the request, in ms.
+    pub(crate) requested_at: u64,
+    /// The principal that consented; null while the request waits.
+    pub(crate) approved_by: Option<String>,
+    /// Unix time in ms at which the request ends unused.
+    pub(crate) expires_at: u64,
+}
+
+impl From<Approval> for ApprovalView {
+    fn from(approval: Approval) -> Self {
+        let (expires_at, description) = (approval.expires_at(), approval.act.to_string());
+        let Approval { id, act, reason, requested_by, requested_at, approved_by } = approval;
+        let act = match act {
+            GuardedAct::DeleteOrganization => ApprovalAct::DeleteOrganization,
+            GuardedAct::ExportCredentials(app) => {
+                ApprovalAct::ExportCredentials { app_id: app.to_string() }
+            }
+            GuardedAct::EjectNode { app_id, node_id } => {
+                ApprovalAct::EjectNode { app_id: app_id.to_string(), node_id: node_id.to_string() }
+            }
+            GuardedAct::LiftRule => ApprovalAct::LiftRule,
+        };
+        Self {
+            approval_id: id.id,
+            act,
+            description,
+            reason,
+            requested_by,
+            requested_at,
+            approved_by,
+            expires_at,
+        }
+    }
+}

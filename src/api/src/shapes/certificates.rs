@@ -1,0 +1,302 @@
+//! The JSON of certificates and revocations.
+
+use peat_gateway_control::Error;
+use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::record::{Certificate, Grounds, Revocation, Tier, Voucher, permission};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Where in the hierarchy a mesh node stands.
+#[derive(Clone, Copy, Serialize, Deserialize, ToSchema)]
+pub(crate) enum TierName {
+    /// The highest tier, called Enterprise in the mesh protocol.
+    Authority,
+    /// The tier of relays, called Regional in the mesh protocol.
+    Infrastructure,
+    /// The tier of devices, called Tactical in the mesh protocol.
+    Endpoint,
+    /// The lowest tier, for sensors.
+    Edge,
+}
+
+impl From<TierName> for Tier {
+    fn from(name: TierName) -> Self {
+        match name {
+            TierName::Authority => Tier::Enterprise,
+            TierName::Infrastructure => Tier::Regional,
+            TierName::Endpoint => Tier::Tactical,
+            TierName::Edge => Tier::Edge,
+        }
+    }
+}
+
+impl From<Tier> for TierName {
+    fn from(tier: Tier) -> Self {
+        match tier {
+            Tier::Enterprise => TierName::Authority,
+            Tier::Regional => TierName::Infrastructure,
+            Tier::Tactical => TierName::Endpoint,
+            Tier::Edge => TierName::Edge,
+        }
+    }
+}
+
+/// The API's bit for administering; the mesh has another one.
+const ADMIN: u32 = 0x08;
+
+/// Permissions whose bits are the same on the mesh.
+const SAME_BITS: u32 = (permission::RELAY | permission::EMERGENCY | permission::ENROLL) as u32;
+
+/// What a mesh node may do.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Rights {
+    /// The node's level in the mesh's hierarchy.
+    pub(crate) tier: TierName,
+    /// The mesh node's permissions, as a sum of 1 (relay), 2 (emergency), 4 (enrol others) and 8
+    /// (administer).
+    pub(crate) permissions: u32,
+}
+
+impl Rights {
+    pub(crate) fn of(tier: Tier, permissions: u8) -> Self {
+        Self { tier: tier.into(), permissions: Self::shown(permissions) }
+    }
+
+    /// Permissions on the mesh's wire, as the API shows them.
+    pub(crate) fn shown(permissions: u8) -> u32 {
+        let admin = if permissions & permission::ADMIN == 0 { 0 } else { ADMIN };
+        u32::from(permissions) & SAME_BITS | admin
+    }
+
+    /// The API's permissions, as they are on the mesh's wire.
+    pub(crate) fn on_wire(permissions: u32) -> Result<u8, Error> {
+        if permissions & !(SAME_BITS | ADMIN) != 0 {
+            let detail = "permissions are 1, 2, 4 and 8, added up";
+            return Err(Error::field("invalid_permissions", "/permissions", detail));
+        }
+        let same = u8::try_from(permissions & SAME_BITS).unwrap_or_default();
+        Ok(if permissions & ADMIN == 0 { same } else { same | permission::ADMIN })
+    }
+}
+
+pub(crate) fn public_key(text: &str) -> Result<PublicKey, Error> {
+    parse_key(text).ok_or_else(|| {
+        let detail = "a public key is 64 hexadecimal digits";
+        Error::field("invalid_public_key", "/public_key", detail)
+    })
+}
+
+pub(crate) fn encoded(text: &str) -> Result<Vec<u8>, Error> {
+    hex::decode(text).map_err(|_| {
+        let detail = "a certificate is sent in hexadecimal";
+        Error::field("invalid_certificate", "/certificate", detail)
+    })
+}
+
+/// The newest certificate of a mesh node.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct CertificateView {
+    /// The mesh node's id; unique in the formation.
+    pub(crate) node_id: String,
+    /// Equal to `node_id`. Prefer `node_id`, because `peer_id` is an endpoint id elsewhere.
+    #[schema(deprecated)]
+    pub(crate) peer_id: String,
+    /// The first 8 bytes of `public_key`, in hexadecimal.
+    pub(crate) fingerprint: String,
+    /// The mesh node's Ed25519 public key: 64 hexadecimal digits.
+    pub(crate) public_key: String,
+    /// The certificate's serial number: unique in the cluster, never reused, and equal to the
+    /// `index` of its audit entry.
+    pub(crate) serial: u64,
+    /// 1 for the first certificate of the key, one more with each renewal.
+    pub(crate) generation: u32,
+    /// The tier and permissions that the certificate grants.
+    #[serde(flatten)]
+    pub(crate) rights: Rights,
+    /// Unix time in ms at which the certificate was issued.
+    pub(crate) issued_at: u64,
+    /// Unix time in ms at which the certificate expires; null if it never does.
+    pub(crate) valid_until: Option<u64>,
+    /// Like `valid_until`, but 0 means never. Prefer `valid_until`.
+    #[schema(deprecated)]
+    pub(crate) expires_at: u64,
+    /// Unix time in ms from which the certificate can be renewed. Present only in the answer to a
+    /// renewal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) renew_after: Option<u64>,
+    /// Whether the certificate was revoked.
+    pub(crate) revoked: bool,
+    /// Unix time in ms of the revocation; null unless the certificate is revoked.
+    pub(crate) revoked_at: Option<u64>,
+    /// The signer's key: the mesh's authority, or a mesh node that may enrol others.
+    pub(crate) issuer: String,
+    /// Why the key was certified first: `open`, `token/<id>`, `request`, `operator`, `provider/<id>`, or `delegate/<key>`.
+    pub(crate) grounds: String,
+    /// The identity whose proof admitted the device; absent unless an identity provider vouched.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) vouched_for: Option<VoucherView>,
+    /// The principal that asked for this certificate.
+    pub(crate) issued_by: String,
+    /// The certificate in the mesh's wire format, in hexadecimal.
+    pub(crate) certificate: String,
+}
+
+/// Returns when a certificate ends; `None` where it never does, which certificates write as 0.
+pub(crate) fn valid_until(expires_at: u64) -> Option<u64> {
+    (expires_at != 0).then_some(expires_at)
+}
+
+impl From<Certificate> for CertificateView {
+    fn from(certificate: Certificate) -> Self {
+        let key = certificate.subject.to_string();
+        Self {
+            node_id: certificate.node_id.as_str().to_owned(),
+            peer_id: certificate.node_id.as_str().to_owned(),
+            fingerprint: key.chars().take(16).collect(),
+            public_key: key,
+            serial: certificate.serial,
+            generation: certificate.generation,
+            rights: Rights::of(certificate.tier, certificate.permissions),
+            issued_at: certificate.issued_at,
+            valid_until: valid_until(certificate.expires_at),
+            expires_at: certificate.expires_at,
+            renew_after: None,
+            revoked: certificate.revoked_at.is_some(),
+            revoked_at: certificate.revoked_at,
+            issuer: certificate.issuer.to_string(),
+            vouched_for: VoucherView::of(&certificate.grounds),
+            grounds: match certificate.grounds {
+                Grounds::Open => "open".to_owned(),
+                Grounds::Token(token) => format!("token/{token}"),
+                Grounds::Request => "request".to_owned(),
+                Grounds::Operator => "operator".to_owned(),
+                Grounds::Provider(voucher) => format!("provider/{}", voucher.idp_id),
+                Grounds::Delegate(issuer) => format!("delegate/{issuer}"),
+            },
+            issued_by: certificate.issued_by,
+            certificate: hex::encode(certificate.encoded),
+        }
+    }
+}
+
+impl CertificateView {
+    pub(crate) fn renewed(certificate: Certificate) -> Self {
+        Self { renew_after: certificate.renew_after(), ..Self::from(certificate) }
+    }
+}
+
+/// A key to certify.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct CertificateBody {
+    /// The mesh node's id: 1 to 255 bytes.
+    pub(crate) node_id: String,
+    /// The mesh node's public Ed25519 key: 64 hexadecimal digits. Required unless `derive_key` is set.
+    pub(crate) public_key: Option<String>,
+    /// Certifies the key that peat-node derives from `node_id` and the formation's shared key.
+    #[serde(default)]
+    pub(crate) derive_key: bool,
+    /// The tier that the certificate grants.
+    pub(crate) tier: TierName,
+    /// The mesh node's permissions, as a sum of 1 (relay), 2 (emergency), 4 (enrol others) and 8
+    /// (administer).
+    #[serde(default)]
+    pub(crate) permissions: u32,
+    /// The certificate's lifetime in ms; 0 means no expiry. Default: the formation's setting; with
+    /// `derive_key` no expiry, because peat-node can't renew.
+    pub(crate) certificate_validity_ms: Option<u64>,
+}
+
+/// A certificate to register, signed by a mesh node that may enrol others.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RegistrationBody {
+    /// The certificate in the mesh's wire format, in hexadecimal.
+    pub(crate) certificate: String,
+}
+
+/// The reason for a revocation, and whether to eject the key.
+#[derive(Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RevocationBody {
+    /// Why the certificate is revoked; at most 1024 bytes.
+    #[serde(default)]
+    pub(crate) reason: String,
+    /// Whether the certificates that the mesh node signed are revoked too, transitively.
+    #[serde(default)]
+    pub(crate) eject: bool,
+    /// Selects the certificate by its public key (64 hexadecimal digits), if the node id has had
+    /// several keys. A key that is already revoked can still be ejected.
+    pub(crate) public_key: Option<String>,
+}
+
+/// A certificate that was revoked.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct RevokedView {
+    /// The certificate; left out where another key has the node id by now.
+    #[serde(flatten)]
+    pub(crate) certificate: Option<CertificateView>,
+    /// How many further certificates the ejection revoked.
+    pub(crate) others: u32,
+}
+
+/// A key that must not be trusted in the formation any more.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct RevocationView {
+    /// The revoked public key, in hexadecimal.
+    pub(crate) public_key: String,
+    /// The node id that the key was certified for.
+    pub(crate) node_id: String,
+    /// The serial of the key's last certificate.
+    pub(crate) serial: u64,
+    /// Unix time in ms at which the key was revoked.
+    pub(crate) revoked_at: u64,
+    /// The principal that ordered the revocation.
+    pub(crate) revoked_by: String,
+    /// The reason that was given for the revocation.
+    pub(crate) reason: String,
+    /// The id of the mesh node whose ejection revoked this key; null for a direct revocation.
+    pub(crate) ejected_with: Option<String>,
+}
+
+impl From<Revocation> for RevocationView {
+    fn from(revocation: Revocation) -> Self {
+        Self {
+            public_key: revocation.subject.to_string(),
+            node_id: revocation.node_id.as_str().to_owned(),
+            serial: revocation.serial,
+            revoked_at: revocation.revoked_at,
+            revoked_by: revocation.revoked_by,
+            reason: revocation.reason,
+            ejected_with: revocation.ejected_with.map(|node| node.as_str().to_owned()),
+        }
+    }
+}
+
+/// The identity whose proof admitted a device, and the admission rule that matched.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct VoucherView {
+    /// The person or machine that the proof named.
+    pub(crate) name: String,
+    /// The kind of proof: `oidc`, `saml` or `certificate`.
+    pub(crate) method: String,
+    /// The provider that made the proof.
+    pub(crate) idp_id: String,
+    /// The rule that admitted the device; it may have changed since.
+    pub(crate) rule_id: String,
+    /// Identifies the proof without revealing it: 64 hexadecimal digits.
+    pub(crate) proof_hash: String,
+}
+
+impl VoucherView {
+    pub(crate) fn of(grounds: &Grounds) -> Option<Self> {
+        let Grounds::Provider(voucher) = grounds else { return None };
+        let Voucher { idp_id, name, method, proof_hash, rule_id } = Voucher::clone(voucher);
+        Some(Self { name, method, idp_id, rule_id, proof_hash: proof_hash.to_string() })
+    }
+}
+
+/// Reads a key that names something in a path or body.
+fn parse_key(text: &str) -> Option<PublicKey> {
+    PublicKey::from_hex(&text.to_ascii_lowercase())
+}

@@ -1,0 +1,126 @@
+//! Delivery to a sink: status, attempts, test events and seeks.
+
+use axum::extract::State;
+use peat_gateway_control::sinks::status::SinkStatus;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::Api;
+use crate::request::{Ask, Body, Empty, Ids, Order};
+use crate::response::{Answer, Shown};
+use crate::shapes::delivery::{AttemptView, CursorView, SeekBody};
+use crate::shapes::sinks::{SinkBody, SinkView};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(get_cursor))
+        .routes(routes!(get_sink_status))
+        .routes(routes!(list_attempts))
+        .routes(routes!(test_sink))
+        .routes(routes!(test_new_sink))
+        .routes(routes!(seek_sink))
+}
+
+/// Shows a sink's position in the journal, and its lag.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/sinks/{sink_id}/cursor",
+    tag = "sinks",
+    responses((status = 200, body = CursorView))
+)]
+async fn get_cursor(
+    State(api): State<Api>,
+    Ids((org, sink)): Ids<(String, String)>,
+    ask: Ask<()>,
+) -> Answer<CursorView> {
+    let reply = api.service.sink_progress(&ask.call, &org, &sink).await?;
+    Ok(Shown::of(reply, CursorView::from))
+}
+
+/// Shows a sink's state: since when, why, and how far behind.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/sinks/{sink_id}/status",
+    tag = "sinks",
+    responses((status = 200, body = SinkStatus))
+)]
+async fn get_sink_status(
+    State(api): State<Api>,
+    Ids((org, sink)): Ids<(String, String)>,
+    ask: Ask<()>,
+) -> Answer<SinkStatus> {
+    Ok(Shown::of(api.service.sink_status(&ask.call, (&org, &sink)).await?, |status| status))
+}
+
+/// Lists a sink's last 100 attempts, the newest first.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/sinks/{sink_id}/attempts",
+    tag = "sinks",
+    responses((status = 200, body = [AttemptView]))
+)]
+async fn list_attempts(
+    State(api): State<Api>,
+    Ids((org, sink)): Ids<(String, String)>,
+    ask: Ask<()>,
+) -> Answer<Vec<AttemptView>> {
+    let reply = api.service.sink_attempts(&ask.call, (&org, &sink)).await?;
+    Ok(Shown::of(reply, |attempts| attempts.into_iter().rev().map(AttemptView::from).collect()))
+}
+
+/// Sends an event of the kind `test` through the sink's real client, from this node, and shows what came back.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/sinks/{sink_id}/test",
+    tag = "sinks",
+    responses((status = 200, body = AttemptView))
+)]
+async fn test_sink(
+    State(api): State<Api>,
+    Ids((org, sink)): Ids<(String, String)>,
+    order: Order<Empty>,
+) -> Answer<AttemptView> {
+    Ok(Shown::of(api.service.test_sink(&order.call, (&org, &sink)).await?, AttemptView::from))
+}
+
+/// Tries a sink out without saving it: makes the checks of a creation, and sends an event of the
+/// kind `test`.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/sinks/test",
+    tag = "sinks",
+    request_body = SinkBody,
+    responses((status = 200, body = AttemptView))
+)]
+async fn test_new_sink(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    order: Order<Body<SinkBody>>,
+) -> Answer<AttemptView> {
+    let Body(body) = order.body;
+    Ok(Shown::of(
+        api.service.test_new_sink(&order.call, &org, body.parse()?).await?,
+        AttemptView::from,
+    ))
+}
+
+/// Sets a sink's cursor: events from there on are delivered, again if need be, and earlier events
+/// are not. Dead letters stay.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/sinks/{sink_id}/seek",
+    tag = "sinks",
+    request_body = SeekBody,
+    responses((status = 200, body = SinkView))
+)]
+async fn seek_sink(
+    State(api): State<Api>,
+    Ids((org, sink)): Ids<(String, String)>,
+    order: Order<Body<SeekBody>>,
+) -> Answer<SinkView> {
+    let Order { call, body: Body(SeekBody { to }), expected_revision } = order;
+    let seek = to.into();
+    let reply = api.service.seek_sink(&call, (&org, &sink), expected_revision, seek).await?;
+    let revision = reply.value.revision;
+    Ok(Shown::of(reply, SinkView::from).tagged(revision))
+}

@@ -1,0 +1,193 @@
+//! Sinks: destinations of an organisation's events.
+
+mod delivery;
+mod letters;
+
+use axum::extract::State;
+use peat_gateway_control::Reply;
+use peat_gateway_control::removal::{Part, Removal};
+use peat_gateway_control::sinks::{SinkChanges, WrittenSink};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::Api;
+use crate::deletion::{Deletion, DryRun, delete};
+use crate::request::{Ask, Body, Empty, Ids, Order, PageQuery, cursor_after};
+use crate::response::{Answer, Shown};
+use crate::shapes::sinks::{CredentialNames, SinkBody, SinkPatch, SinkView};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .routes(routes!(list_sinks, create_sink))
+        .routes(routes!(get_sink, update_sink, delete_sink))
+        .routes(routes!(pause_sink))
+        .routes(routes!(get_credential_names))
+        .routes(routes!(resume_sink))
+        .merge(delivery::routes())
+        .merge(letters::routes())
+}
+
+fn shown(reply: Reply<WrittenSink>) -> Shown<SinkView> {
+    let revision = reply.value.sink.revision;
+    let shows_secret = reply.value.signing_secret.is_some();
+    let shown = Shown::of(reply, |WrittenSink { sink, signing_secret }| {
+        let mut view = SinkView::from(sink);
+        view.signing_secret = signing_secret.map(|secret| secret.expose().to_owned());
+        view
+    })
+    .tagged(revision);
+    if shows_secret { shown.secret() } else { shown }
+}
+
+/// Lists an organisation's sinks by id.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/sinks",
+    tag = "sinks",
+    params(PageQuery),
+    responses((status = 200, body = [SinkView]))
+)]
+async fn list_sinks(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    ask: Ask<PageQuery>,
+) -> Answer<Vec<SinkView>> {
+    let PageQuery { limit, cursor } = ask.parameters;
+    let reply = api.service.sinks(&ask.call, &org, cursor.as_deref(), limit).await?;
+    let page = &reply.value;
+    let next = page.items.last().filter(|_| page.more).map(|last| {
+        let cursor = cursor_after(last.sink_id.as_str());
+        format!("/orgs/{org}/sinks?limit={limit}&cursor={cursor}")
+    });
+    Ok(Shown::of(reply, |page| page.items.into_iter().map(SinkView::from).collect())
+        .followed_by(next))
+}
+
+/// Creates a sink. A webhook without a signing secret gets one; only this answer shows it.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/sinks",
+    tag = "sinks",
+    request_body = SinkBody,
+    responses((status = 201, body = SinkView))
+)]
+async fn create_sink(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    order: Order<Body<SinkBody>>,
+) -> Answer<SinkView> {
+    let Body(body) = order.body;
+    let reply = api.service.create_sink(&order.call, &org, body.parse()?).await?;
+    let location = format!("/orgs/{org}/sinks/{}", reply.value.sink.sink_id);
+    Ok(shown(reply).created(&location))
+}
+
+/// Shows a sink, without its credentials.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/sinks/{sink_id}",
+    tag = "sinks",
+    responses((status = 200, body = SinkView))
+)]
+async fn get_sink(
+    State(api): State<Api>,
+    Ids((org, sink)): Ids<(String, String)>,
+    ask: Ask<()>,
+) -> Answer<SinkView> {
+    let reply = api.service.sink(&ask.call, &org, &sink).await?;
+    let revision = reply.value.revision;
+    Ok(Shown::of(reply, SinkView::from).tagged(revision))
+}
+
+/// Changes a sink.
+#[utoipa::path(
+    patch,
+    path = "/orgs/{org_id}/sinks/{sink_id}",
+    tag = "sinks",
+    request_body = SinkPatch,
+    responses((status = 200, body = SinkView))
+)]
+async fn update_sink(
+    State(api): State<Api>,
+    Ids((org, sink)): Ids<(String, String)>,
+    order: Order<Body<SinkPatch>>,
+) -> Answer<SinkView> {
+    let Order { call, body: Body(body), expected_revision } = order;
+    let changes = body.parse()?;
+    let reply = api.service.update_sink(&call, &org, &sink, expected_revision, changes).await?;
+    Ok(shown(reply))
+}
+
+/// Deletes a sink with its credentials and cursor.
+#[utoipa::path(
+    delete,
+    path = "/orgs/{org_id}/sinks/{sink_id}",
+    tag = "sinks",
+    params(DryRun),
+    responses((status = 204), (status = 200, body = Removal, description = "With dry_run: what would be removed"))
+)]
+async fn delete_sink(
+    State(api): State<Api>,
+    Ids((org, sink)): Ids<(String, String)>,
+    deletion: Deletion,
+) -> Answer<Removal> {
+    delete(&api, &org, Part::Sink(sink), deletion).await
+}
+
+/// Pauses delivery to a sink. The journal doesn't retain events for a paused sink.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/sinks/{sink_id}/pause",
+    tag = "sinks",
+    responses((status = 200, body = SinkView))
+)]
+async fn pause_sink(
+    State(api): State<Api>,
+    Ids(ids): Ids<(String, String)>,
+    order: Order<Empty>,
+) -> Answer<SinkView> {
+    set_enabled(&api, &ids, order, false).await
+}
+
+/// Delivers to a sink again, from where it stopped. Where the journal no longer has those events, the sink gets the
+/// documents that changed since, as they are now.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/sinks/{sink_id}/resume",
+    tag = "sinks",
+    responses((status = 200, body = SinkView))
+)]
+async fn resume_sink(
+    State(api): State<Api>,
+    Ids(ids): Ids<(String, String)>,
+    order: Order<Empty>,
+) -> Answer<SinkView> {
+    set_enabled(&api, &ids, order, true).await
+}
+
+async fn set_enabled(
+    api: &Api,
+    (org, sink): &(String, String),
+    order: Order<Empty>,
+    enabled: bool,
+) -> Answer<SinkView> {
+    let Order { call, expected_revision, .. } = order;
+    let changes = SinkChanges { enabled: Some(enabled), ..SinkChanges::default() };
+    Ok(shown(api.service.update_sink(&call, org, sink, expected_revision, changes).await?))
+}
+
+/// Shows which credentials a sink has, and since when.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/sinks/{sink_id}/credentials",
+    tag = "sinks",
+    responses((status = 200, body = CredentialNames))
+)]
+async fn get_credential_names(
+    State(api): State<Api>,
+    Ids((org, sink)): Ids<(String, String)>,
+    ask: Ask<()>,
+) -> Answer<CredentialNames> {
+    let reply = api.service.sink_credential_names(&ask.call, (&org, &sink)).await?;
+    Ok(Shown::of(reply, |(fields, set_at)| CredentialNames { fields, set_at }))
+}

@@ -1,0 +1,166 @@
+//! The limits on connections, and the isolation of a connection's streams.
+
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use axum::Router;
+use axum::body::{Body, Bytes};
+use axum::http::Request;
+use axum::routing::get;
+use futures_util::StreamExt;
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::ServerCertificate;
+use crate::connections::{Limits, serve};
+
+pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+/// A limit that a test waits for. A first request must fit into it on a busy machine.
+pub(super) const SHORT: Duration = Duration::from_secs(1);
+pub(super) const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
+
+/// No limit is reached within a test.
+pub(super) fn wide() -> Limits {
+    Limits {
+        connections_max: 100,
+        first_request_timeout: PATIENCE * 10,
+        idle_timeout: PATIENCE * 10,
+        keep_alive: PATIENCE * 10,
+    }
+}
+
+pub(super) struct Server {
+    pub(super) address: std::net::SocketAddr,
+    _task: AbortOnDropHandle<()>,
+}
+
+async fn start(limits: Limits) -> Server {
+    start_with(None, limits).await
+}
+
+pub(super) async fn start_with(certificate: Option<ServerCertificate>, limits: Limits) -> Server {
+    let breaks_off = || {
+        let chunks = futures_util::stream::iter(0..2).map(|chunk| match chunk {
+            0 => Ok::<_, Infallible>(Bytes::from_static(b"one")),
+            _ => panic!("on purpose: a live stream breaks off"),
+        });
+        std::future::ready(Body::from_stream(chunks))
+    };
+    let router = Router::new()
+        .route("/", get(|| std::future::ready("here")))
+        .route("/live", get(breaks_off))
+        .route("/never", get(std::future::pending::<()>));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let serving = serve(listener, certificate, router, limits, CancellationToken::new());
+    Server { address, _task: AbortOnDropHandle::new(tokio::spawn(serving)) }
+}
+
+impl Server {
+    pub(super) async fn connect(&self) -> TcpStream {
+        TcpStream::connect(self.address).await.unwrap()
+    }
+
+    /// Opens an HTTP/2 connection. The returned task ends when the connection does.
+    async fn connect_http2(
+        &self,
+    ) -> (http2::SendRequest<Body>, tokio::task::JoinHandle<hyper::Result<()>>) {
+        let io = TokioIo::new(self.connect().await);
+        let (client, connection) = http2::handshake(TokioExecutor::new(), io).await.unwrap();
+        (client, tokio::spawn(connection))
+    }
+}
+
+pub(super) fn request(path: &str) -> Request<Body> {
+    Request::get(format!("http://x{path}")).body(Body::empty()).unwrap()
+}
+
+/// Asks on an HTTP/1.1 connection and reads until the answer is there.
+pub(super) async fn ask(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) {
+    stream.write_all(REQUEST).await.unwrap();
+    let mut answer = Vec::new();
+    while !answer.ends_with(b"here") {
+        let read = tokio::time::timeout(PATIENCE, stream.read_buf(&mut answer)).await.unwrap();
+        assert!(read.unwrap() > 0, "closed after {:?}", String::from_utf8_lossy(&answer));
+    }
+}
+
+/// Waits until the server closes a connection.
+pub(super) async fn closed(stream: &mut TcpStream) {
+    let mut rest = Vec::new();
+    // A connection reset counts as closed too.
+    drop(
+        tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await.expect("it is closed"),
+    );
+}
+
+#[tokio::test]
+async fn a_connection_on_which_nothing_is_ever_asked_is_closed() {
+    let server = start(Limits { first_request_timeout: SHORT, ..wide() }).await;
+    let mut served = server.connect().await;
+    ask(&mut served).await;
+    // Silence, a word that may become either version of HTTP, and half a request.
+    for beginning in [&b""[..], b"PRI * HT", b"GET / HT"] {
+        let begun = Instant::now();
+        let mut silent = server.connect().await;
+        silent.write_all(beginning).await.unwrap();
+        closed(&mut silent).await;
+        assert!(begun.elapsed() >= SHORT, "{beginning:?}: {:?}", begun.elapsed());
+    }
+    ask(&mut served).await;
+}
+
+#[tokio::test]
+async fn an_idle_connection_is_closed_and_one_with_a_request_under_way_is_not() {
+    let server = start(Limits { idle_timeout: SHORT, ..wide() }).await;
+    let (mut client, waiting) = server.connect_http2().await;
+    let never = tokio::spawn(client.send_request(request("/never")));
+    let mut idle = server.connect().await;
+    ask(&mut idle).await;
+    closed(&mut idle).await;
+    let (mut client, idle) = server.connect_http2().await;
+    assert_eq!(client.send_request(request("/")).await.unwrap().status(), 200);
+    // The server sends GOAWAY before closing, so the connection ends without an error.
+    tokio::time::timeout(PATIENCE, idle).await.unwrap().unwrap().unwrap();
+    assert!(!waiting.is_finished() && !never.is_finished());
+    never.abort();
+}
+
+#[tokio::test]
+async fn an_http2_connection_without_a_sign_of_life_is_closed() {
+    let server = start(Limits { keep_alive: SHORT, ..wide() }).await;
+    let mut dead = server.connect().await;
+    // The preface and empty settings; then its pings stay unanswered.
+    dead.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
+    closed(&mut dead).await;
+}
+
+#[tokio::test]
+async fn a_connection_above_the_most_is_served_when_another_one_ends() {
+    let server = start(Limits { connections_max: 1, ..wide() }).await;
+    let mut first = server.connect().await;
+    ask(&mut first).await;
+    let mut second = server.connect().await;
+    second.write_all(REQUEST).await.unwrap();
+    let mut answer = [0; 1];
+    assert!(tokio::time::timeout(SHORT, second.read_exact(&mut answer)).await.is_err());
+    drop(first);
+    tokio::time::timeout(PATIENCE, second.read_exact(&mut answer)).await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn a_live_stream_that_panics_ends_alone() {
+    let server = start(wide()).await;
+    let (mut client, connection) = server.connect_http2().await;
+    let stream = client.send_request(request("/live")).await.unwrap();
+    let other = client.send_request(request("/never"));
+    let broken = axum::body::to_bytes(Body::new(stream.into_body()), 100);
+    assert!(tokio::time::timeout(PATIENCE, broken).await.unwrap().is_err());
+    assert_eq!(client.send_request(request("/")).await.unwrap().status(), 200);
+    assert!(!connection.is_finished());
+    drop(other);
+}

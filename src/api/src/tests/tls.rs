@@ -1,0 +1,151 @@
+//! The API's certificate: what is spoken under it, how long a handshake may take, and how it is replaced.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Instant;
+
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use rcgen::{CertificateParams, KeyPair};
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, RootCertStore};
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use super::connections::{
+    PATIENCE, REQUEST, SHORT, Server, ask, closed, request, start_with, wide,
+};
+use crate::ServerCertificate;
+use crate::connections::Limits;
+
+/// The files of a certificate.
+pub(super) struct Files {
+    _root: TempDir,
+    cert: PathBuf,
+    key: PathBuf,
+}
+
+impl Files {
+    pub(super) fn new() -> Self {
+        let root = TempDir::new().unwrap();
+        let (cert, key) = (root.path().join("cert.pem"), root.path().join("key.pem"));
+        Self { _root: root, cert, key }
+    }
+
+    /// Writes a self-signed certificate for loopback and its key. The certificate expires when
+    /// `until_year` begins.
+    pub(super) fn write(&self, until_year: i32) -> rcgen::Certificate {
+        let key = KeyPair::generate().unwrap();
+        let mut params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
+        params.not_after = rcgen::date_time_ymd(until_year, 1, 1);
+        let certificate = params.self_signed(&key).unwrap();
+        std::fs::write(&self.cert, certificate.pem()).unwrap();
+        std::fs::write(&self.key, key.serialize_pem()).unwrap();
+        certificate
+    }
+
+    pub(super) fn load(&self) -> ServerCertificate {
+        ServerCertificate::load(self.cert.clone(), self.key.clone(), false).unwrap()
+    }
+}
+
+/// Connects as a client that believes this certificate only and speaks these protocols.
+async fn connect(
+    server: &Server,
+    believed: &rcgen::Certificate,
+    protocols: &[&[u8]],
+) -> io::Result<TlsStream<TcpStream>> {
+    let mut roots = RootCertStore::empty();
+    roots.add(believed.der().clone()).unwrap();
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let mut client = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    client.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
+    let name = ServerName::from(server.address.ip());
+    TlsConnector::from(Arc::new(client)).connect(name, server.connect().await).await
+}
+
+fn protocol(stream: &TlsStream<TcpStream>) -> Option<&[u8]> {
+    stream.get_ref().1.alpn_protocol()
+}
+
+#[tokio::test]
+async fn both_versions_of_http_are_spoken_inside_tls_and_none_outside() {
+    let files = Files::new();
+    let certificate = files.write(2100);
+    let server = start_with(Some(files.load()), wide()).await;
+    for protocols in [&[&b"http/1.1"[..]][..], &[]] {
+        let mut stream = connect(&server, &certificate, protocols).await.unwrap();
+        assert_eq!(protocol(&stream), protocols.first().copied());
+        ask(&mut stream).await;
+    }
+    let stream = connect(&server, &certificate, &[b"http/1.1", b"h2"]).await.unwrap();
+    assert_eq!(protocol(&stream), Some(&b"h2"[..]));
+    let (mut client, connection) =
+        http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await.unwrap();
+    let connection = tokio::spawn(connection);
+    assert_eq!(client.send_request(request("/")).await.unwrap().status(), 200);
+    connection.abort();
+
+    let mut plain = server.connect().await;
+    plain.write_all(REQUEST).await.unwrap();
+    let mut answer = Vec::new();
+    // A connection reset counts as closed too.
+    drop(tokio::time::timeout(PATIENCE, plain.read_to_end(&mut answer)).await.unwrap());
+    assert!(!answer.starts_with(b"HTTP"), "{:?}", String::from_utf8_lossy(&answer));
+}
+
+#[tokio::test]
+async fn a_handshake_may_take_as_long_as_a_first_request() {
+    let files = Files::new();
+    files.write(2100);
+    let limits = Limits { first_request_timeout: SHORT, ..wide() };
+    let server = start_with(Some(files.load()), limits).await;
+    let begun = Instant::now();
+    closed(&mut server.connect().await).await;
+    assert!(begun.elapsed() >= SHORT, "{:?}", begun.elapsed());
+}
+
+#[tokio::test]
+async fn new_files_count_for_the_next_handshake_and_unusable_ones_for_none() {
+    let files = Files::new();
+    let old = files.write(2100);
+    let certificate = files.load();
+    let server = start_with(Some(certificate.clone()), wide()).await;
+    let mut open = connect(&server, &old, &[]).await.unwrap();
+    assert_eq!(certificate.reload(), Ok(false));
+
+    let expires = certificate.expires();
+    let no_pair = || {
+        let cert = std::fs::read(&files.cert).unwrap();
+        files.write(2100);
+        std::fs::write(&files.cert, cert).unwrap();
+    };
+    let cases: [(&str, &dyn Fn()); 4] = [
+        ("expired", &|| drop(files.write(2001))),
+        ("consistent", &no_pair),
+        ("no certificate", &|| std::fs::write(&files.cert, "garbage").unwrap()),
+        ("no such file", &|| std::fs::remove_file(&files.cert).unwrap()),
+    ];
+    for (why, spoil) in cases {
+        spoil();
+        let refused = certificate.reload().unwrap_err();
+        assert!(refused.to_lowercase().contains(why), "{why}: {refused}");
+        assert_eq!(certificate.expires(), expires, "{why}");
+        connect(&server, &old, &[]).await.expect(why);
+    }
+
+    let new = files.write(2101);
+    assert_eq!(certificate.reload(), Ok(true));
+    assert!(certificate.expires() > expires);
+    connect(&server, &new, &[]).await.unwrap();
+    assert!(connect(&server, &old, &[]).await.is_err());
+    ask(&mut open).await;
+}

@@ -1,0 +1,144 @@
+//! Enrolment in the words of OAuth: token exchange (RFC 8693) and device code (RFC 8628).
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use peat_gateway_control::enrollment::Admission;
+use peat_gateway_control::{Error, Kind, Reply};
+use peat_gateway_identity::DeviceCode;
+use serde::de::DeserializeOwned;
+use serde::de::value::{Error as FormError, MapDeserializer};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::asker::Asker;
+use super::enrollment::check_not_denied;
+use super::problem::{Failed, Failure};
+use super::request::{Body, Ids, Order, Readable, is_json};
+use super::response::{Answer, Shown};
+use crate::shapes::token_exchange::{
+    DEVICE_GRANT, DeviceEnrollmentForm, ExchangeForm, ExchangedView, OauthError, given, invalid,
+};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new().routes(routes!(exchange_token)).routes(routes!(begin_device_enrollment))
+}
+
+/// A form, or the same fields as JSON. As RFC 6749 §3.2 demands, empty and unknown parameters are ignored and repeated ones refused.
+struct Form<T>(T);
+
+impl<T: DeserializeOwned> Readable for Form<T> {
+    fn read(headers: &HeaderMap, bytes: &Bytes) -> Result<Self, Error> {
+        if is_json(headers) {
+            return Body::read(headers, bytes).map(|Body(value)| Self(value));
+        }
+        let pairs = form_urlencoded::parse(bytes).filter(|(_, value)| !value.is_empty());
+        let read = T::deserialize(MapDeserializer::<_, FormError>::new(pairs));
+        read.map(Self)
+            .map_err(|why| invalid("invalid_request", format!("the form can't be read: {why}")))
+    }
+}
+
+fn oauth_error(error: &str, code: &str, detail: &str) -> Response {
+    let allowed = |character: char| match character {
+        '"' | '\\' => '\'',
+        ' '..='~' => character,
+        _ => '?',
+    };
+    let error_description = detail.chars().map(allowed).collect();
+    let body = OauthError { error: error.to_owned(), error_description, code: code.to_owned() };
+    (StatusCode::BAD_REQUEST, [(header::CACHE_CONTROL, "no-store")], Json(body)).into_response()
+}
+
+/// Translates a refusal. The gateway's own troubles keep their status and problem document, so that clients try again.
+fn refusal(error: Error, is_device_grant: bool) -> Response {
+    let word = match (error.kind, &*error.code) {
+        (_, "too_many_attempts") if is_device_grant => "slow_down",
+        (
+            Kind::TooMany
+            | Kind::TooLarge
+            | Kind::Unavailable
+            | Kind::NoSpace
+            | Kind::UnknownOutcome
+            | Kind::Internal,
+            _,
+        ) => {
+            return Failure(error).into_response();
+        }
+        (_, "unsupported_grant_type") => "unsupported_grant_type",
+        (Kind::NotFound, _) | (_, "invalid_target") => "invalid_target",
+        (Kind::Forbidden, _) if is_device_grant => "access_denied",
+        (Kind::Unauthenticated | Kind::Conflict, _) if is_device_grant => "invalid_grant",
+        // RFC 8693 §2.2.2 has this one word for tokens that are invalid or unacceptable by policy.
+        _ => "invalid_request",
+    };
+    let mut response = oauth_error(word, &error.code, &error.detail);
+    response.extensions_mut().insert(Failed(Arc::new(error)));
+    response
+}
+
+/// Exchanges a provider's token, a SAML assertion or an approved device code for a mesh certificate.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations/{app_id}/token",
+    tag = "enrollment",
+    request_body(content = ExchangeForm, content_type = "application/x-www-form-urlencoded"),
+    responses(
+        (status = 200, body = ExchangedView),
+        (status = 400, body = OauthError, description = "Refused, or not approved yet")
+    )
+)]
+async fn exchange_token(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    Extension(asker): Extension<Asker>,
+    order: Result<Order<Form<ExchangeForm>>, Failure>,
+) -> Response {
+    let form = order.map(|order| order.body.0).map_err(|Failure(error)| error);
+    let is_device_grant = form.as_ref().is_ok_and(|form| form.grant_type == DEVICE_GRANT);
+    let exchange = async {
+        let (applicant, proof) = form
+            .and_then(|form| form.applicant(&org, &app, (&asker.source, &asker.request_id)))
+            .inspect_err(|_| api.service.device_refused(&asker.source, &org))?;
+        let Reply { value, index } = api.service.enroll_with_proof(applicant, &proof).await?;
+        let word = match value {
+            Admission::Enrolled(enrolled) => {
+                let shown = Shown::of(Reply { value: *enrolled, index }, ExchangedView::from);
+                return Ok(shown.secret().into_response());
+            }
+            Admission::Waiting(request) => {
+                check_not_denied(&request).map(|()| "authorization_pending")?
+            }
+            Admission::Unapproved { slow_down: false } => "authorization_pending",
+            Admission::Unapproved { slow_down: true } => "slow_down",
+        };
+        Ok(oauth_error(word, word, "nobody has approved the device yet; ask again later"))
+    };
+    exchange.await.unwrap_or_else(|error| refusal(error, is_device_grant))
+}
+
+/// Gets a code that a device without a keyboard shows to a person. The device then asks `enroll` or `token` with it.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/formations/{app_id}/device-code",
+    tag = "enrollment",
+    request_body(content = DeviceEnrollmentForm, content_type = "application/x-www-form-urlencoded"),
+    responses((status = 200, body = DeviceCode))
+)]
+async fn begin_device_enrollment(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    order: Order<Form<DeviceEnrollmentForm>>,
+) -> Answer<DeviceCode> {
+    let idp_id = given(&order.body.0.idp_id);
+    let reply = api
+        .service
+        .device_code_for_enrollment(&order.call.source, (&org, &app), idp_id.as_deref())
+        .await?;
+    Ok(Shown::of(reply, |code| code).secret())
+}

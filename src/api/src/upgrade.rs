@@ -1,0 +1,33 @@
+//! Routes of upgrades: what holds an upgrade back, and the order to finish.
+
+use axum::extract::State;
+use peat_gateway_control::members::node_id;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::request::{BodyOrNothing, Order};
+use super::response::{Answer, Shown};
+use crate::shapes::upgrade::{RaisedView, UpgradeOrder};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new().routes(routes!(finish_upgrade))
+}
+
+/// Finishes an upgrade: raises the cluster's version to the newest that every member supports. No
+/// older build can rejoin afterwards. Repeating the request changes nothing.
+#[utoipa::path(
+    post,
+    path = "/cluster/upgrade",
+    tag = "cluster",
+    request_body = Option<UpgradeOrder>,
+    responses((status = 200, body = RaisedView))
+)]
+async fn finish_upgrade(
+    State(api): State<Api>,
+    order: Order<BodyOrNothing<UpgradeOrder>>,
+) -> Answer<RaisedView> {
+    let BodyOrNothing(UpgradeOrder { without }) = order.body;
+    let without = without.iter().map(|id| node_id(id)).collect::<Result<_, _>>()?;
+    Ok(Shown::of(api.service.finish_upgrade(&order.call, without).await?, RaisedView::from))
+}

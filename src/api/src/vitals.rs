@@ -1,0 +1,58 @@
+//! What each member says of its machine and its backups.
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use peat_gateway_cluster::MemberAnswer;
+use peat_gateway_control::backup::BackupStatus;
+use peat_gateway_control::vitals::Survey;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::request::{Ask, Empty, Order};
+use super::response::{Answer, Shown};
+use crate::shapes::vitals::{AskedMember, MemberBackups, MemberVitals};
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new().routes(routes!(list_vitals)).routes(routes!(list_backups, back_up_now))
+}
+
+fn shown<T, V>(survey: Survey<T>, view: fn(AskedMember, Option<T>) -> V) -> Shown<Vec<V>> {
+    let show = |MemberAnswer { node_id, name, answer }: MemberAnswer<T>| {
+        let problem = answer.as_ref().err().cloned();
+        view(AskedMember { node_id: node_id.to_string(), name, problem }, answer.ok())
+    };
+    Shown::of(survey, |members| members.into_iter().map(show).collect())
+}
+
+fn shown_backups(survey: Survey<Option<BackupStatus>>) -> Shown<Vec<MemberBackups>> {
+    shown(survey, |member, backups| MemberBackups { member, backups: backups.flatten() })
+}
+
+/// Shows each member's uptime, disk, clock and certificates. Needs no majority.
+#[utoipa::path(get, path = "/cluster/vitals", tag = "cluster", responses((status = 200, body = [MemberVitals])))]
+async fn list_vitals(State(api): State<Api>, ask: Ask<()>) -> Answer<Vec<MemberVitals>> {
+    Ok(shown(api.service.vitals(&ask.call).await?, |member, vitals| MemberVitals {
+        member,
+        vitals,
+    }))
+}
+
+/// Shows each member's saved snapshots, when the next is due, and the last failure. Needs no majority.
+#[utoipa::path(get, path = "/cluster/backups", tag = "cluster", responses((status = 200, body = [MemberBackups])))]
+async fn list_backups(State(api): State<Api>, ask: Ask<()>) -> Answer<Vec<MemberBackups>> {
+    Ok(shown_backups(api.service.backups(&ask.call).await?))
+}
+
+/// Saves a snapshot on each member that has a backup directory.
+///
+/// With the administrator's token this needs no majority.
+#[utoipa::path(
+    post,
+    path = "/cluster/backups",
+    tag = "cluster",
+    responses((status = 202, body = [MemberBackups], description = "Begun; a member is done when its `saving` is false"))
+)]
+async fn back_up_now(State(api): State<Api>, order: Order<Empty>) -> Answer<Vec<MemberBackups>> {
+    Ok(shown_backups(api.service.back_up_now(&order.call).await?).with_status(StatusCode::ACCEPTED))
+}

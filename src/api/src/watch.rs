@@ -1,0 +1,125 @@
+//! `GET /watch`: what changes, as server-sent events.
+
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderValue, header};
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
+use futures_util::{StreamExt, stream};
+use peat_gateway_control::reach::Reach;
+use peat_gateway_control::watch::{News, Topic};
+use peat_gateway_control::{Error, Reply};
+use peat_gateway_host::clock::unix_ms;
+use serde_json::json;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::Api;
+use super::layers::INDEX;
+use super::problem::Failure;
+use super::reach::word;
+use super::request::{Ask, Pairs, Parameters, invalid_parameter};
+use crate::shapes::cluster::ClusterView;
+use crate::shapes::watch::WatchHello;
+
+/// Time between comments on a quiet stream, so that proxies keep it open and clients notice a dead one.
+const KEEP_ALIVE: Duration = Duration::from_secs(5);
+
+/// Messages that wait for a slow client; then its watcher waits.
+const QUEUED_MAX: usize = 4;
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new().routes(routes!(watch))
+}
+
+/// What is watched.
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct WatchQuery {
+    /// The topics to stream, separated by commas: `changed`, `flow` and `cluster`. Default: all.
+    #[param(value_type = Option<String>)]
+    topics: Vec<Topic>,
+    /// Only this organisation's changes and flow.
+    org_id: Option<String>,
+    /// Changes above this log index; without it, from now on. The header `Last-Event-ID` takes precedence.
+    after: Option<u64>,
+}
+
+impl Parameters for WatchQuery {
+    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error> {
+        let topics = match pairs.take("topics") {
+            Some(list) => {
+                list.split(',').map(|topic| word("topics", topic)).collect::<Result<_, _>>()?
+            }
+            None => vec![Topic::Changed, Topic::Flow, Topic::Cluster],
+        };
+        let last = headers.get("last-event-id").map(|last| {
+            let index = last.to_str().ok().and_then(|last| last.parse().ok());
+            index.ok_or_else(|| invalid_parameter("Last-Event-ID", "is not a log index"))
+        });
+        let after = pairs.number("after")?;
+        Ok(Self { topics, org_id: pairs.take("org_id"), after: last.transpose()?.or(after) })
+    }
+}
+
+/// Streams notices of changes that the caller may read. Needs no majority.
+///
+/// The messages are `hello` (WatchHello), `changed` (a list of ChangedPath), `flow` (a Flow by each organisation's path),
+/// `cluster` (ClusterView) and `reset` (read everything anew). Each has a log index as its id.
+#[utoipa::path(
+    get,
+    path = "/watch",
+    tag = "overview",
+    params(WatchQuery),
+    responses((status = 200, body = String, content_type = "text/event-stream"))
+)]
+async fn watch(State(api): State<Api>, ask: Ask<WatchQuery>) -> Result<Response, Failure> {
+    let place = api.service.capacity().watchers.take()?;
+    let WatchQuery { topics, org_id, after } = ask.parameters;
+    let Reply { value: watcher, index } =
+        api.service.watch(ask.call, Reach { org: org_id, app: None }, topics, after).await?;
+    let hello = hello(&api, index).await?;
+    let first = Event::default().event("hello").id(watcher.position().to_string()).json_data(hello);
+    let (outlet, news) = mpsc::channel(QUEUED_MAX);
+    tokio::spawn(async move {
+        api.shutdown.run_until_cancelled(Box::pin(watcher.run(outlet))).await;
+        drop(place);
+    });
+    let messages = stream::iter([first]).chain(ReceiverStream::new(news).map(message));
+    let mut response =
+        Sse::new(messages).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)).into_response();
+    let headers = response.headers_mut();
+    headers.insert(INDEX, index.into());
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    // Without this, nginx collects messages until its buffer is full.
+    headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
+    Ok(response)
+}
+
+async fn hello(api: &Api, index: u64) -> Result<WatchHello, Error> {
+    let (node, ui) = (api.service.local_status(), api.ui.clone());
+    Ok(WatchHello {
+        cluster: api.service.own_cluster_id().map(hex::encode),
+        node: node.name,
+        build: node.build_version,
+        ui: tokio::task::spawn_blocking(move || ui.hash()).await.map_err(Error::internal)?,
+        version: api.service.cluster_version(),
+        index,
+        now_ms: unix_ms(),
+    })
+}
+
+fn message((index, news): (u64, News)) -> Result<Event, axum::Error> {
+    let named = |name| Event::default().event(name).id(index.to_string());
+    match news {
+        News::Changed(paths) => named("changed").json_data(paths),
+        News::Flow(flows) => named("flow").json_data(flows),
+        News::Cluster(cluster) => {
+            named("cluster").json_data(ClusterView::of(cluster.0.clone(), cluster.1.clone()))
+        }
+        News::Reset(why) => named("reset").json_data(json!({ "why": why })),
+    }
+}

@@ -1,0 +1,121 @@
+//! The current content of documents, for a sink that needs more than the journal holds. (ADR 0050)
+//!
+//! ```text
+//!   journal     1:a  2:b  3:a  4:c  5:b │ 6:a …       sequence:document
+//!   by content            3:a  4:c  5:b │ 6:a …       each document once, under its newest event's sequence
+//! ```
+//!
+//! To cursors, lanes and destinations this is a journal with holes. So a new leader goes on from the cursor, with a newer view.
+
+use std::collections::BTreeMap;
+
+use automerge::Automerge;
+use peat_gateway_mesh::json;
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
+use peat_gateway_state::query::{self, DocumentContent, JournalledEvent};
+use peat_gateway_state::record::{Document, EventKind, JournalEvent, Provenance, Sink, event_id};
+use peat_gateway_state::{ReadError, Reader, Space};
+use sha2::{Digest, Sha256};
+
+use super::journal::{READ_BYTES_MAX, READ_EVENTS_MAX};
+use super::unwrap;
+use super::versions::summary;
+
+/// Most documents that are listed at once; for more, the head records are read again.
+const LISTED_MAX: usize = 100_000;
+
+/// Iterates over an organisation's documents for one sink, at a fixed log index.
+pub(crate) struct Contents {
+    view: Box<dyn Reader + Send>,
+    sink: Sink,
+    /// The journal's last sequence in the view, after which the sink resumes.
+    pub(crate) through: u64,
+    listed: BTreeMap<u64, (AppId, DocumentKey)>,
+}
+
+impl Contents {
+    /// Starts reading from a view. Old rows can't be deleted until the value is dropped.
+    pub(crate) fn new(view: Box<dyn Reader + Send>, sink: Sink) -> Result<Self, ReadError> {
+        let through = query::journal_bounds(view.as_ref(), &sink.org_id)?.last;
+        Ok(Self { view, sink, through, listed: BTreeMap::new() })
+    }
+
+    /// Returns the sink's next documents above sequence `after`, and the sequence up to which there are no others.
+    pub(crate) fn read(&mut self, after: u64) -> Result<(Vec<JournalledEvent>, u64), ReadError> {
+        let (view, Sink { org_id, filter, created_at, .. }) = (self.view.as_ref(), &self.sink);
+        self.listed = self.listed.split_off(&(after + 1));
+        if self.listed.is_empty() {
+            self.listed = query::documents_changed_after(view, org_id, after, LISTED_MAX)?;
+        }
+        let (mut events, mut bytes, mut reached) = (Vec::new(), 0, self.through);
+        for (sequence, (app, key)) in self.listed.iter().take(READ_EVENTS_MAX) {
+            reached = *sequence;
+            let is_wanted = query::document(view, org_id, app, key)?.is_some_and(|head| {
+                let was_never_seen = head.deleted && head.last_modified < *created_at;
+                filter.matches(app, key, kind(&head)) && !was_never_seen
+            });
+            if is_wanted && let Some(event) = document(view, org_id, app, key)? {
+                let event = unwrap::for_sink(self.sink.unwrap_value, &event).into_owned();
+                bytes += event.event.patches.len();
+                events.push(event);
+            }
+            if bytes >= READ_BYTES_MAX {
+                break;
+            }
+        }
+        Ok((events, reached))
+    }
+}
+
+/// Returns a document as a snapshot, or as a tombstone where it is deleted. The same state always gives the same event.
+pub(crate) fn document(
+    view: &dyn Reader,
+    org: &OrgId,
+    app: &AppId,
+    key: &DocumentKey,
+) -> Result<Option<JournalledEvent>, ReadError> {
+    let Some(stored) = query::document_content(view, org, app, key)? else { return Ok(None) };
+    let head = &stored.document;
+    let loaded = (!head.deleted).then(|| load(&stored)).transpose()?;
+    let patches = loaded.as_ref().map_or_else(|| "[]".to_owned(), json::content_text);
+    // The position counts too: a document that was deleted and came back has the heads that it had before.
+    let heads = head.heads.iter().fold(Sha256::new(), |all, one| all.chain_update(one.0));
+    let change_hash =
+        Hash32(heads.chain_update(head.document_sequence.to_be_bytes()).finalize().into());
+    let name = |device: &PublicKey| query::device_name(view, org, app, device);
+    let versions = head.divergence.as_ref().map(|all| summary((&head.heads, &patches), all, name));
+    let provenance = Provenance {
+        received_from: head.holder.as_ref().map(name).transpose()?,
+        diverged: versions.is_some(),
+        versions: versions.transpose()?,
+    };
+    let event = JournalEvent {
+        event_id: event_id(org, app, key, kind(head), &change_hash),
+        app_id: app.clone(),
+        document: key.clone(),
+        kind: kind(head),
+        change_hash,
+        document_sequence: head.document_sequence,
+        observed_at: head.last_modified,
+        actor: String::new(),
+        patches: patches.into_bytes(),
+        // A document whose newest event is from before cluster version 8 keeps its bytes.
+        provenance: Some(provenance).filter(|known| *known != Provenance::default()),
+        wrapping: loaded.as_ref().and_then(unwrap::wrapping),
+    };
+    Ok(Some(JournalledEvent { sequence: head.sequence.unwrap_or(0), event }))
+}
+
+/// Builds an Automerge document from the stored content.
+pub fn load(stored: &DocumentContent) -> Result<Automerge, ReadError> {
+    let changes = stored.changes.iter().map(|change| change.bytes.as_slice());
+    let saved: Vec<&[u8]> = std::iter::once(stored.base.as_slice()).chain(changes).collect();
+    Automerge::load(&saved.concat()).map_err(|error| ReadError::Decode {
+        space: Space::Document.name(),
+        reason: error.to_string(),
+    })
+}
+
+fn kind(head: &Document) -> EventKind {
+    if head.deleted { EventKind::Tombstone } else { EventKind::Snapshot }
+}

@@ -1,0 +1,181 @@
+//! A sink's credentials, and their encoding for sealing.
+//!
+//! [`SinkCredentials`] is sealed as JSON. Each kind says which of the fields it takes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use peat_gateway_config::Secret;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use zeroize::Zeroizing;
+
+use super::Invalid;
+
+/// The fields that hold PEM texts.
+pub(super) const TLS_FIELDS: [&str; 3] = ["ca", "client_certificate", "client_key"];
+
+/// A secret text. Wiped on drop; `Debug` shows nothing.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SecretText(Zeroizing<String>);
+
+impl SecretText {
+    /// Wraps a text.
+    pub fn new(text: impl Into<String>) -> Self {
+        Self(Zeroizing::new(text.into()))
+    }
+
+    /// Returns the secret itself; the caller must not log it.
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Debug for SecretText {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("[redacted]")
+    }
+}
+
+impl<'de> Deserialize<'de> for SecretText {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        String::deserialize(from).map(Self::new)
+    }
+}
+
+impl Serialize for SecretText {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(&self.0)
+    }
+}
+
+/// A sink's credentials. The kind of sink decides which fields are allowed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct SinkCredentials {
+    /// The secrets that sign webhooks: each is `whsec_` and 24–64 bytes in base64.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub signing_secrets: Vec<SecretText>,
+    /// Sent with webhooks as `Authorization: Bearer`.
+    #[serde(rename = "bearer", skip_serializing_if = "Option::is_none")]
+    pub bearer_token: Option<SecretText>,
+    /// Custom headers for webhook requests.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, SecretText>,
+    /// The user name for signing in at the server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<SecretText>,
+    /// The user's password.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub password: Option<SecretText>,
+    /// Token at the NATS server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token: Option<SecretText>,
+    /// Text of a NATS `.creds` file: a JWT and the seed of its key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub creds: Option<SecretText>,
+    /// The only authorities that may have signed the server's certificate, PEM. Authorities are no
+    /// secret, but a caller who could change only this field could have the secrets sent to another
+    /// server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca: Option<SecretText>,
+    /// The certificate that the gateway shows to the server, with its chain, PEM.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_certificate: Option<SecretText>,
+    /// That certificate's private key, PEM.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_key: Option<SecretText>,
+}
+
+impl SinkCredentials {
+    /// Returns the API's names of the fields that are set, sorted.
+    pub fn names(&self) -> Vec<&'static str> {
+        let previous = self.signing_secrets.get(1).map(|_| "previous_signing_secret");
+        let names: BTreeSet<_> = self.fields().map(|(field, _)| field).chain(previous).collect();
+        names.into_iter().collect()
+    }
+
+    /// Decodes credentials from the plaintext of their envelope.
+    ///
+    /// # Errors
+    /// The bytes are no credentials; the error doesn't show them.
+    pub fn decode(sealed: &[u8]) -> Result<Self, &'static str> {
+        serde_json::from_slice(sealed)
+            .map_err(|_| "the sink's sealed credentials are not the JSON that this build reads")
+    }
+
+    /// Encodes the credentials as JSON, ready for sealing.
+    pub fn encode(&self) -> Zeroizing<Vec<u8>> {
+        Zeroizing::new(serde_json::to_vec(self).expect("credentials are texts under text keys"))
+    }
+
+    /// Whether a server that received the credentials could use them elsewhere. A signing secret is
+    /// never sent.
+    pub fn are_sent(&self) -> bool {
+        self.fields().any(|(field, _)| !["signing_secret", "ca"].contains(&field))
+    }
+
+    /// Whether the credentials hold certificates, which builds before cluster version 6 can't read.
+    pub fn have_certificates(&self) -> bool {
+        self.fields().any(|(field, _)| TLS_FIELDS.contains(&field))
+    }
+
+    /// Masks the sink's secrets in a server's answer: some servers echo refused credentials.
+    pub fn hidden_in(&self, answer: &str) -> String {
+        let secrets = self.fields().filter(|(field, text)| *field != "user" && !text.is_empty());
+        let mut secrets: Vec<&str> = secrets.map(|(_, text)| text).collect();
+        // A short secret may be a part of a long one, whose rest would show.
+        secrets.sort_by_key(|text| std::cmp::Reverse(text.len()));
+        secrets
+            .into_iter()
+            .fold(answer.to_owned(), |answer, secret| answer.replace(secret, "[hidden]"))
+    }
+
+    /// Returns user and password, and refuses one without the other.
+    pub(super) fn login(&self) -> Result<Option<(&str, &str)>, Invalid> {
+        match (&self.user, &self.password) {
+            (Some(user), Some(password)) => Ok(Some((user.expose(), password.expose()))),
+            (None, None) => Ok(None),
+            _ => Err(Invalid::of("user", "and password must be given together")),
+        }
+    }
+
+    /// Returns every text that is given, under its field's name in the API.
+    pub(super) fn fields(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let Self {
+            signing_secrets,
+            bearer_token,
+            headers,
+            user,
+            password,
+            token,
+            creds,
+            ca,
+            client_certificate,
+            client_key,
+        } = self;
+        let single = [
+            ("bearer_token", bearer_token),
+            ("user", user),
+            ("password", password),
+            ("token", token),
+            ("creds", creds),
+            ("ca", ca),
+            ("client_certificate", client_certificate),
+            ("client_key", client_key),
+        ];
+        single
+            .into_iter()
+            .filter_map(|(field, text)| Some((field, text.as_ref()?)))
+            .chain(headers.values().map(|text| ("headers", text)))
+            .chain(signing_secrets.iter().map(|text| ("signing_secret", text)))
+            .map(|(field, text)| (field, text.expose()))
+    }
+}
+
+/// Refuses a token that was copied with its quotes, or with its variable's name.
+pub(super) fn check_token(field: &'static str, token: Option<&SecretText>) -> Result<(), Invalid> {
+    match token.map(|token| Secret::saved(token.expose())) {
+        Some(Err(why)) => Err(Invalid::of(field, &format!("is {why}"))),
+        _ => Ok(()),
+    }
+}

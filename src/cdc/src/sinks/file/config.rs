@@ -1,0 +1,64 @@
+//! The settings and rules of file sinks.
+
+use std::collections::BTreeSet;
+
+use peat_gateway_cluster::saved_text::trim;
+use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
+use peat_gateway_state::ids::AppId;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::sinks::credentials::SinkCredentials;
+use crate::sinks::kind::check_range;
+use crate::sinks::{Invalid, Kind, NodeSettings};
+
+/// NDJSON files on the leader.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FileSink {
+    /// Name of the directory: 1 to 128 letters, digits, `_` and `-`.
+    pub(crate) name: String,
+    /// A file that would grow beyond this is followed by a new one: 4 KiB to 1 TiB; 256 MiB by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) rotate_bytes: Option<u64>,
+    /// A file that is this old gets no further events: a second to a year; no limit by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) rotate_ms: Option<u64>,
+}
+
+impl Kind for FileSink {
+    fn version(&self) -> u16 {
+        if self.rotate_bytes.or(self.rotate_ms).is_some() { DELIVERY_FROM } else { FIRST_VERSION }
+    }
+
+    fn tidy(&mut self, _: &mut Option<SinkCredentials>) {
+        self.name = trim(&self.name).to_owned();
+    }
+
+    fn check(&self, _: &NodeSettings) -> Result<(), Invalid> {
+        AppId::parse(&self.name)
+            .map_err(|invalid| Invalid::new("name", invalid.0.replacen("app_id", "name", 1)))?;
+        check_range("rotate_bytes", self.rotate_bytes, 4 << 10..=1 << 40)?;
+        check_range("rotate_ms", self.rotate_ms, 1_000..=366 * 86_400_000)
+    }
+
+    fn credential_fields(&self) -> &'static [&'static str] {
+        &[]
+    }
+
+    fn takes_certificates(&self) -> bool {
+        false
+    }
+
+    fn check_credentials(&self, _: &mut SinkCredentials) -> Result<(), Invalid> {
+        Ok(())
+    }
+
+    fn servers(&self) -> BTreeSet<String> {
+        BTreeSet::new()
+    }
+
+    fn request(&self) -> String {
+        format!("append to the files of {}", self.name)
+    }
+}

@@ -1,0 +1,151 @@
+//! One producer of librdkafka: its settings, and the errors reported outside delivery results.
+
+use std::ops::Deref;
+
+use rdkafka::config::RDKafkaLogLevel;
+use rdkafka::error::{KafkaError, RDKafkaErrorCode};
+use rdkafka::producer::FutureProducer;
+use rdkafka::{ClientConfig, ClientContext};
+use tokio::sync::watch;
+
+use super::config::{KafkaSink, SaslMechanism};
+use crate::sinks::tls::Tls;
+use crate::sinks::{Failure, Invalid, Opening};
+
+/// The settings that all sinks share.
+const SETTINGS: &[(&str, &str)] = &[
+    ("enable.idempotence", "true"),
+    ("acks", "all"),
+    // No record may be stored behind one that failed, or a document's order would break. So a refusal ends the producer, no
+    // second request is under way meanwhile, and no record times out by itself.
+    ("enable.gapless.guarantee", "true"),
+    ("max.in.flight.requests.per.connection", "1"),
+    ("message.timeout.ms", "0"),
+    ("compression.type", "lz4"),
+    // The worker has gathered the batch already.
+    ("linger.ms", "2"),
+    ("batch.size", "524288"),
+    // Above the largest event: the topic's own limit decides.
+    ("message.max.bytes", "67108864"),
+    // The partitions that Java's clients choose for the same keys.
+    ("partitioner", "murmur2_random"),
+    // A missing topic is named before the attempt's time is over.
+    ("topic.metadata.propagation.max.ms", "5000"),
+    ("socket.keepalive.enable", "true"),
+    ("socket.nagle.disable", "true"),
+    ("enable.metrics.push", "false"),
+];
+
+/// Returns the settings of a sink's producers.
+pub(super) fn settings(sink: &KafkaSink, opening: &Opening<'_>) -> Result<ClientConfig, Invalid> {
+    let mut settings = ClientConfig::new();
+    for (name, value) in SETTINGS {
+        settings.set(*name, *value);
+    }
+    settings.set("bootstrap.servers", sink.brokers(opening.node)?);
+    settings.set("client.id", format!("peat-gateway-{}", opening.org));
+    let tls = Tls::read(opening.credentials)?;
+    if let Some(authorities) = tls.authorities_pem() {
+        settings.set("ssl.ca.pem", authorities);
+    }
+    if let Some((chain, key)) = tls.identity_pem() {
+        settings.set("ssl.certificate.pem", chain).set("ssl.key.pem", key.as_str());
+    }
+    let transport = if sink.tls || tls.is_given() { "ssl" } else { "plaintext" };
+    match sink.sasl.zip(opening.credentials.login()?) {
+        None => settings.set("security.protocol", transport),
+        Some((mechanism, (user, password))) => {
+            let mechanism = match mechanism {
+                SaslMechanism::Plain => "PLAIN",
+                SaslMechanism::ScramSha256 => "SCRAM-SHA-256",
+                SaslMechanism::ScramSha512 => "SCRAM-SHA-512",
+            };
+            settings
+                .set("security.protocol", format!("sasl_{transport}"))
+                .set("sasl.mechanisms", mechanism)
+                .set("sasl.username", user)
+                .set("sasl.password", password)
+        }
+    };
+    Ok(settings)
+}
+
+/// A running producer. Dropping it gives up all records that aren't acknowledged.
+pub(super) struct Producer {
+    /// `None` only while the producer is being dropped.
+    client: Option<FutureProducer<Listener>>,
+    complaints: watch::Sender<Complaint>,
+}
+
+/// The library's latest connection error. A waiting record reports no cause of its own.
+#[derive(Default)]
+struct Complaint {
+    reason: String,
+    has_no_broker: bool,
+}
+
+impl Producer {
+    /// Starts a producer, which connects by itself.
+    pub(super) fn start(settings: &ClientConfig) -> Result<Self, Failure> {
+        let complaints = watch::Sender::default();
+        let client = settings.create_with_context(Listener(complaints.clone()));
+        let client = client.map_err(|error| match error {
+            // The library's message repeats the value, which may be a key.
+            KafkaError::ClientConfig(_, _, name, _) => {
+                Failure::down(format!("could not set {name} of the producer"))
+            }
+            error => Failure::down(format!("could not start a producer: {error}")),
+        })?;
+        Ok(Self { client: Some(client), complaints })
+    }
+
+    /// Forgets earlier complaints, and waits until no broker lets the producer in.
+    pub(super) async fn shut_out(&self) {
+        self.complaints.send_modify(|complaint| complaint.has_no_broker = false);
+        let mut complaints = self.complaints.subscribe();
+        let is_shut_out =
+            |complaint: &Complaint| complaint.has_no_broker && !complaint.reason.is_empty();
+        // The sender is a field of this producer, so the wait can't fail.
+        complaints.wait_for(is_shut_out).await.ok();
+    }
+
+    /// Returns why records aren't acknowledged.
+    pub(super) fn failure(&self) -> Failure {
+        match self.complaints.borrow().reason.as_str() {
+            "" => Failure::silence(),
+            reason => Failure::down(format!("could not produce: {reason}")),
+        }
+    }
+}
+
+impl Deref for Producer {
+    type Target = FutureProducer<Listener>;
+
+    fn deref(&self) -> &Self::Target {
+        self.client.as_ref().expect("only dropping takes the client")
+    }
+}
+
+impl Drop for Producer {
+    fn drop(&mut self) {
+        // The library waits for its threads, which may be resolving a name.
+        let client = self.client.take();
+        std::thread::spawn(move || drop(client));
+    }
+}
+
+/// Receives librdkafka's errors and log lines.
+pub(super) struct Listener(watch::Sender<Complaint>);
+
+impl ClientContext for Listener {
+    fn log(&self, _: RDKafkaLogLevel, facility: &str, line: &str) {
+        tracing::debug!(facility, line, "Kafka client");
+    }
+
+    fn error(&self, error: KafkaError, reason: &str) {
+        self.0.send_modify(|complaint| match error.rdkafka_error_code() {
+            Some(RDKafkaErrorCode::AllBrokersDown) => complaint.has_no_broker = true,
+            _ => reason.clone_into(&mut complaint.reason),
+        });
+    }
+}

@@ -1,0 +1,118 @@
+//! Publishes events and waits for the stream's acknowledgements.
+
+use std::error::Error;
+use std::sync::Arc;
+
+use async_nats::jetstream::context::{PublishError, PublishErrorKind};
+use async_nats::jetstream::message::PublishMessage;
+use async_nats::jetstream::{self, ErrorCode};
+use futures_util::future::BoxFuture;
+use tokio::sync::OnceCell;
+
+use super::connection::{self, Connection};
+use super::target::{LANES, Target};
+use super::{NatsSink, subject};
+use crate::sinks::credentials::SinkCredentials;
+use crate::sinks::{
+    Delivery, Destination, Failure, FailureClass, Invalid, Open, Opening, Receipt, Shape,
+    cloudevents,
+};
+
+/// A JetStream stream.
+struct NatsDestination {
+    target: Target,
+    credentials: SinkCredentials,
+    cloudevents: bool,
+    /// Made by the first attempt that reaches the server; it reconnects by itself from then on.
+    connection: OnceCell<Connection>,
+}
+
+impl Open for NatsSink {
+    fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+        let url = Some(&self.url).filter(|url| !url.is_empty()).or(opening.node.nats_url.as_ref());
+        let why = "the sink names no NATS server and the node has none; set the sink's url or PEAT_CDC_NATS_URL";
+        let target = Target {
+            url: url.ok_or_else(|| Invalid::new("url", why))?.clone(),
+            org: opening.org.clone(),
+            prefix: self.subject_prefix.clone(),
+            replicas: opening.node.nats_stream_replicas.max(1),
+        };
+        connection::options(opening.credentials)?;
+        let (credentials, cloudevents) = (opening.credentials.clone(), self.cloudevents);
+        Ok(Arc::new(NatsDestination {
+            target,
+            credentials,
+            cloudevents,
+            connection: OnceCell::new(),
+        }))
+    }
+}
+
+impl NatsDestination {
+    async fn publish(&self, delivery: &Delivery) -> Result<Receipt, Failure> {
+        // Boxed, so that each event's future doesn't carry the room for connecting.
+        let connect = || Box::pin(Connection::open(&self.target, &self.credentials));
+        let connection = self.connection.get_or_try_init(connect).await.map_err(Failure::down)?;
+        let lost = connection.lost();
+        connection.check(&self.target).await.map_err(Failure::down)?;
+        let subject = subject::subject(&self.target, &delivery.app, &delivery.document);
+        let mut message = PublishMessage::build()
+            .payload(delivery.body.clone())
+            .message_id(delivery.event_id.to_string());
+        if self.cloudevents {
+            message = message.header("ce-datacontenttype", "application/json");
+            for (name, value) in cloudevents::headers(&self.target.org, delivery) {
+                message = message.header(name, value);
+            }
+        }
+        let acknowledged = async { connection.context.send_publish(subject, message).await?.await };
+        tokio::select! {
+            ack = acknowledged => match ack {
+                Ok(ack) => {
+                    let answer = format!("message {} of the stream {}", ack.sequence, ack.stream);
+                    Ok(Receipt::new(u64::from(ack.duplicate), answer))
+                }
+                Err(error) => Err(publish_failure(connection, &error)),
+            },
+            // No ack can come over a lost connection; waiting for the timeout would only cost time.
+            () = lost => Err(Failure::down("the connection was lost before the ack came")),
+        }
+    }
+}
+
+impl Destination for NatsDestination {
+    fn shape(&self) -> Shape {
+        Shape { lanes: LANES, attempts_max: LANES, batch_events: 1, batch_bytes: usize::MAX }
+    }
+
+    fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
+        Box::pin(async move {
+            let mut receipt = Receipt::default();
+            for delivery in batch {
+                let newest = self.publish(delivery).await?;
+                receipt = Receipt::new(receipt.duplicates + newest.duplicates, newest.answer);
+            }
+            Ok(receipt)
+        })
+    }
+}
+
+fn publish_failure(connection: &Connection, error: &PublishError) -> Failure {
+    let reason = format!("could not publish: {error}{}", connection.denial());
+    let answer = error.source().and_then(|cause| cause.downcast_ref::<jetstream::Error>());
+    let exceeds_stream = answer
+        .is_some_and(|answer| answer.error_code() == ErrorCode::STREAM_MESSAGE_EXCEEDS_MAXIMUM);
+    let class = match error.kind() {
+        _ if exceeds_stream => FailureClass::Rejected,
+        PublishErrorKind::MaxPayloadExceeded => FailureClass::Rejected,
+        // The stream may have been deleted; it is looked for again before the next attempt.
+        PublishErrorKind::StreamNotFound => {
+            connection.forget_stream();
+            FailureClass::Down
+        }
+        PublishErrorKind::BrokenPipe => FailureClass::Down,
+        _ if !connection.is_connected() => FailureClass::Down,
+        _ => FailureClass::Transient,
+    };
+    Failure::new(class, reason)
+}

@@ -1,0 +1,99 @@
+//! The settings and rules of NATS sinks.
+
+use std::collections::BTreeSet;
+
+use peat_gateway_cluster::saved_text::trim;
+use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
+use peat_gateway_state::record::SINK_TEXT_BYTES_MAX;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::creds_file;
+use crate::sinks::credentials::{SecretText, SinkCredentials, check_token};
+use crate::sinks::{Invalid, Kind, NodeSettings, server_url};
+
+/// A NATS JetStream stream; subject `{org}.{prefix}.{app}.{document}`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NatsSink {
+    /// The beginning of every subject: tokens of letters, digits, `_` and `-`, joined by dots.
+    pub(crate) subject_prefix: String,
+    /// `nats://host:port` or `tls://host:port`, or several servers of one cluster, separated by commas; without it, the
+    /// server of the node's configuration.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) url: String,
+    /// Whether messages carry the `ce-` headers of CloudEvents 1.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) cloudevents: bool,
+}
+
+impl Kind for NatsSink {
+    fn version(&self) -> u16 {
+        if self.cloudevents { DELIVERY_FROM } else { FIRST_VERSION }
+    }
+
+    fn tidy(&mut self, _: &mut Option<SinkCredentials>) {
+        self.url = trim(&self.url).to_owned();
+    }
+
+    fn check(&self, _: &NodeSettings) -> Result<(), Invalid> {
+        server_url::check_length(&self.url)?;
+        for server in self.url.split_terminator(',') {
+            let url = server_url::parse(server.trim(), &["nats", "tls"])?;
+            if !matches!(url.path(), "" | "/") || url.query().is_some() {
+                let why = "must be only nats://host:port or tls://host:port, or several with commas between";
+                return Err(server_url::refuse(why));
+            }
+        }
+        let is_token = |token: &str| {
+            !token.is_empty()
+                && token.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-".contains(&b))
+        };
+        if self.subject_prefix.len() > SINK_TEXT_BYTES_MAX
+            || !self.subject_prefix.split('.').all(is_token)
+        {
+            let why = "must be tokens of letters, digits, '_' and '-', joined by dots";
+            return Err(Invalid::of("subject_prefix", why));
+        }
+        Ok(())
+    }
+
+    fn credential_fields(&self) -> &'static [&'static str] {
+        &["user", "password", "token", "creds"]
+    }
+
+    fn takes_certificates(&self) -> bool {
+        true
+    }
+
+    fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid> {
+        check_token("token", credentials.token.as_ref())?;
+        let ways = [
+            credentials.login()?.is_some(),
+            credentials.token.is_some(),
+            credentials.creds.is_some(),
+        ];
+        if ways.into_iter().filter(|given| *given).count() > 1 {
+            return Err(Invalid::new(
+                "",
+                "credentials must name one way: user and password, token, or creds",
+            ));
+        }
+        if let Some(creds) = &mut credentials.creds {
+            let why =
+                "must be the text of a .creds file, with a user's JWT and the seed of its key";
+            let tidied =
+                creds_file::tidied(creds.expose()).ok_or_else(|| Invalid::of("creds", why))?;
+            *creds = SecretText::new(tidied.as_str());
+        }
+        Ok(())
+    }
+
+    fn servers(&self) -> BTreeSet<String> {
+        self.url.split(',').map(server_url::origin).collect()
+    }
+
+    fn request(&self) -> String {
+        format!("publish under the prefix {}", self.subject_prefix)
+    }
+}

@@ -1,0 +1,273 @@
+//! The connection to a NATS server, and the stream behind it.
+
+use std::future::Future;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use async_nats::connection::State;
+use async_nats::jetstream::ErrorCode;
+use async_nats::jetstream::context::{
+    Context, ContextBuilder, CreateStreamErrorKind, GetStreamErrorKind,
+};
+use async_nats::jetstream::stream::{Config, StorageType};
+use async_nats::{Client, ConnectOptions, Event, ServerError};
+use tokio::sync::watch;
+
+use super::subject;
+use super::target::{ACK_TIMEOUT, LANES, Target};
+use crate::sinks::Invalid;
+use crate::sinks::credentials::SinkCredentials;
+use crate::sinks::destination::CONNECT_TIMEOUT;
+use crate::sinks::tls::Tls;
+
+/// The description of the streams that a gateway creates.
+const DESCRIPTION: &str = "Document changes of Peat meshes";
+/// How long a stream that we create remembers message ids; covers a failover with a long outage.
+const DUPLICATE_WINDOW: Duration = Duration::from_secs(10 * 60);
+
+/// The start of the server's message about a denied operation, in lower case.
+const DENIAL: &str = "permissions violation";
+/// Most distinct denials that are remembered per connection.
+const DENIALS_MAX: usize = 4;
+/// The subject prefix of requests that manage streams.
+const STREAM_REQUESTS: &str = "$JS.API";
+
+/// An open connection. The client reconnects by itself for as long as this exists.
+pub(super) struct Connection {
+    client: Client,
+    /// Publishes, and talks to the JetStream API.
+    pub(super) context: Context,
+    /// Counts lost connections.
+    losses: watch::Receiver<u64>,
+    /// The server's reports of permission violations. These arrive separately, and the denied
+    /// request stays unanswered.
+    denied: watch::Receiver<Vec<String>>,
+    /// Whether the stream has passed its check since the last reset.
+    stream_checked: AtomicBool,
+}
+
+impl Connection {
+    /// Connects. The stream is looked at by [`Connection::check`].
+    ///
+    /// # Errors
+    /// Says why, for people; without credentials.
+    pub(super) async fn open(
+        target: &Target,
+        credentials: &SinkCredentials,
+    ) -> Result<Self, String> {
+        let (count_loss, losses) = watch::channel(0);
+        let (deny, denied) = watch::channel(Vec::new());
+        let options = options(credentials).map_err(|error| error.to_string())?;
+        let servers: Vec<&str> = target.url.split_terminator(',').map(str::trim).collect();
+        let connecting = options
+            .name(format!("peat-gateway {}", target.org))
+            .connection_timeout(CONNECT_TIMEOUT)
+            .event_callback(move |event| {
+                match &event {
+                    Event::Disconnected | Event::Closed => {
+                        count_loss.send_modify(|count| *count += 1);
+                    }
+                    // The server's permissions may have changed since the last connection.
+                    Event::Connected => deny.send_modify(Vec::clear),
+                    Event::ServerError(ServerError::Other(said))
+                        if said.to_lowercase().contains(DENIAL) =>
+                    {
+                        deny.send_modify(|denied| {
+                            if denied.len() < DENIALS_MAX && !denied.contains(said) {
+                                denied.push(said.clone());
+                            }
+                        });
+                    }
+                    _ => {}
+                }
+                tracing::debug!(%event, "NATS connection");
+                std::future::ready(())
+            })
+            .connect(servers);
+        let client = connecting.await.map_err(|error| format!("could not connect: {error}"))?;
+        let context = ContextBuilder::new()
+            .timeout(ACK_TIMEOUT)
+            .max_ack_inflight(4 * LANES)
+            .backpressure_on_inflight(true)
+            .build(client.clone());
+        Ok(Self { client, context, losses, denied, stream_checked: AtomicBool::new(false) })
+    }
+
+    /// Whether the client is connected to a server.
+    pub(super) fn is_connected(&self) -> bool {
+        self.client.connection_state() == State::Connected
+    }
+
+    /// Returns a future that ends when the connection is lost after this call.
+    pub(super) fn lost(&self) -> impl Future<Output = ()> + use<> {
+        let mut losses = self.losses.clone();
+        losses.mark_unchanged();
+        async move {
+            if losses.changed().await.is_err() {
+                // The client and its callback have ended, so no acknowledgement can arrive.
+                tracing::debug!("the NATS client ended");
+            }
+        }
+    }
+
+    /// Returns the reported permission violations as the end of a message; empty if there are none.
+    pub(super) fn denial(&self) -> String {
+        match self.denied.borrow().join(", ") {
+            said if said.is_empty() => said,
+            said => format!("; the server says: {said}"),
+        }
+    }
+
+    /// Waits until the server says that this user may not manage streams.
+    async fn denied_to_manage(&self) {
+        let mut denied = self.denied.clone();
+        let is_about_streams =
+            |denied: &Vec<String>| denied.iter().any(|said| said.contains(STREAM_REQUESTS));
+        if denied.wait_for(is_about_streams).await.is_err() {
+            // The client has ended, which the concurrent request reports.
+            std::future::pending::<()>().await;
+        }
+    }
+
+    /// Makes the next [`Connection::check`] look at the stream again.
+    pub(super) fn forget_stream(&self) {
+        self.stream_checked.store(false, Ordering::Relaxed);
+    }
+
+    /// Checks that the server is there and that its stream takes our subjects; creates a missing one.
+    ///
+    /// # Errors
+    /// Says what is wrong and what to do, for people. An existing stream is never changed.
+    pub(super) async fn check(&self, target: &Target) -> Result<(), String> {
+        if !self.is_connected() {
+            return Err(format!("not connected to {}", shown(&target.url)));
+        }
+        if !self.stream_checked.load(Ordering::Relaxed) {
+            // Lanes that come here side by side do the same harmless check.
+            Box::pin(self.find_or_create_stream(target)).await?;
+            self.stream_checked.store(true, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    async fn find_or_create_stream(&self, target: &Target) -> Result<(), String> {
+        let name = subject::stream_name(target);
+        let wanted = subject::wildcard(target);
+        let found = tokio::select! {
+            found = self.context.get_stream(&name) => found,
+            () = self.denied_to_manage() => {
+                // An operator's own stream, into which this user may only publish: its acks say whether it is there.
+                tracing::info!(stream = name, "may not look at the stream, and publishes into it as it is");
+                return Ok(());
+            }
+        };
+        match found {
+            Ok(stream) => {
+                let subjects = &stream.cached_info().config.subjects;
+                if subjects.iter().any(|pattern| subject::covers(pattern, &wanted)) {
+                    return Ok(());
+                }
+                if stream.cached_info().config.description.as_deref() == Some(DESCRIPTION) {
+                    // The usual name belongs to another organisation or prefix.
+                    return self
+                        .create_stream(target, subject::own_stream_name(target), wanted)
+                        .await;
+                }
+                Err(format!(
+                    "the stream {name} holds the subjects {subjects:?}, not {wanted}; add it to the \
+                     stream, or give the sink another prefix"
+                ))
+            }
+            Err(error) => match error.kind() {
+                GetStreamErrorKind::JetStream(answer)
+                    if answer.error_code() == ErrorCode::STREAM_NOT_FOUND =>
+                {
+                    self.create_stream(target, name, wanted).await
+                }
+                _ => Err(format!("could not look at the stream {name}: {error}{}", self.denial())),
+            },
+        }
+    }
+
+    async fn create_stream(
+        &self,
+        target: &Target,
+        name: String,
+        wanted: String,
+    ) -> Result<(), String> {
+        let config = Config {
+            name: name.clone(),
+            subjects: vec![wanted.clone()],
+            storage: StorageType::File,
+            num_replicas: target.replicas,
+            duplicate_window: DUPLICATE_WINDOW,
+            description: Some(DESCRIPTION.into()),
+            ..Config::default()
+        };
+        let Err(error) = self.context.create_stream(config).await else {
+            tracing::info!(stream = name, subjects = wanted, "created a JetStream stream");
+            return Ok(());
+        };
+        match error.kind() {
+            // An operator's own stream has these subjects, under a name of theirs.
+            CreateStreamErrorKind::JetStream(answer)
+                if [ErrorCode::STREAM_SUBJECT_OVERLAP, ErrorCode::STREAM_NAME_EXIST]
+                    .contains(&answer.error_code()) =>
+            {
+                self.accept_stream_of_subject(&name, &wanted).await
+            }
+            CreateStreamErrorKind::JetStream(answer)
+                if answer.error_code() == ErrorCode::STREAM_MAX_BYTES_REQUIRED =>
+            {
+                Err(format!(
+                    "could not create the stream {name}: the account wants to know how large it may get; create it \
+                     yourself: nats stream add {name} --subjects '{wanted}' --storage file --max-bytes 10GB --defaults"
+                ))
+            }
+            _ => Err(format!("could not create the stream {name}: {error}{}", self.denial())),
+        }
+    }
+
+    /// Accepts an existing stream under another name where it takes all our subjects.
+    async fn accept_stream_of_subject(&self, name: &str, wanted: &str) -> Result<(), String> {
+        let found = self.context.stream_by_subject(wanted).await;
+        let found = found.map_err(|error| format!("could not find the stream: {error}"))?;
+        let stream = self.context.get_stream(&found).await;
+        let stream = stream.map_err(|error| format!("could not look at {found}: {error}"))?;
+        let subjects = &stream.cached_info().config.subjects;
+        if subjects.iter().any(|pattern| subject::covers(pattern, wanted)) {
+            return Ok(());
+        }
+        Err(format!(
+            "the stream {name} can't be created: {found} holds {subjects:?}, which overlaps with \
+             {wanted} without covering it; change one of them"
+        ))
+    }
+}
+
+/// Returns the options of a connection with these credentials. Certificates make TLS a must.
+pub(super) fn options(credentials: &SinkCredentials) -> Result<ConnectOptions, Invalid> {
+    let mut options = ConnectOptions::new();
+    let tls = Tls::read(credentials)?;
+    if tls.is_given() {
+        options = options.require_tls(true).tls_client_config(tls.rustls());
+    }
+    if let Some((user, password)) = credentials.login()? {
+        options = options.user_and_password(user.to_owned(), password.to_owned());
+    }
+    if let Some(token) = &credentials.token {
+        options = options.token(token.expose().to_owned());
+    }
+    match &credentials.creds {
+        // The library's own message may quote the text.
+        Some(creds) => options
+            .credentials(creds.expose())
+            .map_err(|_| Invalid::of("creds", "must hold a JWT and an nkey seed")),
+        None => Ok(options),
+    }
+}
+
+/// Returns a URL without any credentials, for messages.
+fn shown(url: &str) -> &str {
+    url.rsplit('@').next().unwrap_or(url)
+}

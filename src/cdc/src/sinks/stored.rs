@@ -1,0 +1,50 @@
+//! A sink's settings as the replicated state keeps them.
+
+use peat_gateway_state::command::FIRST_VERSION;
+use peat_gateway_state::record::SinkKind;
+use serde_json::{Value, json};
+
+use super::{Invalid, SinkType};
+
+impl SinkType {
+    /// Returns the stored form. What the first release understands keeps that release's form, so that such sinks can be made
+    /// while an upgrade is under way.
+    pub fn stored(&self) -> SinkKind {
+        match (self.clone(), self.kind().version()) {
+            (Self::File(file), FIRST_VERSION) => SinkKind::File { name: file.name },
+            (Self::Webhook(webhook), FIRST_VERSION) => SinkKind::Webhook { url: webhook.url },
+            (Self::Nats(nats), FIRST_VERSION) => {
+                SinkKind::Nats { url: nats.url, subject_prefix: nats.subject_prefix }
+            }
+            (_, version) => {
+                let settings = json!(self)[self.name()].to_string();
+                SinkKind::Described { kind: self.name().to_owned(), settings, version }
+            }
+        }
+    }
+
+    /// Returns a stored form as the API shows it.
+    pub fn shown(stored: &SinkKind) -> Value {
+        match stored {
+            SinkKind::Described { kind, settings, .. } => {
+                json!({ kind: serde_json::from_str::<Value>(settings).unwrap_or_default() })
+            }
+            SinkKind::Nats { url, subject_prefix } if url.is_empty() => {
+                json!({ "Nats": { "subject_prefix": subject_prefix } })
+            }
+            SinkKind::File { .. } | SinkKind::Webhook { .. } | SinkKind::Nats { .. } => {
+                json!(stored)
+            }
+        }
+    }
+
+    /// Reads a stored form.
+    ///
+    /// # Errors
+    /// This build doesn't understand the settings.
+    pub fn read(stored: &SinkKind) -> Result<Self, Invalid> {
+        serde_json::from_value(Self::shown(stored)).map_err(|error| {
+            Invalid::new("", format!("could not read the sink's settings: {error}"))
+        })
+    }
+}

@@ -1,0 +1,108 @@
+//! A sink's own authorities and client certificate, in the forms that the client libraries want.
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use peat_gateway_cluster::pem;
+use peat_gateway_net::trust;
+use rustls::ClientConfig;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use zeroize::Zeroizing;
+
+use super::Invalid;
+use super::credentials::{SecretText, SinkCredentials};
+
+/// Bytes that one line of PEM encodes. (RFC 7468)
+const PEM_LINE_BYTES: usize = 48;
+
+/// The certificates in a sink's credentials.
+pub(super) struct Tls {
+    authorities: Option<Vec<CertificateDer<'static>>>,
+    identity: Option<(Arc<CertifiedKey>, PrivateKeyDer<'static>)>,
+}
+
+impl Tls {
+    /// Reads the certificates, however an editor saved them.
+    pub(super) fn read(credentials: &SinkCredentials) -> Result<Self, Invalid> {
+        let authorities = credentials.ca.as_ref().map(|ca| certificates("ca", ca)).transpose()?;
+        let identity = match (&credentials.client_certificate, &credentials.client_key) {
+            (None, None) => None,
+            (Some(chain), Some(key)) => {
+                let key = pem::private_key(key.expose().as_bytes())
+                    .map_err(|why| unusable("client_key", &why))?;
+                let chain = pem::key_owner_first(certificates("client_certificate", chain)?, &key);
+                let provider = rustls::crypto::ring::default_provider();
+                let certified =
+                    CertifiedKey::from_der(chain, key.clone_key(), &provider).map_err(|error| {
+                        Invalid::of(
+                            "client_key",
+                            &format!("doesn't work with client_certificate: {error}"),
+                        )
+                    })?;
+                Some((Arc::new(certified), key))
+            }
+            _ => {
+                return Err(Invalid::of(
+                    "client_certificate",
+                    "and client_key must be given together",
+                ));
+            }
+        };
+        Ok(Self { authorities, identity })
+    }
+
+    /// Whether the credentials hold any certificate.
+    pub(super) fn is_given(&self) -> bool {
+        self.authorities.is_some() || self.identity.is_some()
+    }
+
+    /// Returns a rustls configuration that offers no application protocol (ALPN).
+    pub(super) fn rustls(&self) -> ClientConfig {
+        let mut settings = trust::settings(self.authorities.clone());
+        settings.alpn_protocols.clear();
+        if let Some((certified, _)) = &self.identity {
+            settings.client_auth_cert_resolver =
+                Arc::new(SingleCertAndKey::from(Arc::clone(certified)));
+        }
+        settings
+    }
+
+    /// Returns the authorities as strict PEM.
+    pub(super) fn authorities_pem(&self) -> Option<String> {
+        self.authorities.as_deref().map(chain_pem)
+    }
+
+    /// Returns the client's chain and key as strict PEM.
+    pub(super) fn identity_pem(&self) -> Option<(String, Zeroizing<String>)> {
+        let (certified, key) = self.identity.as_ref()?;
+        let label = match key {
+            PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
+            PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
+            _ => "PRIVATE KEY",
+        };
+        Some((chain_pem(&certified.cert), Zeroizing::new(section(label, key.secret_der()))))
+    }
+}
+
+fn certificates(
+    field: &'static str,
+    text: &SecretText,
+) -> Result<Vec<CertificateDer<'static>>, Invalid> {
+    pem::certificates(text.expose().as_bytes()).map_err(|why| unusable(field, &why))
+}
+
+fn unusable(field: &'static str, why: &str) -> Invalid {
+    Invalid::of(field, &format!("must be the text of a PEM file: {why}"))
+}
+
+fn chain_pem(chain: &[CertificateDer<'_>]) -> String {
+    chain.iter().map(|certificate| section("CERTIFICATE", certificate)).collect()
+}
+
+fn section(label: &str, der: &[u8]) -> String {
+    let lines: String =
+        der.chunks(PEM_LINE_BYTES).map(|line| STANDARD.encode(line) + "\n").collect();
+    format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
+}

@@ -1,0 +1,81 @@
+//! Chooses the headers of a refusing response that its dead letter keeps.
+//!
+//! Dead letters are stored unsealed, and an endpoint may put a secret into a header of any name. So
+//! only headers that are known to be harmless keep their values.
+
+use peat_gateway_state::record::AnswerHeader;
+use reqwest::header::HeaderMap;
+
+use crate::sinks::credentials::SinkCredentials;
+
+/// Headers that describe the response or the server. `location` is missing because URLs carry tokens.
+const HARMLESS_NAMES: &[&str] = &[
+    "accept",
+    "accept-post",
+    "allow",
+    "cache-control",
+    "cf-ray",
+    "connection",
+    "content-encoding",
+    "content-length",
+    "content-type",
+    "date",
+    "retry-after",
+    "server",
+    "traceparent",
+    "transfer-encoding",
+    "via",
+];
+/// Endings of the names that vendors give to request ids and rate limits.
+const HARMLESS_ENDINGS: &[&str] = &[
+    "correlation-id",
+    "ratelimit-limit",
+    "ratelimit-remaining",
+    "ratelimit-reset",
+    "request-id",
+    "requestid",
+    "trace-id",
+];
+
+/// Returns the headers to keep. Headers with values come first, so that the bound drops them last.
+pub(super) fn kept(headers: &HeaderMap, credentials: &SinkCredentials) -> Vec<AnswerHeader> {
+    let mut kept: Vec<_> = headers
+        .iter()
+        .map(|(name, value)| {
+            let shown = value.to_str().ok().filter(|_| is_harmless(name.as_str()));
+            AnswerHeader {
+                name: name.to_string(),
+                value: shown.map(|text| credentials.hidden_in(text)),
+            }
+        })
+        .collect();
+    kept.sort_by_key(|header| header.value.is_none());
+    AnswerHeader::bounded(kept)
+}
+
+fn is_harmless(name: &str) -> bool {
+    HARMLESS_NAMES.contains(&name) || HARMLESS_ENDINGS.iter().any(|ending| name.ends_with(ending))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sinks::credentials::SecretText;
+
+    #[test]
+    fn cookies_unknown_headers_and_echoed_credentials_are_withheld() {
+        let bearer_token = Some(SecretText::new("sesame"));
+        let credentials = SinkCredentials { bearer_token, ..SinkCredentials::default() };
+        for (name, value, shown) in [
+            ("x-amzn-requestid", "r-17", Some("r-17")),
+            ("via", "proxy for sesame", Some("proxy for [hidden]")),
+            ("set-cookie", "session=1", None),
+            ("location", "/login?ticket=1", None),
+            ("x-vendor-key", "1", None),
+        ] {
+            let headers = HeaderMap::from_iter([(name.parse().unwrap(), value.parse().unwrap())]);
+            let expected = AnswerHeader { name: name.to_owned(), value: shown.map(str::to_owned) };
+            assert_eq!(kept(&headers, &credentials), [expected]);
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Builds the body of a webhook request in each format.
+
+use bytes::Bytes;
+use peat_gateway_state::ids::OrgId;
+use sha2::{Digest, Sha256};
+
+use super::config::{WebhookFormat, WebhookSink};
+use crate::sinks::{Delivery, cloudevents};
+
+const JSON: &str = "application/json";
+
+/// The content of one request.
+pub(super) struct Body {
+    /// The `webhook-id`: the event's id, and for a batch the SHA-256 of its events' ids.
+    pub(super) id: String,
+    pub(super) content_type: &'static str,
+    /// Headers that belong to the content.
+    pub(super) headers: Vec<(String, String)>,
+    pub(super) bytes: Bytes,
+}
+
+impl Body {
+    /// Writes events as a sink's settings say.
+    pub(super) fn of(settings: &WebhookSink, org: &OrgId, events: &[Delivery]) -> Self {
+        let format = settings.format.unwrap_or_default();
+        let is_structured = format == WebhookFormat::Cloudevents;
+        let object = |event: &Delivery| match is_structured {
+            true => cloudevents::structured(org, event).into(),
+            false => event.body.clone(),
+        };
+        if let ([event], None) = (events, settings.batch_max) {
+            return Self {
+                id: event.event_id.to_string(),
+                content_type: if is_structured { "application/cloudevents+json" } else { JSON },
+                headers: match format {
+                    WebhookFormat::CloudeventsBinary => cloudevents::headers(org, event).into(),
+                    WebhookFormat::Plain | WebhookFormat::Cloudevents => Vec::new(),
+                },
+                bytes: object(event),
+            };
+        }
+        let ids =
+            events.iter().fold(Sha256::new(), |ids, event| ids.chain_update(event.event_id.0));
+        let objects: Vec<Bytes> = events.iter().map(object).collect();
+        Self {
+            id: hex::encode(ids.finalize()),
+            content_type: if is_structured { "application/cloudevents-batch+json" } else { JSON },
+            headers: Vec::new(),
+            bytes: [&b"["[..], &objects.join(&b','), b"]"].concat().into(),
+        }
+    }
+}

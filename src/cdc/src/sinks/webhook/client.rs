@@ -1,0 +1,212 @@
+//! Posts events, and decides what an answer means.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use futures_util::future::BoxFuture;
+use peat_gateway_cluster::causes::chain;
+use peat_gateway_config::{Environment, Process};
+use peat_gateway_net::{guard, proxy};
+use peat_gateway_state::ids::OrgId;
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER};
+use reqwest::{Client, Response, StatusCode, Url};
+use zeroize::Zeroizing;
+
+use super::body::Body;
+use super::{WebhookSink, answer_headers, headers, retry_after, signature};
+use crate::sinks::credentials::SinkCredentials;
+use crate::sinks::destination::{ANSWER_TIMEOUT, CONNECT_TIMEOUT};
+use crate::sinks::tls::Tls;
+use crate::sinks::{
+    Delivery, Destination, Failure, FailureClass, Invalid, Open, Opening, Receipt, Shape,
+    server_url,
+};
+
+/// How long the rest of an answer is waited for: the reason of a refusal, and what is left to read before the connection
+/// serves the next event. Endpoints may keep an answer open for ever.
+const REFUSAL_TIME: Duration = Duration::from_secs(1);
+const REST_TIME: Duration = Duration::from_millis(50);
+/// Most bytes of a response's body that are read; then the connection is closed.
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
+/// Most characters of a refusing response's body that are shown in the log.
+const EXCERPT_CHARACTERS: usize = 200;
+/// Requests that run at the same time where the sink doesn't say, with single events and with batches.
+const REQUESTS: u64 = 16;
+const BATCH_REQUESTS: u64 = 4;
+/// Most bytes of events in one batch. With the envelopes of CloudEvents a body stays below 1 MiB, a usual limit of servers.
+const BATCH_BYTES_MAX: usize = 512 << 10;
+/// Lanes for single events; more than requests, so that parked ones take no request's place.
+const LANES: usize = 256;
+/// How long a connection is kept open without a request.
+const IDLE_CONNECTION_TIME: Duration = Duration::from_secs(60);
+
+/// The variable that lets webhooks go to private addresses.
+const ALLOW_PRIVATE: &str = "PEAT_WEBHOOK_ALLOW_PRIVATE";
+
+/// An HTTP endpoint.
+struct WebhookDestination {
+    client: Client,
+    url: Url,
+    settings: WebhookSink,
+    org: OrgId,
+    credentials: SinkCredentials,
+    signing_keys: Vec<Zeroizing<Vec<u8>>>,
+    /// The headers that are sent with every request.
+    headers: HeaderMap,
+    allow_private: bool,
+}
+
+impl Open for WebhookSink {
+    fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+        let url = server_url::parse(&self.url, &["http", "https"])?;
+        let mut headers = headers::of(opening.credentials)?;
+        headers.insert("x-peat-epoch", HeaderValue::from(opening.epoch.0));
+        Ok(Arc::new(WebhookDestination {
+            client: WebhookDestination::client(&url, opening)?,
+            url,
+            settings: self.clone(),
+            org: opening.org.clone(),
+            credentials: opening.credentials.clone(),
+            signing_keys: signature::keys(opening.credentials)?,
+            headers,
+            allow_private: opening.node.webhook_allow_private,
+        }))
+    }
+}
+
+impl WebhookDestination {
+    fn client(url: &Url, opening: &Opening<'_>) -> Result<Client, Invalid> {
+        let mut tls = Tls::read(opening.credentials)?.rustls();
+        tls.alpn_protocols = vec![b"http/1.1".to_vec()];
+        let proxy = opening.node.webhook_proxy.as_ref();
+        let proxy = proxy.map(|proxy| proxy::for_webhooks(proxy.expose(), &Process.variables()));
+        let proxy = proxy.transpose().map_err(|why| Invalid::new("", why))?;
+        let resolver = guard::GuardedResolver {
+            setting: ALLOW_PRIVATE,
+            allow_private: opening.node.webhook_allow_private,
+            // A sink that names the proxy itself as an endpoint gets no way around the check.
+            proxy: proxy
+                .as_ref()
+                .map(|(host, _)| host.clone())
+                .filter(|host| url.host_str() != Some(host)),
+        };
+        let client = Client::builder()
+            .user_agent(concat!("peat-gateway/", env!("CARGO_PKG_VERSION")))
+            .redirect(reqwest::redirect::Policy::none())
+            .no_proxy()
+            .tls_backend_preconfigured(tls)
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(ANSWER_TIMEOUT)
+            .pool_idle_timeout(IDLE_CONNECTION_TIME)
+            .dns_resolver(resolver);
+        let client = match proxy {
+            Some((_, proxy)) => client.proxy(proxy),
+            None => client,
+        };
+        client
+            .build()
+            .map_err(|error| Invalid::new("", format!("could not build the HTTP client: {error}")))
+    }
+
+    async fn post(&self, events: &[Delivery]) -> Result<Receipt, Failure> {
+        if !self.allow_private {
+            // A literal address is never resolved, so the resolver can't refuse it.
+            guard::check_host(&self.url, ALLOW_PRIVATE).map_err(Failure::down)?;
+        }
+        let body = Body::of(&self.settings, &self.org, events);
+        let timestamp = unix_seconds();
+        let mut request = self
+            .client
+            .post(self.url.clone())
+            .headers(self.headers.clone())
+            .header(CONTENT_TYPE, body.content_type)
+            .header("webhook-id", &body.id)
+            .header("webhook-timestamp", timestamp);
+        for (name, value) in body.headers {
+            request = request.header(name, value);
+        }
+        if !self.signing_keys.is_empty() {
+            let signature = signature::sign(&self.signing_keys, &body.id, timestamp, &body.bytes);
+            request = request.header("webhook-signature", signature);
+        }
+        let response = request.body(body.bytes).send().await;
+        let response = response.map_err(|error| transport_failure(&error.without_url()))?;
+        answer(response, &self.credentials).await
+    }
+}
+
+impl Destination for WebhookDestination {
+    fn shape(&self) -> Shape {
+        let WebhookSink { batch_max, requests_max, .. } = self.settings;
+        let attempts_max =
+            requests_max.unwrap_or_else(|| batch_max.map_or(REQUESTS, |_| BATCH_REQUESTS)) as usize;
+        // A batch holds events of one lane, so further lanes would only make batches smaller.
+        let lanes = batch_max.map_or(LANES, |_| attempts_max);
+        Shape {
+            lanes,
+            attempts_max,
+            batch_events: batch_max.unwrap_or(1) as usize,
+            batch_bytes: BATCH_BYTES_MAX,
+        }
+    }
+
+    fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
+        Box::pin(self.post(batch))
+    }
+}
+
+/// Reads a bounded part of the response and decides what it means.
+async fn answer(mut response: Response, credentials: &SinkCredentials) -> Result<Receipt, Failure> {
+    let status = response.status();
+    let asked = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
+    let retry_after = asked.and_then(|text| retry_after::parse(text, SystemTime::now()));
+    if status.is_success() {
+        read_bounded(&mut response, REST_TIME).await;
+        return Ok(Receipt {
+            duplicates: 0,
+            status: Some(status.as_u16()),
+            answer: status.to_string(),
+        });
+    }
+    let body = read_bounded(&mut response, REFUSAL_TIME).await;
+    let class = match status {
+        StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => FailureClass::Transient,
+        StatusCode::UNAUTHORIZED
+        | StatusCode::FORBIDDEN
+        | StatusCode::PROXY_AUTHENTICATION_REQUIRED => FailureClass::Down,
+        StatusCode::GONE => FailureClass::Gone,
+        _ if status.is_server_error() => FailureClass::Transient,
+        _ => FailureClass::Rejected,
+    };
+    let what = if status.is_redirection() { " (redirects are not followed)" } else { "" };
+    let text = credentials.hidden_in(&String::from_utf8_lossy(&body));
+    let said: String = text.chars().take(EXCERPT_CHARACTERS).collect();
+    let reason = format!("the endpoint answered {status}{what}: {said:?}");
+    let headers = Some(answer_headers::kept(response.headers(), credentials));
+    Err(Failure { class, reason, status: Some(status.as_u16()), headers, retry_after })
+}
+
+/// Reads at most [`RESPONSE_BYTES_MAX`] of the body within `time`. An unfinished body doesn't
+/// change the attempt's result.
+async fn read_bounded(response: &mut Response, time: Duration) -> Vec<u8> {
+    let mut body = Vec::new();
+    let end = tokio::time::Instant::now() + time;
+    while let Ok(Ok(Some(chunk))) = tokio::time::timeout_at(end, response.chunk()).await {
+        let room = RESPONSE_BYTES_MAX - body.len();
+        body.extend_from_slice(&chunk[..chunk.len().min(room)]);
+        if body.len() >= RESPONSE_BYTES_MAX {
+            break;
+        }
+    }
+    body
+}
+
+/// Classifies the failure of a request that got no response.
+fn transport_failure(error: &reqwest::Error) -> Failure {
+    let class = if error.is_connect() { FailureClass::Down } else { FailureClass::Transient };
+    Failure::new(class, chain(error))
+}
+
+fn unix_seconds() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+}

@@ -1,0 +1,110 @@
+//! The settings and rules of webhooks.
+
+use std::collections::BTreeSet;
+
+use peat_gateway_cluster::saved_text::trim;
+use peat_gateway_net::public::is_public;
+use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{headers, signature};
+use crate::sinks::credentials::{SecretText, SinkCredentials, check_token};
+use crate::sinks::kind::check_range;
+use crate::sinks::{Invalid, Kind, NodeSettings, server_url};
+
+/// Most events in one request.
+const BATCH_EVENTS_MAX: u64 = 1000;
+/// Most requests that a sink may have under way.
+const REQUESTS_MAX: u64 = 256;
+
+/// HTTP POST, signed as Standard Webhooks 1.0.0 says.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct WebhookSink {
+    /// Absolute `http` or `https` URL.
+    pub(crate) url: String,
+    /// How events are written; `plain` by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) format: Option<WebhookFormat>,
+    /// Makes each body a JSON array of at most this many events: 1 to 1000. No event waits for a batch to fill.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) batch_max: Option<u64>,
+    /// Most requests under way: 1 to 256; by default 16, and 4 with batches.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) requests_max: Option<u64>,
+}
+
+/// How a webhook's events are written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum WebhookFormat {
+    /// The event's JSON object.
+    #[default]
+    Plain,
+    /// CloudEvents 1.0 in structured mode, or with `batch_max` in batched mode.
+    Cloudevents,
+    /// CloudEvents 1.0 in binary mode: the plain body, with `ce-` headers.
+    CloudeventsBinary,
+}
+
+impl Kind for WebhookSink {
+    fn version(&self) -> u16 {
+        let has_options = self.format.is_some() || self.batch_max.or(self.requests_max).is_some();
+        if has_options { DELIVERY_FROM } else { FIRST_VERSION }
+    }
+
+    fn tidy(&mut self, _: &mut Option<SinkCredentials>) {
+        self.url = trim(&self.url).to_owned();
+    }
+
+    fn check(&self, node: &NodeSettings) -> Result<(), Invalid> {
+        let url = server_url::parse(&self.url, &["http", "https"])?;
+        // The parser has turned every spelling of an address (octal, hexadecimal, short) into one. What a name resolves to is
+        // checked by the client, at each new connection.
+        let host = server_url::host(&url).trim_end_matches('.');
+        let is_private = host == "localhost"
+            || host.ends_with(".localhost")
+            || host.parse().is_ok_and(|address| !is_public(address));
+        if is_private && !node.webhook_allow_private {
+            return Err(server_url::refuse(
+                "must not name a loopback, link-local, private or otherwise special address; \
+                 set PEAT_WEBHOOK_ALLOW_PRIVATE to allow it",
+            ));
+        }
+        if self.batch_max.is_some() && self.format == Some(WebhookFormat::CloudeventsBinary) {
+            return Err(Invalid::of(
+                "format",
+                "cloudevents_binary has no batches; use cloudevents",
+            ));
+        }
+        check_range("batch_max", self.batch_max, 1..=BATCH_EVENTS_MAX)?;
+        check_range("requests_max", self.requests_max, 1..=REQUESTS_MAX)
+    }
+
+    fn credential_fields(&self) -> &'static [&'static str] {
+        &["signing_secret", "bearer_token", "headers"]
+    }
+
+    fn takes_certificates(&self) -> bool {
+        server_url::parse(&self.url, &["https"]).is_ok()
+    }
+
+    fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid> {
+        if let Some(token) = &mut credentials.bearer_token {
+            *token = SecretText::new(headers::without_scheme(token.expose()));
+        }
+        check_token("bearer_token", credentials.bearer_token.as_ref())?;
+        signature::keys(credentials)?;
+        headers::of(credentials).map(drop)
+    }
+
+    fn servers(&self) -> BTreeSet<String> {
+        [server_url::origin(&self.url)].into()
+    }
+
+    fn request(&self) -> String {
+        // Some endpoints take their key in the query.
+        format!("POST {}", self.url.split('?').next().unwrap_or_default())
+    }
+}

@@ -1,0 +1,30 @@
+//! The webhook sink: an HTTP POST per event or batch, signed as Standard Webhooks 1.0.0 says.
+//!
+//! ```text
+//!  POST <url>
+//!  content-type: application/json            webhook-id: <event id, hex>
+//!  webhook-timestamp: <unix s>               webhook-signature: v1,<base64 HMAC-SHA256> …
+//!  user-agent: peat-gateway/<version>        x-peat-epoch: <epoch of the sending leader>
+//! ```
+//!
+//! Only a 2xx acknowledges. Redirects are never followed, since they would lead past the address
+//! check in `http_client::guard`. Receivers deduplicate by `webhook-id`, and may fence by `x-peat-epoch`.
+
+#[cfg(feature = "webhook")]
+mod answer_headers;
+#[cfg(feature = "webhook")]
+mod body;
+#[cfg(feature = "webhook")]
+mod client;
+mod config;
+mod headers;
+#[cfg(feature = "webhook")]
+mod retry_after;
+mod signature;
+
+#[cfg(test)]
+#[cfg(feature = "webhook")]
+mod tests;
+
+pub(crate) use config::WebhookSink;
+pub use signature::fresh_signing_secret;

@@ -1,0 +1,63 @@
+//! The signature of Standard Webhooks 1.0.0: HMAC-SHA256 over `{id}.{timestamp}.{body}`.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use hmac::{Hmac, KeyInit, Mac};
+use sha2::Sha256;
+use zeroize::Zeroizing;
+
+use crate::sinks::Invalid;
+use crate::sinks::credentials::{SecretText, SinkCredentials};
+
+/// The prefix of every signing secret.
+const PREFIX: &str = "whsec_";
+/// Bytes that a signing secret may have, decoded.
+const KEY_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
+/// Bytes of a signing secret that the gateway makes.
+const FRESH_KEY_BYTES: usize = 32;
+
+/// Makes a signing secret.
+///
+/// # Errors
+/// The system has no randomness.
+pub fn fresh_signing_secret() -> Result<SecretText, getrandom::Error> {
+    let mut bytes = Zeroizing::new([0; FRESH_KEY_BYTES]);
+    getrandom::fill(bytes.as_mut_slice())?;
+    let encoded = Zeroizing::new(STANDARD.encode(bytes.as_slice()));
+    Ok(SecretText::new(format!("{PREFIX}{}", *encoded)))
+}
+
+/// Returns the keys of all signing secrets. Each signs, so a receiver that knows either of two goes on while one is replaced.
+pub(super) fn keys(credentials: &SinkCredentials) -> Result<Vec<Zeroizing<Vec<u8>>>, Invalid> {
+    let key = |secret: &SecretText| {
+        let key = Zeroizing::new(STANDARD.decode(secret.expose().strip_prefix(PREFIX)?).ok()?);
+        KEY_BYTES.contains(&key.len()).then_some(key)
+    };
+    credentials.signing_secrets.iter().map(key).collect::<Option<_>>().ok_or_else(|| {
+        let (least, most) = (KEY_BYTES.start(), KEY_BYTES.end());
+        Invalid::of(
+            "signing_secret",
+            &format!("must be '{PREFIX}' and {least} to {most} bytes in base64"),
+        )
+    })
+}
+
+/// Returns the value of `webhook-signature`: one `v1,<base64>` per secret, separated by spaces.
+pub(super) fn sign(
+    secrets: &[Zeroizing<Vec<u8>>],
+    id: &str,
+    timestamp: u64,
+    body: &[u8],
+) -> String {
+    let signatures: Vec<String> = secrets
+        .iter()
+        .map(|secret| {
+            let mut mac =
+                Hmac::<Sha256>::new_from_slice(secret).expect("HMAC takes keys of every length");
+            mac.update(format!("{id}.{timestamp}.").as_bytes());
+            mac.update(body);
+            format!("v1,{}", STANDARD.encode(mac.finalize().into_bytes()))
+        })
+        .collect();
+    signatures.join(" ")
+}

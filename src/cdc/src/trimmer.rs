@@ -1,0 +1,228 @@
+//! The trimmer: drops journal rows that every enabled sink has and that are old enough, or of any age once
+//! the organisation's quota is nearly used up. Where that makes no room, the trimmer suspends the sinks that hold the rows.
+//!
+//! Only committed cursors count. `apply` checks again and refuses what a sink still needs, so a sink
+//! that is enabled at the same moment loses nothing.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::ReadError;
+use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::record::HaltCause;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::journal::{Journal, JournalExtent, WorkError};
+use super::logbook::halt_sink;
+use super::milliseconds;
+
+/// Most commands per organisation and round; a long journal takes several rounds.
+const COMMANDS_PER_ROUND_MAX: usize = 64;
+/// A sink is suspended only when the journal has stayed nearly full for this long, and the sink's oldest event is as old. So a
+/// burst into a small journal only slows the mesh, and a sink that begins at the oldest row has time to connect.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Facts about an organisation's journal that are cached between rounds.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Known {
+    /// The sequence up to which trimming has done all it can; older events that remain share a row
+    /// with newer ones.
+    reached: u64,
+    /// The oldest retained event: the preceding sequence, and the event's time of observation in
+    /// ms.
+    kept: Option<(u64, u64)>,
+    /// Whether the journal was nearly full before the round.
+    was_nearly_full: bool,
+    /// Since when trimming has left the journal nearly full.
+    full_since: Option<Instant>,
+}
+
+/// Trims every `interval` until cancelled. Cancels `over` where the epoch has ended.
+pub(crate) async fn run<J: Journal>(
+    journal: Arc<J>,
+    interval: Duration,
+    stop: CancellationToken,
+    over: CancellationToken,
+) {
+    let mut known = BTreeMap::new();
+    loop {
+        tokio::select! {
+            () = stop.cancelled() => return,
+            () = tokio::time::sleep(interval) => {}
+        }
+        let making_room = async {
+            round(&journal, &mut known).await?;
+            for (org, of_org) in &mut known {
+                suspend_holders(journal.as_ref(), org, of_org).await?;
+            }
+            Ok(())
+        };
+        match stop.run_until_cancelled(making_room).await {
+            None => return,
+            Some(Ok(())) => {}
+            Some(Err(WorkError::Over)) => {
+                over.cancel();
+                return;
+            }
+            Some(Err(error)) => tracing::warn!(%error, "could not trim the journal"),
+        }
+    }
+}
+
+/// Suspends the sinks that need the oldest rows of a journal that is nearly full although it was just trimmed.
+async fn suspend_holders<J: Journal>(
+    journal: &J,
+    org: &OrgId,
+    known: &mut Known,
+) -> Result<(), WorkError> {
+    let is_full = known.was_nearly_full && journal.extent(org).map_err(read_failed)?.nearly_full;
+    known.full_since = is_full.then(|| known.full_since.unwrap_or_else(Instant::now));
+    if known.full_since.is_none_or(|since| since.elapsed() < PATIENCE)
+        || !journal.keeps_letters().map_err(read_failed)?
+    {
+        return Ok(());
+    }
+    let overdue = unix_ms().saturating_sub(milliseconds(PATIENCE));
+    let holders = journal.holders(org).map_err(read_failed)?;
+    let Some(slowest) = holders.iter().map(|(_, after)| *after).min() else { return Ok(()) };
+    let waiting = journal.events(org, slowest).map_err(read_failed)?;
+    if waiting.first().is_some_and(|oldest| oldest.event.observed_at <= overdue) {
+        for (sink, _) in holders.iter().filter(|(_, after)| *after == slowest) {
+            halt_sink(journal, sink, HaltCause::Behind).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Trims every organisation once. `known` remembers what needn't be tried or read again.
+pub(crate) async fn round<J: Journal>(
+    journal: &Arc<J>,
+    known: &mut BTreeMap<OrgId, Known>,
+) -> Result<(), WorkError> {
+    for Planned { org, through, for_room } in plan_off_runtime(journal, unix_ms(), known).await? {
+        let mut before = None;
+        for _ in 0..COMMANDS_PER_ROUND_MAX {
+            match journal.trim(org.clone(), through).await {
+                Ok(()) => {}
+                Err(WorkError::Refused(refusal)) => {
+                    tracing::debug!(%org, through, reason = refusal.detail, "the journal is still in use");
+                    break;
+                }
+                Err(error) => return Err(error),
+            }
+            let extent = journal.extent(&org).map_err(read_failed)?;
+            let trimmed = extent.trimmed;
+            if for_room && !extent.nearly_full {
+                break;
+            }
+            // One command deletes a limited number of rows, so repeat while there is progress.
+            if trimmed >= through || before == Some(trimmed) {
+                known.entry(org).or_default().reached = through;
+                break;
+            }
+            before = Some(trimmed);
+        }
+    }
+    Ok(())
+}
+
+/// Computes how far each journal may be trimmed. Runs on a blocking thread, because it reads the
+/// store.
+async fn plan_off_runtime<J: Journal>(
+    journal: &Arc<J>,
+    now_ms: u64,
+    known: &mut BTreeMap<OrgId, Known>,
+) -> Result<Vec<Planned>, WorkError> {
+    let journal = Arc::clone(journal);
+    let before = std::mem::take(known);
+    let planning =
+        tokio::task::spawn_blocking(move || plan(journal.as_ref(), now_ms, &before)).await;
+    let planned = planning.map_err(|error| WorkError::Later(error.to_string()))?;
+    let (planned, now_known) = planned.map_err(read_failed)?;
+    *known = now_known;
+    Ok(planned)
+}
+
+/// How far one organisation's journal may be trimmed.
+struct Planned {
+    org: OrgId,
+    through: u64,
+    /// Whether rows that the retention would keep are trimmed, only until there is room.
+    for_room: bool,
+}
+
+/// Plans a round; also returns what is known of the journals that hold rows now.
+fn plan<J: Journal>(
+    journal: &J,
+    now_ms: u64,
+    before: &BTreeMap<OrgId, Known>,
+) -> Result<(Vec<Planned>, BTreeMap<OrgId, Known>), ReadError> {
+    let mut planned = Vec::new();
+    let mut known = BTreeMap::new();
+    let retention_ms = journal.retention_ms()?;
+    for extent in journal.extents()? {
+        let limit = journal
+            .holders(&extent.org_id)?
+            .iter()
+            .map(|(_, after)| *after)
+            .fold(extent.last, u64::min);
+        let mut of_this = before.get(&extent.org_id).copied().unwrap_or_default();
+        let expired_before = now_ms.saturating_sub(retention_ms);
+        let through = match retention_ms {
+            0 => limit,
+            _ => expired_through(journal, &extent, limit, expired_before, &mut of_this.kept)?,
+        };
+        let for_room = extent.nearly_full && limit > through;
+        let through = if for_room { limit } else { through };
+        of_this.was_nearly_full = extent.nearly_full;
+        if through > extent.trimmed && through > of_this.reached {
+            planned.push(Planned { org: extent.org_id.clone(), through, for_room });
+        }
+        known.insert(extent.org_id, of_this);
+    }
+    Ok((planned, known))
+}
+
+/// Returns the newest sequence up to `limit` of which it and all before were observed before `expired_before`.
+/// Reads nothing as long as the oldest event, as `kept` remembers it, is young enough.
+fn expired_through<J: Journal>(
+    journal: &J,
+    extent: &JournalExtent,
+    limit: u64,
+    expired_before: u64,
+    kept: &mut Option<(u64, u64)>,
+) -> Result<u64, ReadError> {
+    let mut through = extent.trimmed;
+    if let Some((after, observed_at)) = *kept
+        && after >= through
+        && observed_at >= expired_before
+    {
+        return Ok(after.min(limit).max(through));
+    }
+    // Each read is bounded and so are the rounds: the oldest rows are all that is looked at.
+    for _ in 0..COMMANDS_PER_ROUND_MAX {
+        let events = journal.events(&extent.org_id, through)?;
+        if events.is_empty() {
+            break;
+        }
+        for journalled in events {
+            let observed_at = journalled.event.observed_at;
+            if observed_at >= expired_before {
+                *kept = Some((through, observed_at));
+                return Ok(through);
+            }
+            if journalled.sequence > limit {
+                return Ok(through);
+            }
+            through = journalled.sequence;
+        }
+    }
+    Ok(through)
+}
+
+fn read_failed(error: ReadError) -> WorkError {
+    WorkError::Later(error.to_string())
+}

@@ -1,0 +1,51 @@
+//! Events for sinks that unwrap peat-node's `{"value": "<JSON text>"}`.
+//!
+//! The journal holds the stored form, which sinks from before this setting still get.
+
+use std::borrow::Cow;
+
+use automerge::Automerge;
+use peat_gateway_mesh::value_wrapper;
+use peat_gateway_state::query::JournalledEvent;
+use peat_gateway_state::record::{EventKind, Wrapping};
+
+use super::versions;
+
+/// Returns the wrapping of an event that holds a whole document.
+pub fn wrapping(document: &Automerge) -> Option<Wrapping> {
+    value_wrapper::text(document).map(|_| Wrapping::Wrapped)
+}
+
+/// Returns an event as a sink with this [`unwrap_value`] setting gets it.
+///
+/// [`unwrap_value`]: peat_gateway_state::record::Sink::unwrap_value
+pub(crate) fn for_sink(
+    unwrap_value: Option<bool>,
+    stored: &JournalledEvent,
+) -> Cow<'_, JournalledEvent> {
+    let has_versions = stored.event.provenance.as_ref().is_some_and(|from| from.versions.is_some());
+    if unwrap_value != Some(true) || stored.event.wrapping.is_none() && !has_versions {
+        return Cow::Borrowed(stored);
+    }
+    let mut unwrapped = stored.clone();
+    let event = &mut unwrapped.event;
+    let patches = match (event.wrapping.take(), event.kind) {
+        (None, _) => None,
+        (Some(Wrapping::Changed(patches)), _) => Some(patches),
+        (Some(Wrapping::Wrapped), EventKind::Change) => {
+            value_wrapper::unwrap_patches(&event.patches).map(String::into_bytes)
+        }
+        (Some(Wrapping::Wrapped), _) => {
+            value_wrapper::unwrap_content(&event.patches).map(String::into_bytes)
+        }
+    };
+    if let Some(patches) = patches {
+        event.patches = patches;
+    }
+    if let Some(summary) = event.provenance.as_mut().and_then(|from| from.versions.as_mut())
+        && let Some(rewritten) = versions::unwrapped(summary)
+    {
+        *summary = rewritten;
+    }
+    Cow::Owned(unwrapped)
+}

@@ -1,0 +1,133 @@
+//! Handles a worker's failed attempts: waits, splits the batch, or sets the event aside.
+
+use std::time::Duration;
+
+use peat_gateway_state::record::HaltCause;
+use tokio::time::Instant;
+
+use super::Worker;
+use crate::journal::Journal;
+use crate::sinks::{Delivery, Failure, FailureClass};
+
+/// Where a sink has no `attempts_max`, an event that failed this often while others got through is set aside.
+pub(crate) const TRIES_MAX: u32 = 16;
+
+impl<J: Journal> Worker<J> {
+    /// Decides whether a failed batch is retried, split or set aside.
+    pub(super) fn fail(&mut self, lane: usize, batch: Vec<Delivery>, failure: &Failure) {
+        let now = Instant::now();
+        let delay = if failure.class == FailureClass::Down {
+            if let Some(delay) = self.gate.down(&self.policy, now) {
+                let (org, sink) = (&self.sink.org_id, &self.sink.sink_id);
+                tracing::warn!(%org, %sink, ?delay, %failure, "the sink takes nothing");
+            }
+            self.lanes.returned(lane, batch);
+            Some(Duration::ZERO)
+        } else {
+            self.gate.answered(now);
+            self.fail_in_lane(lane, batch, failure)
+        };
+        if let Some(asked) = failure.retry_after {
+            self.gate.hold(asked.min(self.policy.retry_after_max), now);
+        }
+        let closed_for = self.gate.opens_at(now).map_or(Duration::ZERO, |at| at - now);
+        match delay {
+            Some(delay) => self.logbook.failing(failure, delay.max(closed_for)),
+            None => self.logbook.recovered(),
+        }
+        if failure.class == FailureClass::Gone {
+            self.logbook.halt(HaltCause::Gone);
+        }
+    }
+
+    /// Handles a failure that says nothing about other lanes. Returns how long the lane waits; `None` where it goes on.
+    fn fail_in_lane(
+        &mut self,
+        lane: usize,
+        batch: Vec<Delivery>,
+        failure: &Failure,
+    ) -> Option<Duration> {
+        if let [delivery] = &batch[..]
+            && self.is_refused_for_good(lane, delivery, failure)
+        {
+            self.set_aside(lane, delivery, failure);
+            self.lanes.done(lane, &batch);
+            return None;
+        }
+        self.lanes.halve(lane, batch.len());
+        if failure.class == FailureClass::Rejected && batch.len() > 1 {
+            self.lanes.returned(lane, batch);
+            return None;
+        }
+        let first = batch.first().map(|delivery| (delivery.sequence, delivery.event_id));
+        let (sequence, event_id) = first.unwrap_or_default();
+        let failures = self.lanes.failed(lane, batch);
+        let delay = match failure.class {
+            FailureClass::Transient | FailureClass::Down => self.policy.transient.delay(failures),
+            FailureClass::Rejected | FailureClass::Gone => self.policy.rejected.delay(failures),
+        };
+        // Log at doubling intervals, so that a long outage doesn't flood the log.
+        if failures.is_power_of_two() {
+            let (org, sink, class) = (&self.sink.org_id, &self.sink.sink_id, failure.class.word());
+            tracing::warn!(
+                %org, %sink, sequence, %event_id, class, failures, ?delay, %failure,
+                "could not deliver, will try again"
+            );
+        }
+        self.parked.push(Box::pin(async move {
+            tokio::time::sleep(delay).await;
+            lane
+        }));
+        Some(delay)
+    }
+
+    /// Whether an event becomes a dead letter: the destination rejects the event, or keeps failing
+    /// on this event while accepting others.
+    fn is_refused_for_good(&mut self, lane: usize, delivery: &Delivery, failure: &Failure) -> bool {
+        let (failures, since) = self.lanes.failures(lane);
+        let is_for_good = match failure.class {
+            FailureClass::Rejected => true,
+            FailureClass::Transient => match self.sink.attempts_max {
+                Some(most) => failures + 1 >= most,
+                None => {
+                    failures + 1 >= TRIES_MAX
+                        && since.zip(self.delivered_at).is_some_and(|(since, at)| at > since)
+                }
+            },
+            FailureClass::Down | FailureClass::Gone => false,
+        };
+        if !is_for_good || delivery.is_letter {
+            return is_for_good;
+        }
+        // Without room among the letters, the event stays where it is and holds its lane.
+        if !self.desk.letters.has_room(delivery.body.len()) {
+            self.wanted_room = Some(delivery.body.len());
+            return false;
+        }
+        self.journal.keeps_letters().unwrap_or_else(|error| {
+            tracing::error!(%error, "could not read the cluster's version");
+            false
+        })
+    }
+
+    /// Makes dead letters of a refused event and of the same document's waiting events.
+    fn set_aside(&mut self, lane: usize, delivery: &Delivery, failure: &Failure) {
+        let attempts = self.lanes.failures(lane).0 + 1;
+        let letters = &mut self.desk.letters;
+        if delivery.is_letter {
+            letters.refused(delivery.sequence, attempts, failure);
+        } else {
+            letters.set_aside(delivery, attempts, Some(failure));
+            if letters.holds(delivery) {
+                let behind = self.lanes.withdraw(lane, delivery);
+                behind.iter().for_each(|waiting| letters.set_aside(waiting, 0, None));
+            }
+        }
+        let (org, sink, sequence) = (&self.sink.org_id, &self.sink.sink_id, delivery.sequence);
+        let (app, document) = (&delivery.app, &delivery.document);
+        tracing::warn!(
+            %org, %sink, sequence, %app, %document, attempts, %failure,
+            "the sink refuses this event: it is a dead letter until somebody redrives or discards it"
+        );
+    }
+}

@@ -1,0 +1,407 @@
+//! One sink's worker: a single loop that owns the lanes, the gate and the progress.
+//!
+//! ```text
+//!   feed ──batch──► pending ──take──► lanes ──start──► attempts (futures, bounded)
+//!                                       ▲                  │
+//!                          parked ◄─────┼──── failed ──────┤
+//!                                       │                  ├── refused for good ──► desk (dead letters)
+//!                    dead letters ──────┘                  └── delivered ──► progress ──► committer
+//! ```
+
+pub(super) mod failures;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use peat_gateway_cluster::Changes;
+#[cfg(feature = "mutants")]
+use peat_gateway_cluster::bugs::{Bug, planted};
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::command::CursorAdvance;
+use peat_gateway_state::record::{Cursor, DeadLetter, HaltCause, Sink};
+use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::committer::Pending;
+use super::content::Contents;
+use super::desk::{Desk, Task};
+use super::feed::{self, Batch, Source};
+use super::gate::Gate;
+use super::journal::Journal;
+use super::lanes::Lanes;
+use super::logbook::{self, Logbook};
+use super::metrics::SinkMetrics;
+use super::progress::Progress;
+use super::retry::RetryPolicy;
+use super::sinks::{Delivery, Destination, Failure, Receipt, Shape};
+
+/// Progress is handed to the committer at most this often; building it costs more than an
+/// acknowledgement.
+const SUBMIT_INTERVAL: Duration = Duration::from_millis(20);
+/// How long attempts that run may go on after the worker was told to stop. Attempts that don't end
+/// in time are repeated by the next worker.
+pub(crate) const DRAIN_TIME: Duration = Duration::from_millis(1000);
+/// How often the lag is measured.
+const LAG_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Everything that a worker needs to deliver to one sink.
+pub(crate) struct Assignment<J> {
+    /// The worker's access to the journal and to the cluster's commands.
+    pub(crate) journal: Arc<J>,
+    /// The sink as it was configured when the worker began.
+    pub(crate) sink: Sink,
+    /// Where the sink's events are sent.
+    pub(crate) destination: Arc<dyn Destination>,
+    /// The committed cursor from which the worker goes on.
+    pub(crate) cursor: Cursor,
+    /// The sink's dead letters at the worker's start.
+    pub(crate) letters: Vec<DeadLetter>,
+    /// The committer's queue, to which the worker submits its progress.
+    pub(crate) commits: Arc<Pending>,
+    /// The retry delays for each class of failure.
+    pub(crate) policy: RetryPolicy,
+    /// The sink's counters and gauges.
+    pub(crate) metrics: SinkMetrics,
+    /// Where attempts and failures are noted.
+    pub(crate) logbook: Arc<Logbook>,
+    /// The documents that the sink gets first, where it catches up by content.
+    pub(crate) contents: Option<Contents>,
+}
+
+/// An attempt that ended.
+struct Attempt {
+    lane: usize,
+    batch: Vec<Delivery>,
+    result: Result<Receipt, Failure>,
+    took: Duration,
+}
+
+/// Delivers until `stop`, then lets running attempts end for [`DRAIN_TIME`]. Returns how far it got,
+/// for a successor in the same process; the same was handed to the committer.
+pub(crate) async fn run<J: Journal>(
+    mut assignment: Assignment<J>,
+    stop: CancellationToken,
+) -> Cursor {
+    let (sender, mut batches) = mpsc::channel(feed::BATCHES_AHEAD);
+    let source = Source {
+        org_id: assignment.sink.org_id.clone(),
+        filter: assignment.sink.filter.clone(),
+        unwrap_value: assignment.sink.unwrap_value,
+    };
+    let contents = assignment.contents.take();
+    let mut worker = Worker::new(assignment);
+    let after = worker.progress.acknowledged();
+    let journal = Arc::clone(&worker.journal);
+    let reading = tokio::spawn(feed::run(journal, source, contents, after, sender));
+    worker.work(&mut batches, &stop).await;
+    drop(batches);
+    reading.abort();
+    worker.drain().await;
+    worker.cursor()
+}
+
+struct Worker<J> {
+    journal: Arc<J>,
+    sink: Sink,
+    destination: Arc<dyn Destination>,
+    shape: Shape,
+    commits: Arc<Pending>,
+    policy: RetryPolicy,
+    metrics: SinkMetrics,
+    logbook: Arc<Logbook>,
+    /// The cursor's round in which this worker began.
+    round: Option<u64>,
+    /// Bytes of a refused event for which the letters had no room.
+    wanted_room: Option<usize>,
+    /// Events from the feed that aren't in a lane yet.
+    pending: VecDeque<Delivery>,
+    /// The last sequence of the batch that `pending` came from.
+    pending_through: u64,
+    lanes: Lanes,
+    gate: Gate,
+    progress: Progress,
+    desk: Desk<J>,
+    /// The time of the last successful delivery.
+    delivered_at: Option<Instant>,
+    attempts: FuturesUnordered<BoxFuture<'static, Attempt>>,
+    parked: FuturesUnordered<BoxFuture<'static, usize>>,
+    /// When progress is handed in next; `None` while there is none.
+    submit_at: Option<Instant>,
+    submitted_at: Option<Instant>,
+}
+
+impl<J: Journal> Worker<J> {
+    fn new(assignment: Assignment<J>) -> Self {
+        let shape = assignment.destination.shape();
+        Self {
+            progress: Progress::resume(&assignment.cursor),
+            desk: Desk::new(
+                Arc::clone(&assignment.journal),
+                assignment.sink.clone(),
+                assignment.letters,
+            ),
+            delivered_at: None,
+            journal: assignment.journal,
+            sink: assignment.sink,
+            destination: assignment.destination,
+            shape,
+            commits: assignment.commits,
+            policy: assignment.policy,
+            metrics: assignment.metrics,
+            logbook: assignment.logbook,
+            round: assignment.cursor.round,
+            wanted_room: None,
+            pending: VecDeque::new(),
+            pending_through: 0,
+            lanes: Lanes::new(shape),
+            gate: Gate::new(Instant::now()),
+            attempts: FuturesUnordered::new(),
+            parked: FuturesUnordered::new(),
+            submit_at: None,
+            submitted_at: None,
+        }
+    }
+
+    async fn work(&mut self, batches: &mut mpsc::Receiver<Batch>, stop: &CancellationToken) {
+        let mut lag = tokio::time::interval(LAG_INTERVAL);
+        lag.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut changes = self.journal.changes();
+        // The letters were read before the watch began, so they are read again to catch changes in
+        // between.
+        self.desk.mark_stale();
+        let mut seen = changes.borrow().letters;
+        loop {
+            self.take();
+            self.start();
+            let opens_at = self.gate.opens_at(Instant::now());
+            self.desk.begin(opens_at.is_none() && self.lanes.has_room(0));
+            tokio::select! {
+                () = stop.cancelled() => return,
+                Some(attempt) = self.attempts.next() => self.finish(attempt),
+                Some(lane) = self.parked.next() => self.lanes.wake(lane),
+                Some(task) = self.desk.next() => self.follow(task),
+                Some(newest) = letters_changed(&mut changes, seen) => {
+                    seen = newest;
+                    self.desk.mark_stale();
+                }
+                batch = batches.recv(), if self.pending.is_empty() => match batch {
+                    Some(batch) => self.accept(batch),
+                    None => {
+                        // The feed ends only with its receiver, unless it panicked: the supervisor
+                        // starts this sink anew.
+                        tracing::error!(sink = %self.sink.sink_id, "the feed ended");
+                        return;
+                    }
+                },
+                () = until(self.submit_at) => self.submit(),
+                () = until(opens_at) => {}
+                _ = lag.tick() => self.measure(),
+            }
+        }
+    }
+
+    /// Lets running attempts end, for a while, and hands in the final progress.
+    async fn drain(&mut self) {
+        let deadline = Instant::now() + DRAIN_TIME;
+        while let Ok(Some(attempt)) = tokio::time::timeout_at(deadline, self.attempts.next()).await
+        {
+            self.finish(attempt);
+        }
+        let kept = self.desk.finish(deadline).await;
+        self.follow(Task::Acknowledge(kept));
+        if self.submit_at.is_some() {
+            self.submit();
+        }
+    }
+
+    fn accept(&mut self, batch: Batch) {
+        self.pending_through = batch.through;
+        self.pending = batch.deliveries.into();
+        if self.pending.is_empty() {
+            self.progress.pass(batch.through);
+            self.mark_dirty();
+        }
+    }
+
+    /// Moves pending events into the lanes while there is room.
+    fn take(&mut self) {
+        while let Some(next) = self.pending.front() {
+            // Every earlier event was taken or isn't for this sink: a full cursor may have room
+            // then.
+            self.progress.pass(next.sequence.saturating_sub(1));
+            let letters = &mut self.desk.letters;
+            let (is_held, bytes) = (letters.holds(next), next.body.len());
+            let has_room =
+                if is_held { letters.has_room(bytes) } else { self.lanes.has_room(bytes) };
+            if !has_room || !self.progress.may_take(next.sequence) {
+                return;
+            }
+            let Some(delivery) = self.pending.pop_front() else { return };
+            let sequence = delivery.sequence;
+            if !self.progress.is_acknowledged(sequence) && !letters.contains(sequence) {
+                self.progress.take(sequence, delivery.observed_at);
+                if is_held {
+                    letters.set_aside(&delivery, 0, None);
+                } else {
+                    self.lanes.push(delivery);
+                }
+            }
+            if self.pending.is_empty() {
+                self.progress.pass(self.pending_through);
+                self.mark_dirty();
+            }
+        }
+    }
+
+    /// Begins attempts, as many as the destination and the gate allow.
+    fn start(&mut self) {
+        let now = Instant::now();
+        while self.lanes.has_ready()
+            && self.attempts.len() < self.shape.attempts_max
+            && self.gate.admits(self.attempts.len(), now)
+        {
+            let Some((lane, batch)) = self.lanes.next_attempt() else { return };
+            self.metrics.in_flight.add(count(batch.len()));
+            #[cfg(feature = "mutants")]
+            if planted(Bug::CursorBeforeDelivery) {
+                batch.iter().for_each(|delivery| self.progress.acknowledge(delivery.sequence));
+                self.mark_dirty();
+            }
+            let destination = Arc::clone(&self.destination);
+            self.attempts.push(Box::pin(async move {
+                let result = destination.deliver(&batch).await;
+                Attempt { lane, batch, result, took: now.elapsed() }
+            }));
+        }
+    }
+
+    fn finish(&mut self, attempt: Attempt) {
+        let Attempt { lane, batch, result, took } = attempt;
+        self.logbook.tried(logbook::attempt(&batch, &result, took));
+        self.metrics.in_flight.sub(count(batch.len()));
+        #[cfg(feature = "mutants")]
+        let result = match result {
+            Err(_) if planted(Bug::RefusalAsDelivery) => Ok(Receipt::default()),
+            result => result,
+        };
+        match result {
+            Ok(receipt) => {
+                self.metrics.attempt(None);
+                self.metrics.delivered.inc_by(batch.len() as u64);
+                self.metrics.duplicates.inc_by(receipt.duplicates);
+                self.gate.answered(Instant::now());
+                self.delivered_at = Some(Instant::now());
+                self.logbook.recovered();
+                let (latency, now_ms) = (self.metrics.latency.local(), unix_ms());
+                for delivery in &batch {
+                    if !delivery.is_letter && delivery.unjournalled.is_none() {
+                        latency.observe(age_seconds(delivery.observed_at, now_ms));
+                    }
+                    match delivery.is_letter {
+                        true => self.desk.letters.delivered(delivery.sequence),
+                        false => self.progress.acknowledge(delivery.sequence),
+                    }
+                }
+                self.lanes.done(lane, &batch);
+                self.mark_dirty();
+            }
+            Err(failure) => {
+                self.metrics.attempt(Some(failure.class));
+                self.metrics.retries.inc();
+                self.fail(lane, batch, &failure);
+            }
+        }
+    }
+
+    /// Carries out a task from the dead-letter desk.
+    fn follow(&mut self, task: Task) {
+        match task {
+            Task::Acknowledge(sequences) => {
+                for sequence in sequences {
+                    self.progress.acknowledge(sequence);
+                    self.mark_dirty();
+                }
+            }
+            Task::Try(due) => due.into_iter().for_each(|delivery| self.lanes.push(delivery)),
+            Task::Nothing => {}
+        }
+    }
+
+    /// Notes that there is progress to hand in.
+    fn mark_dirty(&mut self) {
+        if self.submit_at.is_none() {
+            let now = Instant::now();
+            let earliest = self.submitted_at.map_or(now, |last| last + SUBMIT_INTERVAL);
+            self.submit_at = Some(earliest.max(now));
+        }
+    }
+
+    fn submit(&mut self) {
+        self.submit_at = None;
+        self.submitted_at = Some(Instant::now());
+        let (acknowledged, ahead) = self.progress.snapshot();
+        self.metrics.cursor.set(i64::try_from(acknowledged).unwrap_or(i64::MAX));
+        self.commits.submit(CursorAdvance {
+            org_id: self.sink.org_id.clone(),
+            sink_id: self.sink.sink_id.clone(),
+            acknowledged,
+            ahead,
+            round: self.round,
+        });
+    }
+
+    fn cursor(&self) -> Cursor {
+        let (acknowledged, ahead) = self.progress.snapshot();
+        Cursor { acknowledged, ahead, round: self.round, ..Cursor::default() }
+    }
+
+    fn measure(&self) {
+        match self.journal.extent(&self.sink.org_id) {
+            Ok(extent) => {
+                let lag = extent.last.saturating_sub(self.progress.acknowledged());
+                if lag == 0 && self.lanes.are_empty() && !self.desk.letters.are_leaving() {
+                    self.logbook.recovered();
+                }
+                self.metrics.lag_events.set(i64::try_from(lag).unwrap_or(i64::MAX));
+            }
+            Err(error) => tracing::error!(%error, "could not read the journal's extent"),
+        }
+        let held = self.pending.front().filter(|next| self.desk.letters.holds(next));
+        if self.desk.is_full(held.map(|next| next.body.len()).or(self.wanted_room)) {
+            self.logbook.halt(HaltCause::LettersFull);
+        }
+        let waiting = self.pending.front().map(|delivery| delivery.observed_at);
+        let age = self
+            .progress
+            .oldest_observed_at()
+            .or(waiting)
+            .map_or(0.0, |at| age_seconds(at, unix_ms()));
+        self.metrics.lag_seconds.set(age);
+    }
+}
+
+/// Waits for a redrive or a discard and returns its time; `None` once the channel is closed.
+async fn letters_changed(changes: &mut watch::Receiver<Changes>, seen: u64) -> Option<u64> {
+    changes.wait_for(|now| now.letters != seen).await.ok().map(|now| now.letters)
+}
+
+/// Waits until a moment, for ever where there is none.
+async fn until(moment: Option<Instant>) {
+    match moment {
+        Some(moment) => tokio::time::sleep_until(moment).await,
+        None => std::future::pending().await,
+    }
+}
+
+fn count(events: usize) -> i64 {
+    i64::try_from(events).unwrap_or(i64::MAX)
+}
+
+fn age_seconds(observed_at_ms: u64, now_ms: u64) -> f64 {
+    Duration::from_millis(now_ms.saturating_sub(observed_at_ms)).as_secs_f64()
+}

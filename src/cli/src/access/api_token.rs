@@ -1,0 +1,99 @@
+//! `api-token`: credentials of programs.
+
+use clap::Subcommand;
+use peat_gateway_config::Process;
+use reqwest::Method;
+use serde_json::json;
+
+use super::{Arguments, listing};
+use crate::output::{self, Column};
+use crate::{Call, Exit, Failure, amount};
+
+#[derive(Subcommand, Debug)]
+pub enum Verb {
+    /// Make an API token and print its secret, this once
+    Create {
+        /// The name in the audit log
+        name: String,
+        /// The token's role, such as monitor or org-operator
+        #[arg(long)]
+        role: String,
+        /// Give the role for this formation only
+        #[arg(long)]
+        formation: Option<String>,
+        /// Take the token only from this network, such as 10.0.0.0/8; may be given several times
+        #[arg(long = "network", value_delimiter = ',')]
+        networks: Vec<String>,
+        /// How long the secret lasts, as 30d or 12h; 90 days without it
+        #[arg(long, value_name = "TIME", value_parser = amount::days)]
+        valid_for: Option<u64>,
+    },
+    /// List API tokens, without their secrets
+    List,
+    /// Give an API token a new secret and print the secret
+    Rotate {
+        /// The token's id, as `api-token list` shows it
+        id: String,
+        /// How long the old secret still works, as 10m or 0s; an hour without it
+        #[arg(long, value_name = "TIME", value_parser = amount::milliseconds)]
+        overlap: Option<u64>,
+        /// How long the secret lasts, as 30d or 12h; 90 days without it
+        #[arg(long, value_name = "TIME", value_parser = amount::days)]
+        valid_for: Option<u64>,
+    },
+    /// Delete an API token
+    Delete {
+        /// The token's id, as `api-token list` shows it
+        id: String,
+    },
+}
+
+const COLUMNS: &[Column] = &[
+    ("TOKEN", "/api_token_id"),
+    ("NAME", "/name"),
+    ("ROLE", "/role"),
+    ("FORMATION", "/app_id"),
+    ("NETWORKS", "/networks"),
+    ("EXPIRES", "/expires_at"),
+    ("LAST USED", "/last_used_at"),
+    ("BY", "/changed_by"),
+];
+
+pub(crate) async fn run(
+    Arguments { connection, org, verb }: Arguments<Verb>,
+) -> Result<(), Failure> {
+    let session = connection.open(&Process)?;
+    let call = match verb {
+        Verb::Create { name, role, formation, networks, valid_for } => {
+            Call::new(Method::POST, &["access", "tokens"]).body(json!({
+                "name": name, "role": role, "org_id": org, "app_id": formation,
+                "networks": networks, "valid_for_ms": valid_for,
+            }))
+        }
+        Verb::Rotate { id, overlap, valid_for } => {
+            Call::new(Method::POST, &["access", "tokens", &id, "rotate"])
+                .body(json!({ "overlap_ms": overlap, "valid_for_ms": valid_for }))
+        }
+        Verb::List => {
+            let tokens = session.client.list(listing("tokens", org.as_deref())).await?;
+            return Ok(output::write(&session.rows(COLUMNS, &tokens))?);
+        }
+        Verb::Delete { id } => {
+            session.client.call(Call::new(Method::DELETE, &["access", "tokens", &id])).await?;
+            return Ok(());
+        }
+    };
+    let made = session.client.call(call).await?.body;
+    let text = match (session.format, made["secret"].as_str()) {
+        (output::Format::Table, Some(secret)) => format!("{secret}\n"),
+        (_, Some(_)) => output::json(&made),
+        (_, None) => {
+            let id = output::cell_whole(made.get("api_token_id"));
+            let message = format!(
+                "the answer with the secret was lost; get a new secret: api-token rotate {id}"
+            );
+            return Err(Failure::new(Exit::Failed, message));
+        }
+    };
+    Ok(output::write(&text)?)
+}

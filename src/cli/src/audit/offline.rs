@@ -1,0 +1,125 @@
+//! `audit verify FILE`: checks exports without a gateway.
+
+use std::fmt::Display;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use peat_gateway_api_types::audit::entry::AuditEntryView;
+use peat_gateway_api_types::audit::verify::Verifier;
+use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_cluster::saved_text::{decode, trim};
+use peat_gateway_config::path_argument;
+use peat_gateway_state::ids::PublicKey;
+use serde_json::json;
+
+use crate::output::{self, Column, Format};
+use crate::{Exit, Failure};
+
+#[derive(Args, Debug)]
+pub(super) struct Files {
+    /// Exports or forwarded files in JSON lines, the oldest first; `-` is stdin
+    #[arg(value_name = "FILE", value_parser = path_argument())]
+    exports: Vec<PathBuf>,
+    /// The key that must have signed the checkpoints, as `audit status` showed it earlier
+    #[arg(long, value_name = "HEX", value_parser = key, requires = "exports")]
+    key: Option<PublicKey>,
+    /// Files with checkpoints that were kept elsewhere; the export must agree with each
+    #[arg(long, value_name = "FILE", value_parser = path_argument(), num_args = 1.., requires = "exports")]
+    checkpoints: Vec<PathBuf>,
+}
+
+const COLUMNS: &[Column] = &[
+    ("CHAIN", "/chain"),
+    ("INTACT", "/intact"),
+    ("FIRST", "/first"),
+    ("ENTRIES", "/entries"),
+    ("SIGNED THROUGH", "/signed_through"),
+    ("UNSIGNED", "/unsigned"),
+    ("WITNESSES", "/witnesses"),
+    ("KEY", "/public_key"),
+];
+
+fn key(text: &str) -> Result<PublicKey, &'static str> {
+    PublicKey::from_hex(trim(text)).ok_or("a key has 64 hexadecimal digits")
+}
+
+impl Files {
+    pub(super) fn are_given(&self) -> bool {
+        !self.exports.is_empty()
+    }
+
+    /// Verifies all chains in the files, or only the chain of `org`.
+    pub(super) fn verify(&self, org: Option<&str>, format: Format) -> Result<(), Failure> {
+        let mut verifier = Verifier::new(self.key);
+        for path in &self.exports {
+            read(path, |entry| verifier.add(entry))?;
+        }
+        for path in &self.checkpoints {
+            read(path, |entry| verifier.witness(entry))?;
+        }
+        let mut reports = verifier.finish(!self.checkpoints.is_empty());
+        reports.retain(|report| org.is_none_or(|org| report.chain == org));
+        if reports.is_empty() {
+            return Err(Failure::new(
+                Exit::Failed,
+                format!("the files hold no entry of {}", org.unwrap_or("any chain")),
+            ));
+        }
+        let rows: Vec<_> = reports.iter().map(|report| json!(report)).collect();
+        output::write(&output::rows(format, COLUMNS, &rows))?;
+        if let Some((chain, fault)) =
+            reports.iter().find_map(|report| Some((&report.chain, report.fault.as_ref()?)))
+        {
+            return Err(Failure::new(
+                Exit::Failed,
+                format!("could not verify the chain {}: {fault}", with_marks(chain)),
+            ));
+        }
+        if self.key.is_none() && self.checkpoints.is_empty() {
+            eprintln!(
+                "the files agree with themselves; --key or --checkpoints would also show a chain that was rewritten"
+            );
+        }
+        Ok(())
+    }
+}
+
+fn read(path: &Path, mut take: impl FnMut(AuditEntryView)) -> Result<(), Failure> {
+    let unusable = |why: &dyn Display| {
+        Failure::new(Exit::Usage, format!("could not read {}: {why}", path.display()))
+    };
+    for (number, line) in (1_u64..).zip(open(path).map_err(|error| unusable(&error))?.lines()) {
+        let line = line.map_err(|error| unusable(&error))?;
+        match trim(&line) {
+            "" => {}
+            csv if csv.starts_with("chain,") => {
+                return Err(unusable(
+                    &"CSV is changed for spreadsheets and can't be verified; export with --format jsonl",
+                ));
+            }
+            line => take(serde_json::from_str(line).map_err(|error| {
+                let why = with_marks(&error.to_string());
+                Failure::new(
+                    Exit::Failed,
+                    format!("line {number} of {} is no audit entry: {why}", path.display()),
+                )
+            })?),
+        }
+    }
+    Ok(())
+}
+
+fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
+    let source: Box<dyn Read> =
+        if path == Path::new("-") { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
+    let mut source = BufReader::new(source);
+    // PowerShell's `>` writes UTF-16.
+    if matches!(source.fill_buf()?, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
+        let mut bytes = Vec::new();
+        source.read_to_end(&mut bytes)?;
+        return Ok(Box::new(Cursor::new(decode(&bytes)?)));
+    }
+    Ok(Box::new(source))
+}

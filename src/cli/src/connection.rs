@@ -1,0 +1,159 @@
+//! The gateway's address, the credentials and the output format of client commands.
+
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use peat_gateway_cluster::pem;
+use peat_gateway_cluster::saved_text::{trim, unquoted};
+use peat_gateway_config::{Environment, Secret, path_argument, read_path};
+use peat_gateway_net::trust;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use rustls::pki_types::CertificateDer;
+use serde_json::Value;
+use zeroize::Zeroizing;
+
+use super::client::{CallError, Client};
+use super::login::StoredSessions;
+use super::output::{self, Column, Format};
+
+/// Options of every client verb.
+#[derive(Args, Clone, Debug)]
+pub struct Connection {
+    /// URLs of nodes, tried in turn, separated by commas [PEAT_URL; default: the node that PEAT_GATEWAY_BIND and
+    /// PEAT_TLS_CERT describe, else http://127.0.0.1:8080]
+    #[arg(long, global = true, value_delimiter = ',', value_name = "URL")]
+    url: Vec<String>,
+    /// Bearer token; visible to other users of this machine, so rather use a file or PEAT_ADMIN_TOKEN
+    #[arg(long, global = true, conflicts_with = "token_file")]
+    token: Option<String>,
+    /// File with the bearer token (PEAT_ADMIN_TOKEN_FILE)
+    #[arg(long, global = true, value_name = "FILE", value_parser = path_argument())]
+    token_file: Option<PathBuf>,
+    /// PEM file of the only authorities that may sign the nodes' certificates [PEAT_CA; default: those that this
+    /// machine trusts]
+    #[arg(long, global = true, value_name = "FILE", value_parser = path_argument())]
+    ca: Option<PathBuf>,
+    /// Why the change is made; stands in its audit entry
+    #[arg(long, global = true, value_name = "TEXT")]
+    audit_reason: Option<String>,
+    /// Form of the output
+    #[arg(short, long, global = true, value_enum, default_value_t)]
+    output: Format,
+}
+
+/// A node's default address.
+const DEFAULT_BIND: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
+
+/// A client and the form of its output.
+pub struct Session {
+    /// Talks to the gateway.
+    pub client: Client,
+    /// The output format.
+    pub format: Format,
+}
+
+impl Connection {
+    /// The form of the output, for verbs that ask no node.
+    pub fn format(&self) -> Format {
+        self.output
+    }
+
+    /// Opens the session.
+    ///
+    /// # Errors
+    /// A URL, the token's file or that of the authorities can't be used.
+    pub fn open(self, environment: &dyn Environment) -> Result<Session, CallError> {
+        let variables = environment.variables();
+        let variable =
+            |name: &str| variables.get(name).map(|text| trim(text)).filter(|text| !text.is_empty());
+        let named_file = |name: &str| {
+            let file = variable(name).map(read_path).transpose();
+            file.map_err(|why| CallError::Usage(format!("the variable {name} is {why}")))
+        };
+        // In a node's container the node's own variables say how to reach it.
+        let own_certificate = match self.url.is_empty() && variable("PEAT_URL").is_none() {
+            true => named_file("PEAT_TLS_CERT")?,
+            false => None,
+        };
+        let own_url = own_url(variable("PEAT_GATEWAY_BIND"), own_certificate.is_some());
+        let given = match self.url.is_empty() {
+            true => variable("PEAT_URL").unwrap_or(&own_url).to_owned(),
+            false => self.url.join(","),
+        };
+        let urls: Vec<String> = unquoted(&given)
+            .split([',', ';', ' ', '\n'])
+            .map(|url| unquoted(trim(url)).to_owned())
+            .filter(|url| !url.is_empty())
+            .collect();
+        let token = match (self.token, self.token_file, variable("PEAT_ADMIN_TOKEN")) {
+            (Some(token), ..) => Some(usable_token(&token)?),
+            (None, Some(file), _) => Some(token_in(environment, &file)?),
+            (None, None, Some(token)) => Some(usable_token(token)?),
+            (None, None, None) => {
+                let file = named_file("PEAT_ADMIN_TOKEN_FILE")?;
+                file.map(|file| token_in(environment, &file)).transpose()?
+            }
+        };
+        let ca = match self.ca {
+            Some(file) => Some(file),
+            None => named_file("PEAT_CA")?,
+        };
+        let tls = match (ca, own_certificate) {
+            (None, Some(file)) => trust::pinned(authorities(&file)?),
+            (ca, _) => trust::settings(ca.map(|file| authorities(&file)).transpose()?),
+        };
+        let mut client = Client::with_tls(&urls, None, tls)?;
+        client.reason =
+            self.audit_reason.map(|text| utf8_percent_encode(&text, NON_ALPHANUMERIC).to_string());
+        let token = token.or_else(|| StoredSessions::read(environment).token(client.urls()));
+        Ok(Session { client: client.with_token(token), format: self.output })
+    }
+}
+
+/// Returns the URL of the node on this machine that listens on `bind`.
+fn own_url(bind: Option<&str>, speaks_tls: bool) -> String {
+    let mut address = bind.and_then(|bind| unquoted(bind).parse().ok()).unwrap_or(DEFAULT_BIND);
+    if address.ip().is_unspecified() {
+        address.set_ip(match address {
+            SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+            SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+        });
+    }
+    format!("{}://{address}", if speaks_tls { "https" } else { "http" })
+}
+
+/// Reads the authorities that are believed.
+pub fn authorities(file: &Path) -> Result<Vec<CertificateDer<'static>>, CallError> {
+    let found = pem::read(file).and_then(|pem| {
+        pem::certificates(&pem).map_err(|why| format!("{}: {why}", file.display()))
+    });
+    found.map_err(|why| CallError::Usage(format!("could not use the authorities in {why}")))
+}
+
+fn token_in(environment: &dyn Environment, file: &Path) -> Result<Secret, CallError> {
+    let text = environment
+        .read_file(file)
+        .map(Zeroizing::new)
+        .map_err(|error| CallError::Usage(format!("could not read {}: {error}", file.display())))?;
+    usable_token(&text)
+}
+
+/// The gateway's own file may hold several tokens, one a line; all are good.
+fn usable_token(text: &str) -> Result<Secret, CallError> {
+    let tokens = Secret::saved(text);
+    let tokens = tokens.map_err(|why| CallError::Usage(format!("the token is {why}")))?;
+    Ok(Secret::new(tokens.first()))
+}
+
+impl Session {
+    /// Renders rows in the chosen form.
+    pub fn rows(&self, columns: &[Column], rows: &[Value]) -> String {
+        output::rows(self.format, columns, rows)
+    }
+
+    /// Renders one record in the chosen form.
+    pub fn record(&self, columns: &[Column], record: &Value) -> String {
+        output::record(self.format, columns, record)
+    }
+}

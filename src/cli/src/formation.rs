@@ -1,0 +1,388 @@
+//! `formation`: one mesh each.
+
+use std::path::{Path, PathBuf};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use clap::{Args, Subcommand, ValueEnum};
+use peat_gateway_cluster::saved_text::decode;
+use peat_gateway_config::{Process, path_argument};
+use reqwest::Method;
+use serde_json::{Map, Value, json};
+use zeroize::Zeroizing;
+
+use super::confirm::{Confirm, affected_devices};
+use super::output::Column;
+use super::overview::DryRun;
+use super::{Call, Connection, Exit, Failure, amount, output, peat_node};
+
+/// Arguments of `formation`.
+#[derive(Args, Debug)]
+pub struct Arguments {
+    #[command(flatten)]
+    connection: Connection,
+    /// Id of the organisation
+    #[arg(long, global = true)]
+    org: Option<String>,
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Policy {
+    Open,
+    Controlled,
+    Strict,
+}
+
+impl Policy {
+    fn wire(self) -> &'static str {
+        match self {
+            Policy::Open => "Open",
+            Policy::Controlled => "Controlled",
+            Policy::Strict => "Strict",
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Access {
+    Automatic,
+    Certified,
+    Secret,
+}
+
+impl Access {
+    fn wire(self) -> &'static str {
+        match self {
+            Access::Automatic => "automatic",
+            Access::Certified => "certified",
+            Access::Secret => "secret",
+        }
+    }
+}
+
+#[derive(Args, Debug)]
+struct Target {
+    /// The formation's id
+    app: String,
+    /// Refuse unless this is its revision
+    #[arg(long, value_name = "REVISION")]
+    if_match: Option<u64>,
+}
+
+// How a formation enrols. A doc comment would become the help of each verb that takes it.
+#[derive(Args, Debug)]
+struct Enrollment {
+    /// How long its certificates are valid, as 30d or 12h; 0 is for ever. A new formation's are for 30 days
+    #[arg(long, value_name = "TIME", value_parser = amount::days)]
+    valid_for: Option<u64>,
+    /// Whether an enrolled device gets the formation's secret, without which the mesh admits
+    /// no device. A new formation shares the secret
+    #[arg(long, value_name = "BOOL")]
+    shares_secret: Option<bool>,
+    /// Which mesh nodes the gateway takes changes from. By default any node with the secret, until
+    /// the formation has certified a node; then new nodes need a certificate. `certified`: all nodes do.
+    /// `secret`: none do. Revoked ones are always rejected
+    #[arg(long, value_enum)]
+    mesh_access: Option<Access>,
+}
+
+impl Enrollment {
+    fn is_given(&self) -> bool {
+        self.valid_for.is_some() || self.shares_secret.is_some() || self.mesh_access.is_some()
+    }
+
+    /// Returns the given options as fields of the API; omitted settings stay unchanged.
+    fn body(&self) -> Value {
+        let given = [
+            ("certificate_validity_ms", self.valid_for.map(Value::from)),
+            ("shares_secret", self.shares_secret.map(Value::from)),
+            ("mesh_access", self.mesh_access.map(|access| access.wire().into())),
+        ];
+        let given = given.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+        Value::Object(given.collect())
+    }
+}
+
+#[derive(Subcommand, Debug)]
+enum Verb {
+    /// Create a formation with its root of trust
+    Create {
+        /// Id of the formation: 1-128 letters, digits, '_' and '-'; never changed
+        app: String,
+        /// What a device needs in order to be enrolled
+        #[arg(long, value_enum, default_value = "controlled")]
+        policy: Policy,
+        /// Mesh nodes to dial: `host:port` or `name@host:port`; may be given several times
+        #[arg(long = "peer", value_name = "ADDRESS", value_delimiter = ',')]
+        peers: Vec<String>,
+        #[command(flatten)]
+        enrollment: Enrollment,
+        /// Take the mesh over whose genesis is in this file: as it is, or as an earlier single-node gateway
+        /// stored it
+        #[arg(long, value_name = "FILE", value_parser = path_argument())]
+        genesis_file: Option<PathBuf>,
+        /// Attach an existing peat-node mesh: a file with its base64 shared key, peat-node's environment
+        /// file, or - for stdin
+        #[arg(long, value_name = "FILE", value_parser = path_argument(), conflicts_with = "genesis_file")]
+        shared_key_file: Option<PathBuf>,
+        /// The devices' app ID, if it differs from the formation's ID
+        #[arg(long, value_name = "ID", requires = "shared_key_file")]
+        device_app_id: Option<String>,
+    },
+    /// List the organisation's formations
+    List,
+    /// Show a formation
+    Get {
+        /// Id of the formation
+        app: String,
+    },
+    /// Change a formation; what isn't named stays
+    Update {
+        #[command(flatten)]
+        target: Target,
+        /// What a device needs in order to be enrolled
+        #[arg(long, value_enum)]
+        policy: Option<Policy>,
+        /// Mesh nodes to dial instead of the present ones
+        #[arg(long = "peer", value_name = "ADDRESS", value_delimiter = ',')]
+        peers: Option<Vec<String>>,
+        #[command(flatten)]
+        enrollment: Enrollment,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
+    /// Stop observing its mesh
+    Suspend {
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
+    /// Observe a suspended formation's mesh again
+    Resume(Target),
+    /// Delete a formation with its root of trust, peers and documents
+    Delete {
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        dry_run: DryRun,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
+    /// Show whether content is missing, why, and how to fix it. Without --org, covers all organizations
+    Completeness {
+        /// Only this formation
+        app: Option<String>,
+    },
+    /// List the mesh nodes that were met
+    Peers {
+        /// Id of the formation
+        app: String,
+    },
+    /// Print the gateway's endpoint id in its mesh, for `mesh-node --enroll`
+    Gateway {
+        /// Id of the formation
+        app: String,
+    },
+    /// Print the secret credentials that admit a node to the mesh, for `mesh-node --credentials` or peat-node
+    Credentials {
+        /// Id of the formation
+        app: String,
+        #[command(flatten)]
+        settings: peat_node::Settings,
+    },
+}
+
+const COLUMNS: &[Column] = &[
+    ("FORMATION", "/app_id"),
+    ("MESH", "/mesh_id"),
+    ("POLICY", "/enrollment_policy"),
+    ("STATUS", "/status"),
+    ("DOCUMENTS", "/documents"),
+    ("PEERS TO DIAL", "/static_peers"),
+    ("CREATED", "/created_at"),
+    ("REVISION", "/revision"),
+];
+
+/// Further fields that are shown of a single formation.
+const DETAIL_COLUMNS: &[Column] = &[
+    ("MESH PORT", "/mesh_port"),
+    ("MESH ADDRESSES", "/mesh_addresses"),
+    ("CERTIFICATES VALID", "/enrollment/certificate_validity_ms"),
+    ("SHARES SECRET", "/enrollment/shares_secret"),
+    ("MESH ACCESS", "/enrollment/mesh_access"),
+];
+
+const PEER_COLUMNS: &[Column] = &[
+    ("PEER", "/peer_id"),
+    ("ADDRESSES", "/addresses"),
+    ("LAST SEEN", "/last_seen"),
+    ("DOCUMENTS STILL TO COME", "/documents_behind"),
+    ("NODE", "/node_id"),
+    ("CONNECTED SINCE", "/connected_since"),
+];
+
+/// Runs the verb.
+///
+/// # Errors
+/// The gateway refuses a request or can't be reached.
+pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
+    let session = arguments.connection.open(&Process)?;
+    if let Verb::Completeness { app } = &arguments.verb {
+        return super::completeness::show(&session, arguments.org.as_deref(), app.as_deref()).await;
+    }
+    let org = super::required_org(arguments.org.as_deref())?;
+    let all = ["orgs", org, "formations"];
+    let patch = |target: &Target, body: Value| {
+        Call::new(Method::PATCH, &["orgs", org, "formations", &target.app])
+            .body(body)
+            .revision(target.if_match)
+    };
+    let order = |target: &Target, verb: &str| {
+        Call::new(Method::POST, &["orgs", org, "formations", &target.app, verb])
+            .revision(target.if_match)
+    };
+    let call = match arguments.verb {
+        Verb::List => {
+            let formations = session.client.list(Call::get(&all)).await?;
+            return Ok(output::write(&session.rows(COLUMNS, &formations))?);
+        }
+        Verb::Completeness { .. } => {
+            unreachable!("handled above, because it needs no organization")
+        }
+        Verb::Peers { app } => {
+            let call = Call::get(&["orgs", org, "formations", &app, "peers"]);
+            let peers = session.client.list(call).await?;
+            return Ok(output::write(&session.rows(PEER_COLUMNS, &peers))?);
+        }
+        Verb::Gateway { app } => {
+            let call = Call::get(&["orgs", org, "formations", &app, "credentials"]);
+            let body = session.client.call(call).await?.body;
+            let id = body.get("gateway_id").and_then(Value::as_str).unwrap_or_default();
+            let text = match session.format {
+                output::Format::Table => format!("{id}\n"),
+                output::Format::Json => output::json(&json!({"gateway_id": id})),
+            };
+            return Ok(output::write(&text)?);
+        }
+        Verb::Credentials { app, settings } => {
+            let call = Call::get(&["orgs", org, "formations", &app, "credentials"]);
+            let body = session.client.call(call).await?.body;
+            if let Some(format) = settings.peat_node {
+                return Ok(output::write(&settings.render(format, &body)?)?);
+            }
+            let text = match (session.format, body.get("credentials").and_then(Value::as_str)) {
+                (output::Format::Table, Some(credentials)) => format!("{credentials}\n"),
+                _ => output::json(&body),
+            };
+            return Ok(output::write(&text)?);
+        }
+        Verb::Delete { target, dry_run, confirm } => {
+            let call = Call::new(Method::DELETE, &["orgs", org, "formations", &target.app])
+                .revision(target.if_match);
+            return dry_run.delete_confirmed(&session, call, &confirm).await;
+        }
+        Verb::Create {
+            app,
+            policy,
+            peers,
+            enrollment,
+            genesis_file,
+            shared_key_file,
+            device_app_id,
+        } => {
+            let mut body = json!({"app_id": app, "enrollment_policy": policy.wire()});
+            if !peers.is_empty() {
+                body["static_peers"] = peers.into();
+            }
+            if enrollment.is_given() {
+                body["enrollment"] = enrollment.body();
+            }
+            if let Some(path) = genesis_file {
+                body["genesis"] = read_genesis(&path)?.into();
+            }
+            if let Some(path) = shared_key_file {
+                body["shared_key"] = peat_node::read_shared_key(&path)?.as_str().into();
+                body["device_app_id"] = device_app_id.into();
+            }
+            Call::new(Method::POST, &all).body(body)
+        }
+        Verb::Get { app } => Call::get(&["orgs", org, "formations", &app]),
+        Verb::Update { target, policy, peers, enrollment, confirm } => {
+            let mut body = Map::new();
+            if let Some(policy) = policy {
+                body.insert("enrollment_policy".into(), policy.wire().into());
+            }
+            if let Some(peers) = peers {
+                body.insert("static_peers".into(), peers.into());
+            }
+            if enrollment.is_given() {
+                body.insert("enrollment".into(), enrollment.body());
+            }
+            if let Some(access) = enrollment.mesh_access {
+                let preview =
+                    affected_devices(org, &target.app).query("mesh_access", access.wire());
+                if confirm.preview(&session, preview).await? {
+                    body.insert("disconnect_devices".into(), true.into());
+                }
+            }
+            patch(&target, body.into())
+        }
+        Verb::Suspend { target, confirm } => {
+            confirm.preview(&session, affected_devices(org, &target.app)).await?;
+            order(&target, "suspend")
+        }
+        Verb::Resume(target) => order(&target, "resume"),
+    };
+    let formation = session.client.call(call).await?.body;
+    let columns = [COLUMNS, DETAIL_COLUMNS].concat();
+    Ok(output::write(&session.record(&columns, &formation))?)
+}
+
+/// Reads a genesis as the API takes it.
+fn read_genesis(path: &Path) -> Result<String, Failure> {
+    let bytes = std::fs::read(path).map(Zeroizing::new).map_err(|error| {
+        Failure::new(Exit::Usage, format!("could not read {}: {error}", path.display()))
+    })?;
+    Ok(genesis_as_sent(&bytes))
+}
+
+/// Encodes a genesis for the API. A file may hold the bytes, or their base64 in lines of any length.
+fn genesis_as_sent(file: &[u8]) -> String {
+    let text = decode(file).unwrap_or_default();
+    let encoded: String = text.split_ascii_whitespace().collect();
+    match !encoded.is_empty() && STANDARD.decode(&encoded).is_ok() {
+        true => encoded,
+        false => STANDARD.encode(file),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_genesis_is_read_from_bytes_and_from_base64_in_lines() {
+        let genesis = [b"PENV\x01".as_slice(), &[7; 90]].concat();
+        let encoded = STANDARD.encode(&genesis);
+        let (first, rest) = encoded.split_at(76);
+        // As `psql` and `base64` write it.
+        let in_lines = format!("{first}\n{rest}\n");
+        let marked = format!("\u{feff}{first}\r\n{rest}\r\n");
+        for file in [&*genesis, encoded.as_bytes(), in_lines.as_bytes(), marked.as_bytes()] {
+            assert_eq!(genesis_as_sent(file), encoded);
+        }
+    }
+
+    #[test]
+    fn only_settings_that_are_named_are_sent() {
+        let named = Enrollment {
+            valid_for: None,
+            shares_secret: Some(false),
+            mesh_access: Some(Access::Secret),
+        };
+        assert_eq!(named.body(), json!({"shares_secret": false, "mesh_access": "secret"}));
+    }
+}

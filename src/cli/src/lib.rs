@@ -1,0 +1,261 @@
+//! The client commands of the `peat-gateway` binary.
+//!
+//! ```text
+//!   Command ──► org, formation, sink, … ──► Client ──► HTTP, to any node
+//! ```
+//!
+//! This crate doesn't depend on the server. Results go to stdout and everything else to stderr, and [`Exit`] lists the
+//! exit codes.
+
+mod access;
+mod amount;
+mod audit;
+mod certificate;
+mod client;
+mod cluster;
+mod completeness;
+mod confirm;
+mod connection;
+mod document;
+mod enrollment;
+mod formation;
+mod grant;
+mod idp;
+mod job;
+mod journal;
+mod keys;
+mod login;
+mod newest;
+mod org;
+pub mod output;
+mod overview;
+mod peat_node;
+#[cfg(test)]
+#[path = "../../../cluster/tests/it/support/ports.rs"]
+mod ports;
+mod progress;
+pub mod proof_files;
+mod ready;
+mod recover;
+mod rule;
+pub mod runtime;
+mod sink;
+mod snapshot;
+mod token;
+pub mod tool;
+mod upgrade;
+mod vitals;
+
+use std::ffi::OsString;
+use std::io::Write as _;
+use std::process::ExitCode;
+
+use clap::{Parser, Subcommand};
+use peat_gateway_cluster::backup::SnapshotError;
+use peat_gateway_host::parent;
+
+pub use client::{Answer, Call, CallError, Client, STREAM_STALL_TIMEOUT, Streamed};
+pub use connection::{Connection, Session, authorities};
+pub use output::Format;
+pub use peat_gateway_cluster::causes::chain;
+pub use peat_gateway_host::exit::Exit;
+use runtime::on_this_thread;
+
+/// A command that calls the gateway's API, or that works offline on the gateway's files.
+#[derive(Subcommand, Debug)]
+pub enum Command {
+    /// Sign in through an identity provider; later commands use the session
+    Login(login::Arguments),
+    /// End the session that `login` stored
+    Logout(login::LogoutArguments),
+    /// Identity providers of the platform or of an organisation
+    Idp(Box<idp::Arguments>),
+    /// Manage organisations and their quotas
+    Org(org::Arguments),
+    /// Formations: one mesh each
+    Formation(formation::Arguments),
+    /// Certificates: which keys may be nodes of a formation's mesh
+    Certificate(certificate::Arguments),
+    /// Enrolment tokens: secrets with which devices enrol
+    Token(token::Arguments),
+    /// Admission rules: which proofs of an identity provider admit a device, and as what
+    Rule(rule::Arguments),
+    /// Enrolment: devices that wait for an operator, and a device's own request
+    Enrollment(enrollment::Arguments),
+    /// Sinks: where changes are delivered
+    Sink(sink::Arguments),
+    /// Documents of a formation
+    Document(document::Arguments),
+    /// The journal of changes
+    Journal(journal::Arguments),
+    /// Find organisations, formations, sinks, devices, tokens, documents and nodes
+    Search(overview::SearchArguments),
+    /// Print what changes as it happens, one JSON object a line
+    Watch(overview::WatchArguments),
+    /// Roles: what people and groups may do
+    Role(access::Arguments<access::role::Verb>),
+    /// API tokens: credentials of programs
+    ApiToken(access::Arguments<access::api_token::Verb>),
+    /// Sessions: who is signed in
+    Session(access::Arguments<access::session::Verb>),
+    /// Approvals: two people for what is dangerous
+    Approval(access::Arguments<access::approval::Verb>),
+    /// The audit log
+    Audit(audit::Arguments),
+    /// Redrives, re-wraps, verifications and backups, with their progress
+    Job(job::Arguments),
+    /// The gateway's own nodes
+    Cluster(cluster::Arguments),
+    /// Ask whether a node can serve; ends with 1 where it can't, as health checks of containers expect
+    Ready(Connection),
+    /// The keys that seal secrets: which ones nodes have, and moving to another one
+    Keys(keys::Arguments),
+    /// Move all sealed secrets to the key that the configuration says: `keys rotate` under the name of earlier versions
+    MigrateKeys(keys::MigrateArguments),
+    /// Backups: save the whole state, look into a snapshot, make a new cluster of it
+    Snapshot(snapshot::Arguments),
+}
+
+/// Why a command failed: what to print, and how to end.
+#[derive(Debug)]
+pub struct Failure {
+    exit: Exit,
+    message: String,
+}
+
+impl Failure {
+    /// Any failure with a code.
+    pub fn new(exit: Exit, message: impl Into<String>) -> Self {
+        Self { exit, message: message.into() }
+    }
+
+    /// Returns the exit code.
+    pub fn exit(&self) -> Exit {
+        self.exit
+    }
+
+    /// Returns the message that is printed to stderr.
+    pub fn message(&self) -> &str {
+        &self.message
+    }
+}
+
+impl From<CallError> for Failure {
+    fn from(error: CallError) -> Self {
+        Self::new(error.exit(), error.to_string())
+    }
+}
+
+impl From<std::io::Error> for Failure {
+    fn from(error: std::io::Error) -> Self {
+        Self::new(Exit::Failed, error.to_string())
+    }
+}
+
+impl From<SnapshotError> for Failure {
+    fn from(error: SnapshotError) -> Self {
+        let exit = match &error {
+            SnapshotError::Refused(_) => Exit::Refused,
+            SnapshotError::Failed(_) => Exit::Failed,
+        };
+        Self::new(exit, error.to_string())
+    }
+}
+
+/// The organisation that a verb needs; a global option can't be demanded by the parser.
+pub fn required_org(org: Option<&str>) -> Result<&str, Failure> {
+    org.ok_or_else(|| Failure::new(Exit::Usage, "say which organisation: --org ORG"))
+}
+
+/// The formation that a verb needs.
+fn required_formation(formation: Option<&str>) -> Result<&str, Failure> {
+    let missing = || Failure::new(Exit::Usage, "say which formation: --formation APP");
+    formation.ok_or_else(missing)
+}
+
+/// The segments of a path within a formation.
+fn of_formation<'p>(org: &'p str, app: &'p str, rest: &[&'p str]) -> Vec<&'p str> {
+    [&["orgs", org, "formations", app], rest].concat()
+}
+
+/// Prepares the process, parses `line`, and calls `run`. Prints a failure, and returns the exit code.
+pub fn parse_and_run<A: Parser>(
+    line: impl IntoIterator<Item = OsString>,
+    run: impl FnOnce(A) -> Result<(), Failure>,
+) -> ExitCode {
+    if let Err(error) = parent::die_with_parent() {
+        return report(&Failure::new(Exit::Failed, error.to_string()));
+    }
+    // One provider for HTTP clients, peers and sinks; a second installation can't happen here.
+    drop(rustls::crypto::ring::default_provider().install_default());
+    let arguments = match A::try_parse_from(line) {
+        Ok(arguments) => arguments,
+        Err(error) => {
+            drop(error.print());
+            return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(Exit::Usage as u8));
+        }
+    };
+    match run(arguments) {
+        Ok(()) => Exit::Done.into(),
+        Err(failure) => report(&failure),
+    }
+}
+
+fn report(failure: &Failure) -> ExitCode {
+    // A failure to write to stderr can't be reported anywhere.
+    drop(writeln!(std::io::stderr(), "peat-gateway: {}", failure.message));
+    failure.exit.into()
+}
+
+/// Runs a client command.
+///
+/// # Errors
+/// The command failed.
+pub fn run(command: Command) -> Result<(), Failure> {
+    match command {
+        Command::Login(arguments) => on_this_thread(login::run(arguments))?,
+        Command::Logout(arguments) => on_this_thread(login::logout(arguments))?,
+        Command::Idp(arguments) => on_this_thread(idp::run(*arguments))?,
+        Command::Org(arguments) => on_this_thread(org::run(arguments))?,
+        Command::Formation(arguments) => on_this_thread(formation::run(arguments))?,
+        Command::Certificate(arguments) => on_this_thread(certificate::run(arguments))?,
+        Command::Token(arguments) => on_this_thread(token::run(arguments))?,
+        Command::Rule(arguments) => on_this_thread(rule::run(arguments))?,
+        Command::Enrollment(arguments) => on_this_thread(enrollment::run(arguments))?,
+        Command::Sink(arguments) => on_this_thread(sink::run(arguments))?,
+        Command::Document(arguments) => on_this_thread(document::run(arguments))?,
+        Command::Journal(arguments) => on_this_thread(journal::run(arguments))?,
+        Command::Search(arguments) => on_this_thread(overview::search(arguments))?,
+        Command::Watch(arguments) => on_this_thread(overview::watch(arguments))?,
+        Command::Role(arguments) => on_this_thread(access::role::run(arguments))?,
+        Command::ApiToken(arguments) => on_this_thread(access::api_token::run(arguments))?,
+        Command::Session(arguments) => on_this_thread(access::session::run(arguments))?,
+        Command::Approval(arguments) => on_this_thread(access::approval::run(arguments))?,
+        Command::Job(arguments) => on_this_thread(job::run(arguments))?,
+        Command::Audit(arguments) => on_this_thread(audit::run(arguments))?,
+        Command::Cluster(arguments) => on_this_thread(cluster::run(arguments))?,
+        Command::Ready(connection) => on_this_thread(ready::run(connection))?,
+        Command::Keys(arguments) => on_this_thread(keys::run(arguments))?,
+        Command::MigrateKeys(arguments) => on_this_thread(keys::migrate(arguments))?,
+        Command::Snapshot(arguments) => on_this_thread(snapshot::run(arguments))?,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hexadecimal_digits_may_be_grouped_and_in_capitals() {
+        for text in ["ab01", "AB01", "AB:01", "0xAB01", " ab 01\n"] {
+            assert_eq!(certificate::hexadecimal(text).as_deref(), Ok("ab01"), "{text}");
+        }
+        assert!(certificate::hexadecimal("ab0x").is_err());
+    }
+
+    #[test]
+    fn the_organisation_must_be_said() {
+        assert_eq!(required_org(None).unwrap_err().exit, Exit::Usage);
+        assert_eq!(required_org(Some("acme")).unwrap(), "acme");
+    }
+}

@@ -1,0 +1,74 @@
+//! Signing in with a browser on this machine. (RFC 8252)
+//!
+//! ```text
+//!   browser ──► provider ──► gateway's callback ──► this command's loopback port
+//!                                                          └── the answer + the ticket ──► gateway ──► session
+//! ```
+//!
+//! The provider's answer is useless without the ticket, which never passes through the browser.
+
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use axum::Router;
+use axum::http::{StatusCode, Uri};
+use peat_gateway_config::{Environment, Process};
+use peat_gateway_identity::oidc::check_url;
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+
+use super::{post, say, text};
+use crate::{Client, Exit, Failure};
+
+/// How long the person may take; the gateway honours a ticket no longer.
+const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Returns the gateway's answer with the new session.
+pub(super) async fn sign_in(
+    client: &Client,
+    provider: &str,
+    opens: bool,
+) -> Result<Value, Failure> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let begun =
+        post(client, "login", provider, json!({"port": listener.local_addr()?.port()})).await?;
+    let url = check_url(text(&begun, "url"))
+        .map_err(|why| Failure::new(Exit::Failed, format!("the provider's URL {why}")))?;
+    say(&format!("Sign in at {url}"));
+    if opens && open(url.as_str()).is_err() {
+        say(
+            "No browser could be started: open that address on this machine, or use --device-code.",
+        );
+    }
+    let (answers, mut answered) = mpsc::channel(1);
+    let state = text(&begun, "state").to_owned();
+    let router = Router::new().fallback(move |uri: Uri, form: String| async move {
+        let answer = uri.query().map_or(form, str::to_owned);
+        // Browsers also ask for icons, and any page may send requests to this port.
+        let is_ours = form_urlencoded::parse(answer.as_bytes()).any(|(_, value)| value == state);
+        match is_ours && answers.try_send(answer).is_ok() {
+            true => (StatusCode::OK, "Close this page and go back to the terminal."),
+            false => {
+                (StatusCode::NOT_FOUND, "This is not the sign-in that the terminal waits for.")
+            }
+        }
+    });
+    tokio::spawn(async move { axum::serve(listener, router).await });
+    let Ok(Some(answer)) = tokio::time::timeout(SIGN_IN_TIMEOUT, answered.recv()).await else {
+        return Err(Failure::new(
+            Exit::Forbidden,
+            "nobody signed in within ten minutes; try again",
+        ));
+    };
+    Ok(post(client, "token", provider, json!({"ticket": begun["ticket"], "answer": answer}))
+        .await?)
+}
+
+fn open(url: &str) -> std::io::Result<()> {
+    let usual = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
+    let mut browser =
+        Command::new(Process.variables().get("BROWSER").map_or(usual, String::as_str));
+    browser.arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    browser.spawn().map(drop)
+}

@@ -1,0 +1,67 @@
+//! The sessions that `login` keeps for later commands, in a file that only its owner may read.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use peat_gateway_config::{Environment, Secret};
+use peat_gateway_host::private_file;
+use reqwest::Url;
+
+/// The secrets of sessions, by the URLs that `login` was given.
+pub(crate) struct StoredSessions {
+    /// `None` where the environment names no home.
+    file: Option<PathBuf>,
+    tokens: BTreeMap<String, String>,
+}
+
+impl StoredSessions {
+    /// Reads the file. A missing or damaged file holds no sessions, and the next `login` replaces it.
+    pub(crate) fn read(environment: &dyn Environment) -> Self {
+        let variables = environment.variables();
+        let directory =
+            |name: &str| variables.get(name).map(PathBuf::from).filter(|path| path.is_absolute());
+        let state =
+            directory("XDG_STATE_HOME").or_else(|| Some(directory("HOME")?.join(".local/state")));
+        let file = state.map(|state| state.join("peat-gateway/sessions.json"));
+        let text = file.as_ref().and_then(|file| environment.read_file(file).ok());
+        Self {
+            file,
+            tokens: text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default(),
+        }
+    }
+
+    /// Returns the session that was opened for all of these URLs, so that no other server is sent its secret.
+    pub(crate) fn token(&self, urls: &[Url]) -> Option<Secret> {
+        let token = self.tokens.get(urls.first()?.as_str())?;
+        urls.iter()
+            .all(|url| self.tokens.get(url.as_str()) == Some(token))
+            .then(|| Secret::new(token))
+    }
+
+    pub(super) fn keep(mut self, urls: &[Url], token: &str) -> io::Result<()> {
+        self.tokens.extend(urls.iter().map(|url| (url.to_string(), token.to_owned())));
+        self.write()
+    }
+
+    pub(super) fn forget(mut self, token: &Secret) -> io::Result<()> {
+        self.tokens.retain(|_, kept| kept != token.expose());
+        self.write()
+    }
+
+    pub(super) fn file(&self) -> io::Result<&Path> {
+        let homeless =
+            || io::Error::other("there is no place for the session: set HOME or XDG_STATE_HOME");
+        self.file.as_deref().ok_or_else(homeless)
+    }
+
+    fn write(&self) -> io::Result<()> {
+        let (file, content) = (self.file()?, serde_json::to_vec_pretty(&self.tokens)?);
+        file.parent()
+            .map_or(Ok(()), std::fs::create_dir_all)
+            .and_then(|()| private_file::replace(file, &content))
+            .map_err(|error| {
+                io::Error::other(format!("could not write {}: {error}", file.display()))
+            })
+    }
+}

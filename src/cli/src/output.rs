@@ -1,0 +1,195 @@
+//! What commands print: a table for people, JSON for programs.
+
+use std::io::{self, Write as _};
+
+use clap::ValueEnum;
+use peat_gateway_api_types::invisible_chars::with_marks;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use serde_json::Value;
+
+use super::amount::{shown_period, shown_time};
+
+/// Form of the output.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    /// Aligned columns, for people.
+    #[default]
+    Table,
+    /// The API's own JSON.
+    Json,
+}
+
+/// A column: heading and JSON pointer into the row.
+pub(crate) type Column = (&'static str, &'static str);
+
+/// Widest cell, as wide as a hash; longer text is cut in tables, never in JSON.
+const CELL_CHARACTERS_MAX: usize = 64;
+
+/// Writes to stdout. A reader that went away (`| head`) ends the output quietly.
+///
+/// # Errors
+/// Stdout can't be written for another reason.
+pub fn write(text: &str) -> io::Result<()> {
+    let mut stdout = io::stdout().lock();
+    match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        result => result,
+    }
+}
+
+/// Whether the reader of stdout has gone. A command that runs until it is stopped must ask, because
+/// without a write no error tells it.
+pub(crate) fn is_unread() -> bool {
+    let stdout = io::stdout();
+    let mut output = [PollFd::new(&stdout, PollFlags::empty())];
+    let asked = poll(&mut output, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }));
+    asked.is_ok()
+        && output.iter().any(|output| output.revents().intersects(PollFlags::ERR | PollFlags::HUP))
+}
+
+/// Renders rows as a table of `columns`, or whole as a JSON array.
+pub(crate) fn rows(format: Format, columns: &[Column], rows: &[Value]) -> String {
+    match format {
+        Format::Json => json(&Value::Array(rows.to_vec())),
+        Format::Table => table(columns, rows),
+    }
+}
+
+/// Renders one record: a line per column in a table.
+pub(crate) fn record(format: Format, columns: &[Column], record: &Value) -> String {
+    match format {
+        Format::Json => json(record),
+        Format::Table => {
+            let width = columns.iter().map(|(heading, _)| heading.len()).max().unwrap_or(0);
+            columns
+                .iter()
+                .map(|(heading, pointer)| {
+                    format!("{heading:<width$}  {}\n", field(record, pointer))
+                })
+                .collect()
+        }
+    }
+}
+
+/// Renders JSON for people to read.
+pub(crate) fn json(value: &Value) -> String {
+    format!("{value:#}\n")
+}
+
+fn table(columns: &[Column], rows: &[Value]) -> String {
+    let mut lines = vec![columns.iter().map(|(heading, _)| (*heading).to_owned()).collect()];
+    for row in rows {
+        let cells: Vec<String> =
+            columns.iter().map(|(_, pointer)| table_cell(row, pointer)).collect();
+        lines.push(cells);
+    }
+    let widths: Vec<usize> = (0..columns.len())
+        .map(|column| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0))
+        .collect();
+    let mut text = String::new();
+    for line in lines {
+        let padded: Vec<String> =
+            line.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}")).collect();
+        text.push_str(padded.join("  ").trim_end());
+        text.push('\n');
+    }
+    text
+}
+
+/// Fields of the API that hold a moment, in Unix ms.
+const MOMENTS: &[&str] = &[
+    "admitted_at",
+    "began_at",
+    "clock_ms",
+    "created_at",
+    "expires_at",
+    "ended_at",
+    "finished_at",
+    "last_modified",
+    "last_seen",
+    "connected_since",
+    "next_at",
+    "saved_at",
+    "set_at",
+    "api_certificate_expires_at",
+    "peer_certificate_expires_at",
+    "last_used_at",
+    "next_try_at",
+    "observed_at",
+    "off_at",
+    "refused_at",
+    "removed_at",
+    "requested_at",
+    "revoked_at",
+    "set_aside_at",
+    "signed_at",
+    "since",
+    "timestamp_ms",
+    "updated_at",
+];
+
+/// Renders a field for people: moments as dates, and how long certificates are valid in days.
+fn field(record: &Value, pointer: &str) -> String {
+    let value = record.pointer(pointer);
+    let name = pointer.rsplit('/').next().unwrap_or_default();
+    match value.and_then(Value::as_u64) {
+        Some(ms) if MOMENTS.contains(&name) => shown_time(ms),
+        Some(ms) if name == "certificate_validity_ms" => shown_period(ms),
+        _ => cell_whole(value),
+    }
+}
+
+/// Renders one value, cut where it is long.
+pub fn cell(value: Option<&Value>) -> String {
+    cut(cell_whole(value))
+}
+
+/// Ids with their organisation in front are never cut: people copy them into the next command.
+fn table_cell(row: &Value, pointer: &str) -> String {
+    let text = field(row, pointer);
+    if ["/api_token_id", "/binding_id", "/session_id"].contains(&pointer) {
+        text
+    } else {
+        cut(text)
+    }
+}
+
+fn cut(text: String) -> String {
+    if text.chars().count() <= CELL_CHARACTERS_MAX {
+        return text;
+    }
+    text.chars().take(CELL_CHARACTERS_MAX - 1).chain(['…']).collect()
+}
+
+/// Text from the network never reaches a terminal with control characters or invisible characters.
+pub(crate) fn cell_whole(value: Option<&Value>) -> String {
+    let text = match value {
+        None | Some(Value::Null) => "-".to_owned(),
+        Some(Value::String(text)) => text.clone(),
+        Some(other) => other.to_string(),
+    };
+    with_marks(&text)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn tables_align_and_show_missing_values_and_no_control_characters() {
+        let rows = [json!({"a": "one", "b": {"c": 5}}), json!({"a": "three\u{1b}[2J"})];
+        let text = table(&[("A", "/a"), ("C", "/b/c")], &rows);
+        assert_eq!(text, "A          C\none        5\nthree\u{fffd}[2J  -\n");
+    }
+
+    #[test]
+    fn tables_show_moments_as_dates_and_json_as_the_api_has_them() {
+        let row = json!({"created_at": 1_767_225_600_000_u64, "looked_at": 7, "expires_at": 0});
+        let columns = [("MADE", "/created_at"), ("SEEN", "/looked_at"), ("ENDS", "/expires_at")];
+        let text = table(&columns, std::slice::from_ref(&row));
+        assert_eq!(text, "MADE                  SEEN  ENDS\n2026-01-01T00:00:00Z  7     never\n");
+        assert!(rows(Format::Json, &columns, &[row]).contains("1767225600000"));
+    }
+}

@@ -1,0 +1,53 @@
+//! Reads credentials and proofs of identity from files as people save them.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use peat_gateway_cluster::{pem, saved_text};
+use zeroize::Zeroizing;
+
+use super::{Exit, Failure};
+
+/// A larger file is refused: the API wouldn't take its content.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// Returns the trimmed text of a file, or of standard input for `-`.
+pub fn text(path: &Path) -> Result<Zeroizing<String>, Failure> {
+    let read = || {
+        let source: Box<dyn Read> = if path == Path::new("-") {
+            Box::new(io::stdin())
+        } else {
+            Box::new(File::open(path)?)
+        };
+        let mut bytes = Zeroizing::new(Vec::new());
+        if source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
+            return Err(io::Error::other(format!("it has more than {FILE_BYTES_MAX} bytes")));
+        }
+        saved_text::decode(&bytes).map(Zeroizing::new)
+    };
+    let text = read().map_err(|error| unusable(path, error))?;
+    Ok(Zeroizing::new(saved_text::trim(&text).to_owned()))
+}
+
+/// Returns a SAML assertion in base64, whether the file has it so or as XML.
+pub fn assertion(path: &Path) -> Result<String, Failure> {
+    let text = text(path)?;
+    Ok(if text.starts_with('<') { STANDARD.encode(&text) } else { text.to_string() })
+}
+
+/// Returns only the certificates of a PEM file, so that a private key beside them never leaves the machine.
+pub fn certificates(path: &Path) -> Result<String, Failure> {
+    let chain = pem::certificates(text(path)?.as_bytes()).map_err(|why| unusable(path, why))?;
+    let encoded = chain.iter().map(|der| STANDARD.encode(der));
+    Ok(encoded
+        .map(|body| format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n"))
+        .collect())
+}
+
+/// Returns the failure for a file whose content can't be used.
+pub fn unusable(path: &Path, why: impl std::fmt::Display) -> Failure {
+    Failure::new(Exit::Usage, format!("could not use {}: {why}", path.display()))
+}

@@ -1,0 +1,107 @@
+//! `sink cursor`, `status`, `attempts` and `test`: how delivery goes.
+
+use reqwest::Method;
+use serde_json::Value;
+
+use crate::connection::Session;
+use crate::output::{self, Column};
+use crate::{Call, Exit, Failure};
+
+const CURSOR_COLUMNS: &[Column] = &[
+    ("ACKNOWLEDGED", "/acknowledged"),
+    ("AHEAD", "/ahead"),
+    ("JOURNAL", "/head"),
+    ("LAG", "/lag"),
+    ("DEAD LETTERS", "/dead_letters"),
+    ("MISSED", "/missed"),
+    ("EPOCH", "/epoch"),
+    ("UPDATED", "/updated_at"),
+];
+
+const OVERVIEW_COLUMNS: &[Column] = &[
+    ("SINK", "/sink_id"),
+    ("STATE", "/state"),
+    ("SINCE", "/since"),
+    ("BEHIND", "/behind_events"),
+    ("SECONDS BEHIND", "/behind_seconds"),
+    ("DEAD LETTERS", "/dead_letters"),
+    ("REASON", "/reason"),
+];
+
+/// Further fields that are shown of a single sink's status.
+const DETAIL_COLUMNS: &[Column] = &[
+    ("WHAT TO DO", "/advice"),
+    ("NEXT TRY", "/next_try_at"),
+    ("OFF AT", "/off_at"),
+    ("DOCUMENTS WAITING", "/documents_waiting"),
+    ("CATCHING UP", "/catching_up"),
+];
+
+const ATTEMPT_COLUMNS: &[Column] = &[
+    ("ENDED", "/ended_at"),
+    ("MS", "/duration_ms"),
+    ("SEQUENCE", "/sequence"),
+    ("EVENTS", "/events"),
+    ("REQUEST", "/request"),
+    ("DELIVERED", "/delivered"),
+    ("ANSWER", "/answer"),
+];
+
+/// Shows how far a sink has got.
+pub(super) async fn cursor(session: &Session, org: &str, sink: &str) -> Result<(), Failure> {
+    let cursor = read(session, org, sink, "cursor").await?;
+    Ok(output::write(&session.record(CURSOR_COLUMNS, &cursor))?)
+}
+
+/// Shows the state of one sink, or of all.
+pub(super) async fn status(
+    session: &Session,
+    org: &str,
+    sink: Option<&str>,
+) -> Result<(), Failure> {
+    if let Some(sink) = sink {
+        let status = read(session, org, sink, "status").await?;
+        return Ok(output::write(
+            &session.record(&[OVERVIEW_COLUMNS, DETAIL_COLUMNS].concat(), &status),
+        )?);
+    }
+    let mut all = Vec::new();
+    for sink in session.client.list(Call::get(&["orgs", org, "sinks"])).await? {
+        all.push(read(session, org, sink["sink_id"].as_str().unwrap_or_default(), "status").await?);
+    }
+    Ok(output::write(&session.rows(OVERVIEW_COLUMNS, &all))?)
+}
+
+/// Lists a sink's last attempts.
+pub(super) async fn attempts(session: &Session, org: &str, sink: &str) -> Result<(), Failure> {
+    let attempts = read(session, org, sink, "attempts").await?;
+    Ok(output::write(
+        &session.rows(ATTEMPT_COLUMNS, attempts.as_array().map_or(&[], Vec::as_slice)),
+    )?)
+}
+
+/// Sends a test event to a sink; fails where the event doesn't arrive.
+pub(super) async fn test(session: &Session, org: &str, sink: &str) -> Result<(), Failure> {
+    let call = Call::new(Method::POST, &["orgs", org, "sinks", sink, "test"]);
+    let attempt = session.client.call(call).await?.body;
+    output::write(&session.record(ATTEMPT_COLUMNS, &attempt))?;
+    arrived(&attempt)
+}
+
+/// Sends a test event to a sink that isn't saved yet; fails where the event doesn't arrive.
+pub(super) async fn test_new(session: &Session, org: &str, sink: &Value) -> Result<(), Failure> {
+    let call = Call::new(Method::POST, &["orgs", org, "sinks", "test"]).body(sink.clone());
+    arrived(&session.client.call(call).await?.body)
+}
+
+fn arrived(attempt: &Value) -> Result<(), Failure> {
+    if attempt["delivered"] == true {
+        return Ok(());
+    }
+    let answer = output::cell_whole(attempt.get("answer"));
+    Err(Failure::new(Exit::Failed, format!("the test event did not arrive: {answer}")))
+}
+
+async fn read(session: &Session, org: &str, sink: &str, part: &str) -> Result<Value, Failure> {
+    Ok(session.client.call(Call::get(&["orgs", org, "sinks", sink, part])).await?.body)
+}

@@ -1,0 +1,170 @@
+//! `sink letters`: events that a sink refused.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use clap::{Args, Subcommand};
+use reqwest::Method;
+use serde_json::{Map, Value, json};
+
+use crate::output::Column;
+use crate::{Call, Exit, Failure, amount, connection, output};
+
+/// What to do with a sink's dead letters.
+#[derive(Subcommand, Debug)]
+pub(super) enum Verb {
+    /// List a sink's dead letters
+    List {
+        /// The sink's id
+        sink: String,
+        #[command(flatten)]
+        which: Which,
+    },
+    /// Show a dead letter with its event
+    Show {
+        /// The sink's id
+        sink: String,
+        /// The event's place in the journal
+        sequence: u64,
+    },
+    /// Deliver refused ones again, in the order of their documents
+    Redrive {
+        #[command(flatten)]
+        chosen: Chosen,
+    },
+    /// Give dead letters up for good; later events of their documents are then delivered
+    Discard {
+        #[command(flatten)]
+        chosen: Chosen,
+        /// The reason for discarding, for the audit log
+        #[arg(long)]
+        reason: String,
+    },
+}
+
+/// Which of a sink's dead letters are meant.
+#[derive(Args, Debug)]
+pub(super) struct Which {
+    /// Only letters of this formation
+    #[arg(long, value_name = "APP")]
+    formation: Option<String>,
+    /// Only letters of the document with this key
+    #[arg(long, value_name = "KEY")]
+    document: Option<String>,
+    /// Only letters with this in the sink's last answer
+    #[arg(long, value_name = "TEXT")]
+    answer: Option<String>,
+    /// Only letters that left the queue within this time, as 2h or 30m
+    #[arg(long, value_name = "TIME", value_parser = amount::milliseconds)]
+    within: Option<u64>,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Chosen {
+    /// The sink's id
+    sink: String,
+    /// The letters' sequences in the journal
+    sequences: Vec<u64>,
+    #[command(flatten)]
+    which: Which,
+    /// All dead letters of the sink
+    #[arg(long)]
+    all: bool,
+    /// Only count the chosen letters, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+const COLUMNS: &[Column] = &[
+    ("SEQUENCE", "/sequence"),
+    ("STATE", "/state"),
+    ("FORMATION", "/app_id"),
+    ("DOCUMENT", "/document_id"),
+    ("ATTEMPTS", "/attempts"),
+    ("ANSWER", "/answer"),
+    ("SINCE", "/set_aside_at"),
+];
+
+/// Runs the verb.
+///
+/// # Errors
+/// The gateway refuses a request or can't be reached.
+pub(super) async fn run(
+    session: &connection::Session,
+    org: &str,
+    verb: Verb,
+) -> Result<(), Failure> {
+    let of = |sink: &str, rest: &[&str]| {
+        let path = [&["orgs", org, "sinks", sink, "dead-letters"][..], rest].concat();
+        path.into_iter().map(str::to_owned).collect::<Vec<_>>()
+    };
+    let call = |method, path: Vec<String>| {
+        Call::new(method, &path.iter().map(String::as_str).collect::<Vec<_>>())
+    };
+    match verb {
+        Verb::List { sink, which } => {
+            let mut list = call(Method::GET, of(&sink, &[]));
+            for (name, value) in which.given() {
+                let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+                list = list.query(&name, value);
+            }
+            let letters = session.client.list(list).await?;
+            Ok(output::write(&session.rows(COLUMNS, &letters))?)
+        }
+        Verb::Show { sink, sequence } => {
+            let show = call(Method::GET, of(&sink, &[&sequence.to_string()]));
+            let letter = session.client.call(show).await?.body;
+            let columns =
+                [COLUMNS, &[("HEADERS", "/answer_headers"), ("EVENT", "/event")]].concat();
+            Ok(output::write(&session.record(&columns, &letter))?)
+        }
+        Verb::Redrive { chosen } => {
+            let order = call(Method::POST, of(&chosen.sink, &["redrive"]));
+            let body = json!({ "which": chosen.which()?, "dry_run": chosen.dry_run });
+            count(session, order.body(body)).await
+        }
+        Verb::Discard { chosen, reason } => {
+            let order = call(Method::POST, of(&chosen.sink, &["discard"]));
+            let (which, dry_run) = (chosen.which()?, chosen.dry_run);
+            let body = json!({ "which": which, "reason": reason, "dry_run": dry_run });
+            count(session, order.body(body)).await
+        }
+    }
+}
+
+async fn count(session: &connection::Session, call: Call) -> Result<(), Failure> {
+    let counted = session.client.call(call).await?.body;
+    Ok(output::write(&session.record(&[("LETTERS", "/letters")], &counted))?)
+}
+
+impl Which {
+    /// The criteria that were given, as the API calls them.
+    fn given(&self) -> Map<String, Value> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
+        let text = |text: &Option<String>| text.as_deref().map(Value::from);
+        let given = [
+            ("app_id", text(&self.formation)),
+            ("document_id", text(&self.document)),
+            ("answer", text(&self.answer)),
+            ("from", self.within.map(|ms| now_ms.saturating_sub(ms).into())),
+        ];
+        given.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+    }
+}
+
+impl Chosen {
+    fn which(&self) -> Result<Value, Failure> {
+        let mut which = self.which.given();
+        if !self.sequences.is_empty() {
+            which.insert("sequences".into(), self.sequences.clone().into());
+        }
+        if which.is_empty() != self.all {
+            let text = "say which dead letters: their sequences, --document, --formation, --answer, --within, or --all";
+            return Err(Failure::new(Exit::Usage, text));
+        }
+        if self.all {
+            which.insert("all".into(), true.into());
+        }
+        Ok(which.into())
+    }
+}

@@ -1,0 +1,99 @@
+//! `snapshot`: save the whole state of a running cluster, look into a snapshot, restore it.
+//!
+//! ```text
+//!   save     a node ──stream──► every byte checked as it arrives ──► FILE (see `save`)
+//!   inspect  FILE ──► every byte checked ──► what it is
+//!   restore  FILE ──► every byte checked ──► a data directory of a new cluster's only node
+//! ```
+
+mod report;
+mod save;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use peat_gateway_cluster::backup::{self, Backup, Operator};
+use peat_gateway_config::{Environment, Process, path_argument};
+use rustix::process::getuid;
+
+use self::report::inspected;
+pub(super) use self::report::shown;
+use self::save::{STDOUT, save};
+use super::progress::Meter;
+use super::{Connection, Failure, output};
+
+/// Arguments of `snapshot`.
+#[derive(Args, Debug)]
+pub struct Arguments {
+    #[command(flatten)]
+    connection: Connection,
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Subcommand, Debug)]
+enum Verb {
+    /// Save the state of a running cluster; any node gives it, nothing stops
+    Save {
+        /// The file to write, or - for stdout; only --overwrite replaces an existing file
+        #[arg(value_parser = path_argument())]
+        file: PathBuf,
+        /// Replace FILE once the new snapshot is whole
+        #[arg(long)]
+        overwrite: bool,
+    },
+    /// Check every byte of a snapshot and say what it holds
+    Inspect {
+        /// The snapshot, or - for stdin
+        #[arg(value_parser = path_argument())]
+        file: PathBuf,
+    },
+    /// Make a data directory of a new cluster from a snapshot; offline
+    Restore {
+        /// A file written by `snapshot save` or by a scheduled backup
+        #[arg(value_parser = path_argument())]
+        file: PathBuf,
+        /// The data directory of the new cluster's first node; must hold no data
+        #[arg(long, value_name = "DIR", value_parser = path_argument())]
+        data_dir: PathBuf,
+        /// Keep enrolment and API tokens valid, even tokens that were used up or revoked since the
+        /// snapshot was made
+        #[arg(long)]
+        keep_tokens: bool,
+        /// Deliver and observe meshes from the first start on, without `cluster release`
+        #[arg(long)]
+        release: bool,
+    },
+}
+
+/// Runs the verb.
+///
+/// # Errors
+/// A request fails, or the snapshot can't be read, written or restored.
+pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
+    let format = arguments.connection.format();
+    match arguments.verb {
+        Verb::Save { file, overwrite } => save(arguments.connection, &file, overwrite).await,
+        Verb::Inspect { file } => {
+            let mut meter = Meter::new("inspecting");
+            let inspection = match file.as_path() == Path::new(STDOUT) {
+                true => backup::inspect_stream(&mut io::stdin(), &mut |p| meter.show(p))?,
+                false => backup::inspect(&file, &mut |progress| meter.show(progress))?,
+            };
+            Ok(output::write(&inspected(format, &inspection))?)
+        }
+        Verb::Restore { file, data_dir, keep_tokens, release } => {
+            let fate = Backup { keeps_tokens: keep_tokens, is_released: release };
+            let mut meter = Meter::new("restoring");
+            let made =
+                backup::restore(&file, &data_dir, fate, &operator(), &mut |p| meter.show(p))?;
+            Ok(output::write(&shown(format, &made, &data_dir))?)
+        }
+    }
+}
+
+/// Returns the user and host that run this command, for the audit log.
+pub(super) fn operator() -> Operator {
+    Operator { user: format!("uid {}", getuid().as_raw()), host: Process.host_name() }
+}

@@ -1,0 +1,139 @@
+//! Renders a snapshot's content, and the result of a restore.
+
+use std::path::Path;
+
+use peat_gateway_cluster::backup::{Inspection, Made, NewCluster};
+use serde_json::{Value, json};
+
+use crate::output::{self, Column, Format};
+
+const INSPECTED: &[Column] = &[
+    ("cluster", "/cluster_id"),
+    ("index", "/applied_index"),
+    ("term", "/applied_term"),
+    ("state hash", "/state_hash"),
+    ("rows", "/rows"),
+    ("bytes", "/bytes"),
+    ("format", "/format"),
+    ("command version", "/command_version"),
+    ("clock", "/clock_ms"),
+    ("seal domain", "/seal_domain"),
+    ("restored from", "/origin/cluster_id"),
+    ("at index", "/origin/index"),
+];
+
+const MEMBERS: &[Column] = &[
+    ("NODE", "/node_id"),
+    ("NAME", "/name"),
+    ("PEER ADDRESS", "/peer_address"),
+    ("VOTES", "/voter"),
+];
+
+const SPACES: &[Column] = &[("KEY SPACE", "/space"), ("ROWS", "/rows"), ("BYTES", "/bytes")];
+
+const MADE: &[Column] = &[
+    ("new cluster", "/cluster_id"),
+    ("its only node", "/node_id"),
+    ("first index", "/index"),
+    ("state hash", "/state_hash"),
+    ("rows", "/rows"),
+    ("from cluster", "/from_cluster"),
+    ("at index", "/from_index"),
+    ("old data", "/retired"),
+];
+
+/// Renders what a snapshot holds.
+pub(super) fn inspected(format: Format, inspection: &Inspection) -> String {
+    let record = inspection_json(inspection);
+    let list = |name: &str| record.get(name).and_then(Value::as_array).cloned().unwrap_or_default();
+    match format {
+        Format::Json => output::json(&record),
+        Format::Table => format!(
+            "{}\n{}\n{}",
+            output::record(format, INSPECTED, &record),
+            output::rows(format, MEMBERS, &list("members")),
+            output::rows(format, SPACES, &list("spaces"))
+        ),
+    }
+}
+
+fn inspection_json(inspection: &Inspection) -> Value {
+    let members = inspection.members.iter().map(|member| {
+        json!({
+            "node_id": member.node_id.to_string(),
+            "name": member.name,
+            "peer_address": member.peer_address,
+            "voter": member.voter,
+        })
+    });
+    let spaces = inspection
+        .spaces
+        .iter()
+        .map(|space| json!({ "space": space.space, "rows": space.rows, "bytes": space.bytes }));
+    let origin = inspection.origin.as_ref().map(|origin| {
+        json!({
+            "cluster_id": hex::encode(origin.cluster_id),
+            "index": origin.index,
+            "state_hash": origin.state_hash.to_string(),
+            "generation": origin.generation,
+            "restored_at": origin.restored_at,
+        })
+    });
+    json!({
+        "format": inspection.format,
+        "cluster_id": inspection.cluster_id.map(hex::encode),
+        "applied_index": inspection.applied_index,
+        "applied_term": inspection.applied_term,
+        "members": members.collect::<Vec<_>>(),
+        "state_hash": inspection.state_hash.to_string(),
+        "command_version": inspection.command_version,
+        "seal_domain": inspection.seal_domain.map(hex::encode),
+        "origin": origin,
+        "clock_ms": inspection.clock_ms,
+        "rows": inspection.rows,
+        "spaces": spaces.collect::<Vec<_>>(),
+        "bytes": inspection.bytes,
+    })
+}
+
+/// Describes the new data directory, and the operator's next steps.
+pub(crate) fn shown(format: Format, made: &Made, data_dir: &Path) -> String {
+    let Made::New(new) = made else {
+        let text = "an earlier attempt was interrupted at its end; it is complete now, and nothing \
+                    else was done";
+        return match format {
+            Format::Json => output::json(&json!({ "completed": true })),
+            Format::Table => format!("{text}\n{}", next_steps(data_dir)),
+        };
+    };
+    let record = new_json(new);
+    match format {
+        Format::Json => output::json(&record),
+        Format::Table => {
+            format!("{}\n{}", output::record(format, MADE, &record), next_steps(data_dir))
+        }
+    }
+}
+
+fn new_json(new: &NewCluster) -> Value {
+    json!({
+        "cluster_id": hex::encode(new.cluster_id),
+        "node_id": new.node_id.to_string(),
+        "index": new.index,
+        "state_hash": new.state_hash.to_string(),
+        "rows": new.rows,
+        "from_cluster": hex::encode(new.from_cluster),
+        "from_index": new.from_index,
+        "retired": new.retired.as_ref().map(|path| path.display().to_string()),
+    })
+}
+
+fn next_steps(data_dir: &Path) -> String {
+    format!(
+        "Start a node on {} with the key (PEAT_KEK) that the old cluster had. It is a new cluster of \
+         one:\nnodes of the old cluster can't join it, and it refuses their calls. Other nodes join \
+         with empty\ndata directories. Where it comes from a snapshot, it delivers nothing and observes no mesh until \
+         `cluster release`:\n`cluster status` says what to look at before. Enrolment and API tokens of the snapshot are ended.\n",
+        data_dir.display()
+    )
+}

@@ -1,0 +1,228 @@
+//! `snapshot save`: checks a snapshot while downloading it to a file, a pipe or stdout.
+//!
+//! ```text
+//!   a node ──stream──► checked ─┬─► FILE.part ──sync, rename──► FILE     never half a snapshot under its name
+//!                               └─► stdout, a pipe, a device             as it arrives; the exit code says if it is whole
+//! ```
+
+use std::fs::File;
+use std::io::{self, IsTerminal, Read, Write};
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
+
+use bytes::{Buf, Bytes};
+use peat_gateway_cluster::backup::{self, Inspection, SnapshotError};
+use peat_gateway_config::Process;
+use peat_gateway_host::private_file::{create, publish};
+use tokio::sync::mpsc;
+
+use super::report::inspected;
+use crate::progress::Meter;
+use crate::{Call, Connection, Exit, Failure, Streamed, output};
+
+/// The file name that stands for stdout, or for stdin.
+pub(super) const STDOUT: &str = "-";
+/// Chunks that wait for the disk; then the network waits.
+const CHUNKS_AHEAD: usize = 8;
+
+/// Where a snapshot goes.
+#[derive(Debug, PartialEq, Eq)]
+enum Place {
+    Stdout,
+    /// An existing pipe or device, which is written to and never replaced.
+    Stream(PathBuf),
+    /// A file, new or not.
+    File(PathBuf),
+}
+
+impl Place {
+    fn of(path: &Path) -> Self {
+        let stdout = [STDOUT, "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"];
+        if stdout.into_iter().any(|name| path == Path::new(name)) {
+            return Self::Stdout;
+        }
+        match std::fs::metadata(path) {
+            Ok(found) if !found.is_file() && !found.is_dir() => Self::Stream(path.to_owned()),
+            // The target of a symbolic link is replaced, not the link.
+            Ok(_) => Self::File(path.canonicalize().unwrap_or_else(|_| path.to_owned())),
+            Err(_) => Self::File(path.to_owned()),
+        }
+    }
+}
+
+/// Saves a snapshot.
+///
+/// # Errors
+/// The gateway refuses a request or can't be reached; the place can't be written.
+pub(super) async fn save(
+    connection: Connection,
+    path: &Path,
+    overwrite: bool,
+) -> Result<(), Failure> {
+    let place = Place::of(path);
+    check_place(&place, overwrite)?;
+    let session = connection.open(&Process)?;
+    let answer = session.client.stream(Call::get(&["cluster", "snapshot"])).await?;
+    let failed = |error: io::Error| {
+        Failure::new(Exit::Failed, format!("could not write {}: {error}", path.display()))
+    };
+    let to = match place {
+        Place::File(file) => {
+            let inspection = save_as(answer, &file).await?;
+            return Ok(output::write(&inspected(session.format, &inspection))?);
+        }
+        Place::Stdout => io::stdout().as_fd().try_clone_to_owned().map(File::from),
+        Place::Stream(path) => File::options().write(true).open(path),
+    };
+    let inspection = receive(answer, to.map_err(failed)?).await?;
+    // Stdout may be the snapshot's. A failure to write to stderr can't be reported anywhere.
+    drop(io::stderr().write_all(inspected(session.format, &inspection).as_bytes()));
+    Ok(())
+}
+
+fn check_place(place: &Place, overwrite: bool) -> Result<(), Failure> {
+    match place {
+        Place::File(file) if !overwrite && file.exists() => {
+            let text =
+                format!("{} is there already; choose another name or --overwrite", file.display());
+            Err(Failure::new(Exit::Refused, text))
+        }
+        Place::Stdout if io::stdout().is_terminal() => {
+            let text =
+                "a snapshot is nothing for a terminal; name a file, or send stdout elsewhere";
+            Err(Failure::new(Exit::Usage, text))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Saves a file that only the owner may read. The file gets its name once whole and durable.
+async fn save_as(answer: Streamed, file: &Path) -> Result<Inspection, Failure> {
+    let part = part_of(file);
+    let failed = |error: io::Error| {
+        Failure::new(Exit::Failed, format!("could not write {}: {error}", part.display()))
+    };
+    let saving = async {
+        let to = create(&part).map_err(failed)?;
+        let inspection = receive(answer, to.try_clone().map_err(failed)?).await?;
+        to.sync_all().map_err(failed)?;
+        publish(&part, file).map_err(|error| {
+            Failure::new(Exit::Failed, format!("could not name {}: {error}", file.display()))
+        })?;
+        Ok::<_, Failure>(inspection)
+    };
+    saving.await.inspect_err(|_| {
+        // Half a snapshot is of no use. If removing fails, the file's name still marks it as unfinished.
+        drop(std::fs::remove_file(&part));
+    })
+}
+
+/// The name of a snapshot that is still arriving, in the same folder.
+fn part_of(file: &Path) -> PathBuf {
+    let mut name = file.file_name().unwrap_or_default().to_owned();
+    name.push(".part");
+    file.with_file_name(name)
+}
+
+/// Writes the stream to its place and checks it on the way.
+async fn receive(mut answer: Streamed, to: File) -> Result<Inspection, Failure> {
+    let (chunks, arriving) = mpsc::channel(CHUNKS_AHEAD);
+    let checking = tokio::task::spawn_blocking(move || check(to, arriving));
+    let received = loop {
+        match answer.chunk().await {
+            // The checker ends early where the bytes are wrong; it says why.
+            Ok(Some(chunk)) => {
+                if chunks.send(chunk).await.is_err() {
+                    break Ok(());
+                }
+            }
+            Ok(None) => break Ok(()),
+            Err(error) => break Err(Failure::from(error)),
+        }
+    };
+    drop(chunks);
+    let checked = checking.await.map_err(|error| Failure::new(Exit::Failed, error.to_string()))?;
+    received?;
+    Ok(checked?)
+}
+
+fn check(to: File, arriving: mpsc::Receiver<Bytes>) -> Result<Inspection, SnapshotError> {
+    let mut tee = Tee { arriving, rest: Bytes::new(), file: to, failed: None };
+    let mut meter = Meter::new("saving");
+    let inspection = backup::inspect_stream(&mut tee, &mut |progress| meter.show(progress));
+    match tee.failed {
+        Some(error) => Err(SnapshotError::Failed(format!("could not write the snapshot: {error}"))),
+        None => inspection,
+    }
+}
+
+/// A reader for the check that first copies every arriving chunk into the file.
+struct Tee {
+    arriving: mpsc::Receiver<Bytes>,
+    rest: Bytes,
+    file: File,
+    /// Why the file could not be written: not the snapshot's fault.
+    failed: Option<io::Error>,
+}
+
+impl Read for Tee {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        while self.rest.is_empty() {
+            let Some(chunk) = self.arriving.blocking_recv() else { return Ok(0) };
+            if let Err(error) = self.file.write_all(&chunk) {
+                self.failed = Some(error);
+                return Err(io::Error::other("the file could not be written"));
+            }
+            self.rest = chunk;
+        }
+        let count = into.len().min(self.rest.len());
+        self.rest.copy_to_slice(into.get_mut(..count).unwrap_or_default());
+        Ok(count)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_that_is_still_arriving_has_a_name_of_its_own() {
+        assert_eq!(part_of(Path::new("/b/a.snapshot")), Path::new("/b/a.snapshot.part"));
+        assert_eq!(part_of(Path::new("a")), Path::new("a.part"));
+    }
+
+    #[test]
+    fn what_arrives_is_written_before_it_is_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("f");
+        let (chunks, arriving) = mpsc::channel(4);
+        for chunk in [&b"abc"[..], b"", b"defg"] {
+            chunks.try_send(Bytes::from_static(chunk)).unwrap();
+        }
+        drop(chunks);
+        let file = File::create(&path).unwrap();
+        let mut tee = Tee { arriving, rest: Bytes::new(), file, failed: None };
+        let mut read = Vec::new();
+        tee.read_to_end(&mut read).unwrap();
+        assert_eq!(
+            (read.as_slice(), std::fs::read(&path).unwrap().as_slice()),
+            (&b"abcdefg"[..], &b"abcdefg"[..])
+        );
+    }
+
+    #[test]
+    fn stdout_pipes_and_devices_are_written_to_and_never_replaced() {
+        for name in ["-", "/dev/stdout", "/dev/fd/1"] {
+            assert_eq!(Place::of(Path::new(name)), Place::Stdout);
+        }
+        let null = Path::new("/dev/null");
+        assert_eq!(Place::of(null), Place::Stream(null.to_owned()));
+        let folder = tempfile::tempdir().unwrap();
+        let folder = folder.path().canonicalize().unwrap();
+        let (file, link) = (folder.join("a"), folder.join("newest"));
+        assert_eq!(Place::of(&file), Place::File(file.clone()));
+        std::fs::write(&file, "old").unwrap();
+        std::os::unix::fs::symlink("a", &link).unwrap();
+        assert_eq!(Place::of(&link), Place::File(file));
+    }
+}

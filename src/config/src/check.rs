@@ -1,0 +1,218 @@
+//! Checks across settings, after each was read by itself.
+
+#[cfg(feature = "webhook")]
+use std::collections::BTreeMap;
+use std::path::{Path, absolute};
+use std::time::Duration;
+
+use reqwest::Url;
+
+use super::addresses::{check_advertised, check_brokers};
+use super::given::Given;
+use super::log_filter;
+use super::{Backup, Cdc, Gateway, Log, Mesh, Secret, Storage};
+
+/// Fewest bytes of a token: shorter ones could be guessed.
+const TOKEN_BYTES_MIN: usize = 16;
+/// Most tokens of administrators; a request is compared with each.
+const ADMIN_TOKENS_MAX: usize = 8;
+/// Shortest stall: a sync of an ordinary disk takes less, and a busy one's not much more.
+const DISK_STALL_MS_MIN: u64 = 100;
+/// Most of a disk that may be kept free.
+const DISK_FREE_PERCENT_MAX: u64 = 50;
+/// Smallest bound of the log: a few entries of the largest size, and room to purge in steps.
+const LOG_MIB_MIN: u64 = 8;
+/// Longest lead time of a planned stop: a supervisor that ends the process by force waits no
+/// longer.
+const DRAIN_LEAD_MAX: Duration = Duration::from_secs(60);
+
+pub(super) fn gateway(given: &mut Given, gateway: &Gateway) {
+    if gateway.audit_checkpoint_interval_s == 0 {
+        given.problem("gateway.audit_checkpoint_interval_s: must be at least 1".into());
+    }
+    let open = !gateway.bind.ip().is_loopback() && gateway.admin_token.is_none();
+    // A token that was given but can't be read is a problem of its own.
+    if open && !gateway.insecure_open && !given.has("gateway.admin_token") {
+        given.problem(format!(
+            "gateway.bind: {} is reachable from other machines, and no PEAT_ADMIN_TOKEN is set; set one, \
+             bind to loopback, or say --insecure-open",
+            gateway.bind
+        ));
+    }
+    if gateway.tls_cert.is_some() != gateway.tls_key.is_some() {
+        given.problem(
+            "gateway: PEAT_TLS_CERT and PEAT_TLS_KEY belong together; set both or neither".into(),
+        );
+    }
+    if let Some(tokens) = &gateway.admin_token
+        && let Err(problem) = check_admin_tokens(tokens)
+    {
+        given.problem(format!("gateway.admin_token: {problem}"));
+    }
+    if !(100..=3_600_000).contains(&gateway.reload_check_ms) {
+        given.problem(format!(
+            "gateway.reload_check_ms: {} is not 100 to 3600000",
+            gateway.reload_check_ms
+        ));
+    }
+    if Duration::from_millis(gateway.drain_lead_ms) > DRAIN_LEAD_MAX {
+        given.problem(format!(
+            "gateway.drain_lead_ms: {} is above {}",
+            gateway.drain_lead_ms,
+            DRAIN_LEAD_MAX.as_millis()
+        ));
+    }
+    for name in &gateway.trusted_proxy_names {
+        if !name.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)) {
+            given.problem(format!(
+                "gateway.trusted_proxy_names: {name:?} is no host name; leave out scheme and port, and put networks \
+                 into PEAT_TRUSTED_PROXIES"
+            ));
+        }
+    }
+    if let Some(url) = &gateway.http_advertise
+        && !has_scheme(url, &["http", "https"])
+    {
+        given.problem(format!("gateway.http_advertise: {url:?} is not an http or https URL"));
+    }
+}
+
+/// Whether a text is the URL of a host, with one of these schemes in whatever letters.
+pub(super) fn has_scheme(url: &str, schemes: &[&str]) -> bool {
+    Url::parse(url).is_ok_and(|url| schemes.contains(&url.scheme()) && url.has_host())
+}
+
+/// Checks the administrator's tokens, one a line.
+///
+/// # Errors
+/// What is wrong; the text shows nothing of them.
+pub fn check_admin_tokens(tokens: &Secret) -> Result<(), String> {
+    if tokens.expose().lines().count() > ADMIN_TOKENS_MAX {
+        return Err(format!("the secret has more than {ADMIN_TOKENS_MAX} lines"));
+    }
+    if !tokens.expose().bytes().all(|byte| byte == b'\n' || (b' '..=b'~').contains(&byte)) {
+        return Err("the secret has characters that no HTTP header carries".to_owned());
+    }
+    tokens.expose().lines().try_for_each(check_token)
+}
+
+/// Checks the cluster's token.
+///
+/// # Errors
+/// What is wrong; the text shows nothing of it.
+pub fn check_cluster_token(token: &Secret) -> Result<(), String> {
+    check_token(token.expose())
+}
+
+fn check_token(token: &str) -> Result<(), String> {
+    if token.len() < TOKEN_BYTES_MIN {
+        return Err(format!("the secret has fewer than {TOKEN_BYTES_MIN} bytes"));
+    }
+    Ok(())
+}
+
+pub(super) fn storage(given: &mut Given, storage: &Storage) {
+    let restart_ms = storage.disk_stall_restart_s.saturating_mul(1_000);
+    if storage.disk_stall_ms < DISK_STALL_MS_MIN {
+        given.problem(format!(
+            "storage.disk_stall_ms: {} is below {DISK_STALL_MS_MIN}: ordinary syncs take that long",
+            storage.disk_stall_ms
+        ));
+    }
+    if restart_ms != 0 && restart_ms <= storage.disk_stall_ms {
+        given.problem(format!(
+            "storage.disk_stall_restart_s: {} s is not above the stall of {} ms that it follows",
+            storage.disk_stall_restart_s, storage.disk_stall_ms
+        ));
+    }
+    if storage.disk_free_percent_min > DISK_FREE_PERCENT_MAX {
+        given.problem(format!(
+            "storage.disk_free_percent_min: {} is above {DISK_FREE_PERCENT_MAX}",
+            storage.disk_free_percent_min
+        ));
+    }
+    if (1..LOG_MIB_MIN).contains(&storage.log_mib_max) {
+        given.problem(format!("storage.log_mib_max: must be 0 or at least {LOG_MIB_MIN}"));
+    }
+    if storage.scrub_mib_per_s == 0 {
+        given.problem(
+            "storage.scrub_mib_per_s: must be above 0; scrub_interval_s = 0 ends scrubs".into(),
+        );
+    }
+}
+
+pub(super) fn mesh(given: &mut Given, mesh: &Mesh) {
+    for entry in &mesh.advertise {
+        if let Err(problem) = check_advertised(entry) {
+            given.problem(format!("mesh.advertise: {problem}"));
+        }
+    }
+    if !mesh.advertise.is_empty() && mesh.bind.port() == 0 {
+        given.problem(
+            "mesh.advertise: set, but PEAT_MESH_BIND has port 0, so that ports change; give it a port".into(),
+        );
+    }
+}
+
+pub(super) fn cdc(given: &mut Given, cdc: &Cdc) {
+    if !(1..=5).contains(&cdc.nats_stream_replicas) {
+        given.problem(format!(
+            "cdc.nats_stream_replicas: {} is not 1 to 5",
+            cdc.nats_stream_replicas
+        ));
+    }
+    #[cfg(feature = "webhook")]
+    if let Some(proxy) = &cdc.webhook_proxy
+        && let Err(problem) =
+            peat_gateway_net::proxy::for_webhooks(proxy.expose(), &BTreeMap::new())
+    {
+        given.problem(format!("cdc.webhook_proxy: {problem}"));
+    }
+    match cdc.kafka_brokers.as_deref().map(check_brokers) {
+        Some(_) if !cfg!(feature = "kafka") => {
+            given.problem(
+                "cdc.kafka_brokers needs the feature kafka, which this build doesn't have".into(),
+            );
+        }
+        Some(Err(problem)) => given.problem(format!("cdc.kafka_brokers: {problem}")),
+        Some(Ok(())) | None => {}
+    }
+    let Some(url) = &cdc.nats_url else { return };
+    if !cfg!(feature = "nats") {
+        given.problem("cdc.nats_url needs the feature nats, which this build doesn't have".into());
+    } else if !url.split(',').all(|url| has_scheme(url.trim(), &["nats", "tls"])) {
+        // The URL may hold a password, so it isn't repeated.
+        given.problem("cdc.nats_url: must begin with nats:// or tls://".into());
+    } else if url.contains('@') {
+        given.problem("cdc.nats_url: credentials belong to a sink, not into the URL".into());
+    }
+}
+
+pub(super) fn backup(given: &mut Given, backup: &Backup, gateway: Option<&Gateway>) {
+    if backup.interval_s == 0 {
+        given.problem("backup.interval_s: must be at least 1".into());
+    }
+    if backup.keep == 0 {
+        given.problem("backup.keep: must be at least 1".into());
+    }
+    // `data/backups` lies in `./data`, too.
+    let whole = |path: &Path| absolute(path).unwrap_or_else(|_| path.to_owned());
+    if let (Some(dir), Some(gateway)) = (&backup.dir, gateway)
+        && whole(dir).starts_with(whole(&gateway.data_dir))
+    {
+        given.problem(format!(
+            "backup.dir: {} lies in the data directory and would be lost with it; choose a place outside",
+            dir.display()
+        ));
+    }
+}
+
+pub(super) fn log(given: &mut Given, log: &mut Log) {
+    match log_filter::read(&log.filter) {
+        Ok(filter) => log.filter = filter,
+        Err(problem) => given.problem(format!("log.filter: {problem}")),
+    }
+    if !["text", "json"].contains(&log.format.as_str()) {
+        given.problem(format!("log.format: {:?} is neither text nor json", log.format));
+    }
+}

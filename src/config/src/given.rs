@@ -1,0 +1,103 @@
+//! What was given: a value and its origin per key, the strongest source only.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use peat_gateway_cluster::saved_text::{trim, unquoted};
+use peat_gateway_host::environment::Environment;
+use zeroize::Zeroizing;
+
+use super::path;
+use super::setting::{Kind, Value};
+
+/// A value as it was written.
+pub(super) enum Written {
+    /// The text itself.
+    Text(Zeroizing<String>),
+    /// The path of a file that holds the value (secrets only).
+    File(String),
+}
+
+/// What was given, and what is wrong with it.
+pub(super) struct Given<'a> {
+    environment: &'a dyn Environment,
+    values: BTreeMap<&'static str, (Written, String)>,
+    problems: Vec<String>,
+}
+
+impl<'a> Given<'a> {
+    pub(super) fn new(environment: &'a dyn Environment) -> Self {
+        Self { environment, values: BTreeMap::new(), problems: Vec::new() }
+    }
+
+    /// Notes a value. A later source is stronger and replaces it.
+    pub(super) fn put(&mut self, key: &'static str, written: Written, origin: String) {
+        self.values.insert(key, (written, origin));
+    }
+
+    /// Notes a problem.
+    pub(super) fn problem(&mut self, text: String) {
+        self.problems.push(text);
+    }
+
+    /// All that is wrong.
+    pub(super) fn into_problems(self) -> Vec<String> {
+        self.problems
+    }
+
+    /// Whether anything was given for the key.
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.values.contains_key(key)
+    }
+
+    /// The file that holds a secret, where it is given by one.
+    pub(super) fn file(&self, key: &str) -> Option<PathBuf> {
+        match self.values.get(key) {
+            Some((Written::File(path), _)) => path::read(path).ok(),
+            _ => None,
+        }
+    }
+
+    /// Reads a key's value; `None` after a problem was noted.
+    pub(super) fn value<T: Value>(&mut self, key: &'static str, default: &str) -> Option<T> {
+        let Some((written, origin)) = self.values.get(key) else {
+            if default.is_empty() && T::KIND != Kind::List {
+                return T::absent();
+            }
+            return T::parse(default).ok();
+        };
+        let text = match written {
+            Written::Text(text) => Ok(text.clone()),
+            Written::File(path) => self.read_file(path),
+        };
+        let text = match text {
+            Ok(text) => text,
+            Err(reason) => {
+                let problem = format!("{key} ({origin}): {reason}");
+                self.problem(problem);
+                return None;
+            }
+        };
+        // A secret's quotes are refused: somebody may have meant them.
+        let meant = if T::KIND == Kind::Secret { text.as_str() } else { unquoted(trim(&text)) };
+        match T::parse(meant) {
+            Ok(value) => Some(value),
+            Err(reason) => {
+                let shown = if T::KIND == Kind::Secret {
+                    "the secret".to_owned()
+                } else {
+                    format!("{:?}", text.as_str())
+                };
+                let problem = format!("{key} ({origin}): {shown} is {reason}");
+                self.problem(problem);
+                None
+            }
+        }
+    }
+
+    fn read_file(&self, path: &str) -> Result<Zeroizing<String>, String> {
+        let path = path::read(path).map_err(|why| format!("{path:?} is {why}"))?;
+        let text = self.environment.read_file(&path).map(Zeroizing::new);
+        text.map_err(|error| format!("could not read {}: {error}", path.display()))
+    }
+}

@@ -1,0 +1,225 @@
+//! One typed configuration from flags, environment and a TOML file.
+//!
+//! ```text
+//!   file (TOML)  <  environment (PEAT_*)  <  flags        the stronger source replaces the weaker
+//!        └──────────────┬──────────────────────┘
+//!                     Given ──► a struct per component ──► checks across components ──► Config
+//!                       └── every problem, all at once ──► Problems
+//! ```
+//!
+//! Nothing is ignored: an unknown key of the file or an unknown `PEAT_*` variable refuses the start. Variables
+//! and files are read through [`Environment`].
+
+pub mod addresses;
+mod check;
+mod check_cluster;
+mod check_identity;
+mod check_keys;
+mod components;
+mod flags;
+mod given;
+mod log_filter;
+mod network;
+mod path;
+pub mod reference;
+mod setting;
+mod sources;
+pub mod telemetry;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::path::PathBuf;
+
+pub use check::{check_admin_tokens, check_cluster_token};
+pub use components::{Backup, Cdc, Cluster, Gateway, Identity, Keys, Log, Mesh, SECTIONS, Storage};
+pub use flags::Flags;
+pub use network::Network;
+pub use path::argument as path_argument;
+pub use path::read as read_path;
+pub use peat_gateway_host::environment::{Environment, Process};
+pub use peat_gateway_host::secret::Secret;
+pub use setting::{Kind, Section, Setting};
+
+use given::Given;
+
+/// The whole configuration of a node, checked.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// HTTP API and data directory.
+    pub gateway: Gateway,
+    /// Signing in through providers.
+    pub identity: Identity,
+    /// The provider that `identity` describes, with the file of its authorities read.
+    pub oidc: Option<peat_gateway_identity::oidc::Settings>,
+    /// The keys and key providers that seal secrets.
+    pub keys: Keys,
+    /// Part in a cluster. `node_name` is always present after loading, `peer_address` where `peer_bind` is.
+    pub cluster: Cluster,
+    /// Limits on the data directory's disk, and how it is watched.
+    pub storage: Storage,
+    /// How the leader observes meshes.
+    pub mesh: Mesh,
+    /// How changes are delivered to sinks.
+    pub cdc: Cdc,
+    /// Snapshots that the node saves by itself.
+    pub backup: Backup,
+    /// The level and format of the node's log output.
+    pub log: Log,
+    /// Files of secrets that are taken up again when they change.
+    pub secret_files: SecretFiles,
+}
+
+/// The files that secrets were read from, so that they can be read again.
+#[derive(Clone, Debug, Default)]
+pub struct SecretFiles {
+    /// The file of the administrator's tokens.
+    pub admin_token: Option<PathBuf>,
+    /// The file of the cluster's token.
+    pub cluster_token: Option<PathBuf>,
+    /// The file of the token at Vault.
+    pub vault_token: Option<PathBuf>,
+    /// The file of the secret id at Vault.
+    pub vault_secret_id: Option<PathBuf>,
+}
+
+/// Everything that is wrong with a configuration, one sentence each.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Problems(pub Vec<String>);
+
+impl fmt::Display for Problems {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let count = self.0.len();
+        let plural = if count == 1 { "" } else { "s" };
+        write!(formatter, "the configuration has {count} problem{plural}:")?;
+        self.0.iter().try_for_each(|problem| write!(formatter, "\n  - {problem}"))
+    }
+}
+
+impl std::error::Error for Problems {}
+
+/// Every setting, in the order of the reference page.
+pub fn settings() -> impl Iterator<Item = &'static Setting> {
+    SECTIONS.iter().flat_map(|section| section.settings)
+}
+
+impl Config {
+    /// Reads all sources and checks everything.
+    ///
+    /// # Errors
+    /// All problems at once; nothing was started.
+    pub fn load(flags: &Flags, environment: &dyn Environment) -> Result<Self, Problems> {
+        let variables = environment.variables();
+        let mut given = Given::new(environment);
+        let variable = || variables.get("PEAT_CONFIG").map(|file| path::read(file));
+        match flags.config.clone().map(Ok).or_else(variable) {
+            Some(Ok(path)) => match environment.read_file(&path) {
+                Ok(text) => sources::read_file(&mut given, &path, &text),
+                Err(error) => {
+                    given.problem(format!("could not read {}: {error}", path.display()));
+                }
+            },
+            Some(Err(why)) => given.problem(format!("environment variable PEAT_CONFIG is {why}")),
+            None => {}
+        }
+        sources::read_variables(&mut given, variables.iter());
+        sources::read_flags(&mut given, flags);
+
+        let gateway = Gateway::read(&mut given);
+        let identity = Identity::read(&mut given);
+        let keys = Keys::read(&mut given);
+        let cluster = Cluster::read(&mut given);
+        let storage = Storage::read(&mut given);
+        let mesh = Mesh::read(&mut given);
+        let cdc = Cdc::read(&mut given);
+        let backup = Backup::read(&mut given);
+        let mut log = Log::read(&mut given);
+        // Each component is checked even where another one could not be read.
+        if let Some(gateway) = &gateway {
+            check::gateway(&mut given, gateway);
+        }
+        let oidc = identity.as_ref().and_then(|identity| {
+            check_identity::identity(&mut given, identity);
+            check_identity::provider(&mut given, identity, environment)
+        });
+        if let Some(keys) = &keys {
+            check_keys::keys(&mut given, keys, cluster.as_ref());
+        }
+        if let Some(cluster) = &cluster {
+            let data_dir = gateway.as_ref().map(|gateway| &gateway.data_dir);
+            let is_new = !data_dir.is_some_and(|directory| environment.holds_anything(directory));
+            check_cluster::cluster(&mut given, cluster, is_new);
+        }
+        if let Some(storage) = &storage {
+            check::storage(&mut given, storage);
+        }
+        if let Some(mesh) = &mesh {
+            check::mesh(&mut given, mesh);
+        }
+        if let Some(cdc) = &cdc {
+            check::cdc(&mut given, cdc);
+        }
+        if let Some(backup) = &backup {
+            check::backup(&mut given, backup, gateway.as_ref());
+        }
+        if let Some(log) = &mut log {
+            check::log(&mut given, log);
+        }
+        let secret_files = SecretFiles {
+            admin_token: given.file("gateway.admin_token"),
+            cluster_token: given.file("cluster.token"),
+            vault_token: given.file("keys.vault_token"),
+            vault_secret_id: given.file("keys.vault_secret_id"),
+        };
+        let problems = given.into_problems();
+        match (gateway, identity, keys, cluster, storage, mesh, cdc, backup, log) {
+            (
+                Some(gateway),
+                Some(identity),
+                Some(keys),
+                Some(cluster),
+                Some(storage),
+                Some(mesh),
+                Some(cdc),
+                Some(backup),
+                Some(log),
+            ) if problems.is_empty() => {
+                let mut config = Self {
+                    gateway,
+                    identity,
+                    oidc,
+                    keys,
+                    cluster,
+                    storage,
+                    mesh,
+                    cdc,
+                    backup,
+                    log,
+                    secret_files,
+                };
+                config.fill_in(&environment.host_name());
+                Ok(config)
+            }
+            _ => Err(Problems(problems)),
+        }
+    }
+
+    /// Defaults that depend on other settings or on the host.
+    fn fill_in(&mut self, host_name: &str) {
+        let gateway = &mut self.gateway;
+        let host = match gateway.bind.ip() {
+            ip if ip.is_unspecified() => host_name.to_owned(),
+            ip if ip.is_ipv6() => format!("[{ip}]"),
+            ip => ip.to_string(),
+        };
+        let port = gateway.bind.port();
+        let scheme = if gateway.tls_cert.is_some() { "https" } else { "http" };
+        gateway.http_advertise.get_or_insert_with(|| format!("{scheme}://{host}:{port}"));
+        let data_dir = &gateway.data_dir;
+        self.cdc.file_sink_dir.get_or_insert_with(|| data_dir.join("sinks"));
+        self.cluster.node_name.get_or_insert_with(|| host_name.to_owned());
+        if let Some(bind) = self.cluster.peer_bind {
+            self.cluster.peer_address.get_or_insert_with(|| bind.to_string());
+        }
+    }
+}

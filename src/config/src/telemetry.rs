@@ -1,0 +1,141 @@
+//! Logs on stderr, as text for people or as JSON for collectors. Nothing here ever sees a secret: types
+//! that hold one redact it in `Debug`.
+//!
+//! When the log's disk is full, or its reader is gone or hangs, lines are dropped and the node goes
+//! on.
+
+use std::io::{self, IsTerminal, Write};
+use std::os::fd::AsFd;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use thiserror::Error;
+use tracing_subscriber::EnvFilter;
+
+use crate::Log;
+
+/// Bytes that a writable pipe accepts atomically. (POSIX, `PIPE_BUF` on Linux)
+const PART_BYTES: usize = 4096;
+/// How long a reader may keep the log waiting, nanoseconds; then lines are lost until it reads on.
+const STALL_NS: i64 = 100_000_000;
+
+/// Modules that once logged as `peat_gateway::MODULE`, with their current targets. Existing filters still name them.
+const MOVED_TARGETS: [(&str, &str); 8] = [
+    ("api", "peat_gateway_api"),
+    ("backup", "peat_gateway_control::backup"),
+    ("cdc", "peat_gateway_cdc"),
+    ("cli", "peat_gateway_mesh_node"),
+    ("http_client", "peat_gateway_net"),
+    ("keys", "peat_gateway_keys"),
+    ("mesh", "peat_gateway_observer"),
+    ("service", "peat_gateway_control"),
+];
+
+/// Logging could not start.
+#[derive(Debug, Error)]
+#[error("could not start logging: {0}")]
+pub struct TelemetryError(String);
+
+/// Starts logging for the whole process.
+///
+/// # Errors
+/// The filter is malformed, or logging runs already.
+pub fn start(log: &Log) -> Result<(), TelemetryError> {
+    let filter = EnvFilter::builder()
+        .parse(with_moved_targets(&log.filter))
+        .map_err(|error| TelemetryError(error.to_string()))?;
+    let builder = tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(|| Lossy(io::stderr().lock()))
+        // Internal errors would be printed to the stderr that just failed, and that failure panics.
+        .log_internal_errors(false)
+        .with_ansi(io::stderr().is_terminal());
+    let started = match log.format.as_str() {
+        "json" => builder.json().flatten_event(true).try_init(),
+        _ => builder.try_init(),
+    };
+    started.map_err(|error| TelemetryError(error.to_string()))
+}
+
+/// Returns `filter`, with a copy for the current target of each directive that names one of the [`MOVED_TARGETS`].
+fn with_moved_targets(filter: &str) -> String {
+    let moved = filter.split(',').filter_map(|directive| {
+        let path = directive.strip_prefix("peat_gateway::")?;
+        let end = path.find([':', '[', '=']).unwrap_or(path.len());
+        let (module, rest) = path.split_at(end);
+        let (_, target) = MOVED_TARGETS.iter().find(|(old, _)| *old == module)?;
+        Some(format!(",{target}{rest}"))
+    });
+    moved.fold(filter.to_owned(), |all, directive| all + &directive)
+}
+
+/// Whether a reader let the log wait until its time was over, and hasn't read since.
+static STALLED: AtomicBool = AtomicBool::new(false);
+
+/// A writer that drops the lines that can't be written, instead of failing.
+struct Lossy<W>(W);
+
+impl<W: Write + AsFd> Lossy<W> {
+    fn is_taken(&self) -> bool {
+        let tv_nsec = if STALLED.load(Ordering::Relaxed) { 0 } else { STALL_NS };
+        let mut output = [PollFd::new(&self.0, PollFlags::OUT)];
+        let taken = poll(&mut output, Some(&Timespec { tv_sec: 0, tv_nsec })) != Ok(0);
+        STALLED.store(!taken, Ordering::Relaxed);
+        taken
+    }
+}
+
+impl<W: Write + AsFd> Write for Lossy<W> {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        for part in line.chunks(PART_BYTES) {
+            if !self.is_taken() || self.0.write_all(part).is_err() {
+                break;
+            }
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+    use std::io::Read;
+
+    use super::*;
+
+    #[test]
+    fn filters_that_name_a_moved_module_apply_to_its_crate() {
+        for (filter, added) in [
+            ("info,peat_gateway::mesh=debug", ",peat_gateway_observer=debug"),
+            ("peat_gateway::cdc::worker=off,warn", ",peat_gateway_cdc::worker=off"),
+            ("peat_gateway::service", ",peat_gateway_control"),
+            ("peat_gateway::serve=debug,peat_gateway=info", ""),
+        ] {
+            assert_eq!(with_moved_targets(filter), format!("{filter}{added}"));
+        }
+    }
+
+    #[test]
+    fn lines_that_nobody_takes_are_lost_and_hold_up_nobody() {
+        let full = File::options().write(true).open("/dev/full").unwrap();
+        assert!(Lossy(full).write_all(b"a line\n").is_ok());
+
+        let (mut reader, writer) = io::pipe().unwrap();
+        let mut log = Lossy(writer);
+        // More than any pipe holds, so this would hang if writes waited for a reader.
+        for _ in 0..2000 {
+            log.write_all(&[b'x'; 3000]).unwrap();
+        }
+        assert!(STALLED.load(Ordering::Relaxed));
+        let mut kept = vec![0; 32 << 10];
+        reader.read_exact(&mut kept).unwrap();
+        log.write_all(b"a line\n").unwrap();
+        assert!(!STALLED.load(Ordering::Relaxed), "it is read again");
+        drop(reader);
+        log.write_all(b"a line\n").unwrap();
+    }
+}

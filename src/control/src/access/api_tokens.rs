@@ -1,0 +1,147 @@
+//! API tokens: credentials of programs. A secret is in the answer that made it, and nowhere else.
+
+use std::ops::RangeInclusive;
+
+use peat_gateway_config::Network;
+use peat_gateway_state::command::{ChangeAccess, CreateApiToken, RotateApiToken};
+use peat_gateway_state::ids::ScopedId;
+use peat_gateway_state::record::{ApiToken, Grant};
+use peat_gateway_state::{Outcome, query};
+
+use super::listing::changeable;
+use super::roles::authorize_grant;
+use super::{Listing, Purpose, Secret};
+use crate::{Call, Error, Page, Reply, Service, unexpected};
+
+const DAY_MS: u64 = 86_400_000;
+/// How long a secret may last, in ms.
+const VALIDITY_MS: RangeInclusive<u64> = 1000..=365 * DAY_MS;
+/// How long a secret lasts where the request doesn't say, in ms.
+const VALIDITY_MS_DEFAULT: u64 = 90 * DAY_MS;
+/// How long a replaced secret still works where the request doesn't say, in ms.
+const OVERLAP_MS_DEFAULT: u64 = 3_600_000;
+/// Most networks that one token is limited to.
+const NETWORKS_MAX: usize = 32;
+
+/// The request to create an API token.
+#[derive(Debug)]
+pub struct NewApiToken {
+    /// The name in the audit log.
+    pub name: String,
+    /// The token's role, and where the role counts.
+    pub grant: Grant,
+    /// The networks from which the token is accepted; empty for all.
+    pub networks: Vec<String>,
+    /// How long the token lasts; `None` for 90 days.
+    pub valid_for_ms: Option<u64>,
+}
+
+/// A token with its new secret. The answer to a retry has no secret, because only the hash was kept.
+pub type MadeApiToken = (ApiToken, Option<Secret>);
+
+impl Service {
+    /// Makes an API token.
+    ///
+    /// # Errors
+    /// `invalid_grant`, `invalid_networks`, `invalid_validity`, `already_exists`, `quota_exceeded`.
+    pub async fn create_api_token(
+        &self,
+        call: &Call,
+        new: NewApiToken,
+    ) -> Result<Reply<MadeApiToken>, Error> {
+        authorize_grant(call, &new.grant)?;
+        let id = ulid::Ulid::generate().to_string();
+        let secret = Secret::random(
+            Purpose::ApiToken,
+            ScopedId { org: new.grant.org_id.clone(), id: id.clone() },
+        )?;
+        let command = CreateApiToken {
+            id,
+            name: new.name.trim().to_owned(),
+            grant: new.grant,
+            networks: networks(&new.networks)?,
+            secret_hash: secret.hash(),
+            valid_for_ms: validity(new.valid_for_ms)?,
+        };
+        made(self.propose(call, ChangeAccess::CreateApiToken(command).into()).await?, secret)
+    }
+
+    /// Gives a token a new secret. The old secret works on for `overlap_ms`, so that programs can be changed without a gap.
+    ///
+    /// # Errors
+    /// `not_found`, `precondition_failed`, `invalid_validity`.
+    pub async fn rotate_api_token(
+        &self,
+        call: &Call,
+        token: &str,
+        expected_revision: Option<u64>,
+        valid_for_ms: Option<u64>,
+        overlap_ms: Option<u64>,
+    ) -> Result<Reply<MadeApiToken>, Error> {
+        let id = changeable::<ApiToken>(call, token)?;
+        let present = query::scoped::<ApiToken>(self.read(call).await?.reader(), &id)?;
+        authorize_grant(call, &present.ok_or_else(|| Error::not_found("API token", token))?.grant)?;
+        let secret = Secret::random(Purpose::ApiToken, id.clone())?;
+        let command = RotateApiToken {
+            id,
+            expected_revision,
+            secret_hash: secret.hash(),
+            valid_for_ms: validity(valid_for_ms)?,
+            overlap_ms: overlap_ms.unwrap_or(OVERLAP_MS_DEFAULT),
+        };
+        made(self.propose(call, ChangeAccess::RotateApiToken(command).into()).await?, secret)
+    }
+
+    /// Deletes a token, and ends the sessions that were opened with the token.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn delete_api_token(&self, call: &Call, token: &str) -> Result<Reply<()>, Error> {
+        let id = changeable::<ApiToken>(call, token)?;
+        Ok(self.propose(call, ChangeAccess::DeleteApiToken(id).into()).await?.map(drop))
+    }
+
+    /// Returns a page of API tokens, ended ones included.
+    ///
+    /// # Errors
+    /// `not_found` for an unknown organisation.
+    pub async fn api_tokens(
+        &self,
+        call: &Call,
+        listing: &Listing,
+    ) -> Result<Reply<Page<ApiToken>>, Error> {
+        self.list(call, listing, |_| true).await
+    }
+}
+
+fn made(reply: Reply<Outcome>, secret: Secret) -> Result<Reply<MadeApiToken>, Error> {
+    let Outcome::ApiToken(token) = reply.value else {
+        return Err(unexpected(&reply.value));
+    };
+    let secret = (token.secret.hash == secret.hash()).then_some(secret);
+    Ok(Reply { value: (*token, secret), index: reply.index })
+}
+
+fn validity(asked_ms: Option<u64>) -> Result<u64, Error> {
+    Some(asked_ms.unwrap_or(VALIDITY_MS_DEFAULT)).filter(|ms| VALIDITY_MS.contains(ms)).ok_or_else(
+        || {
+            Error::field(
+                "invalid_validity",
+                "/valid_for_ms",
+                "an API token lasts from 1 second to 365 days, given in ms",
+            )
+        },
+    )
+}
+
+fn networks(given: &[String]) -> Result<Vec<String>, Error> {
+    let invalid = |detail: String| Error::field("invalid_networks", "/networks", detail);
+    if given.len() > NETWORKS_MAX {
+        return Err(invalid(format!("name at most {NETWORKS_MAX} networks, not {}", given.len())));
+    }
+    let read = |(place, text): (usize, &String)| match text.trim().parse::<Network>() {
+        Ok(_) => Ok(text.trim().to_owned()),
+        Err(wrong) => Err(invalid(format!("network number {} is {wrong}", place + 1))),
+    };
+    given.iter().enumerate().map(read).collect()
+}

@@ -1,0 +1,152 @@
+//! The two-person rule: asking for consent and giving it. `apply` holds the acts themselves to the rule.
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::command::ChangeAccess;
+use peat_gateway_state::ids::ScopedId;
+use peat_gateway_state::record::{Approval, GuardedAct};
+use peat_gateway_state::{Outcome, query};
+
+use super::{Caller, Operation, Resource, SignedIn, authorize};
+use crate::{
+    Call, Error, Kind, Reply, Service, Snapshot, existing_organization, org_id, unexpected,
+};
+
+impl Service {
+    /// Says whether dangerous acts take two people in an organisation.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn two_person_rule(&self, call: &Call, org: &str) -> Result<Reply<bool>, Error> {
+        let snapshot = self.read_as_member(call, org).await?;
+        Ok(Reply {
+            value: query::has_two_person_rule(snapshot.reader(), &org_id(org)?)?,
+            index: snapshot.index(),
+        })
+    }
+
+    /// Switches the two-person rule on, or with a second person's approval off.
+    ///
+    /// # Errors
+    /// `organization_not_found`, `approval_required`.
+    pub async fn set_two_person_rule(
+        &self,
+        call: &Call,
+        org: &str,
+        enabled: bool,
+    ) -> Result<Reply<bool>, Error> {
+        authorize(&call.caller, Operation::ChangeAccess, Resource::Organization(org))?;
+        let change = ChangeAccess::SetTwoPersonRule { org_id: org_id(org)?, enabled };
+        Ok(self.propose(call, change.into()).await?.map(|_| enabled))
+    }
+
+    /// Returns the open approvals, oldest first. A caller without the right to read access sees
+    /// only approvals of acts that the caller may do.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn approvals(&self, call: &Call, org: &str) -> Result<Reply<Vec<Approval>>, Error> {
+        let snapshot = self.read_as_member(call, org).await?;
+        let sees_all = call.caller.may(Operation::ReadAccess, Resource::Organization(org));
+        let mut value = query::owned_by::<Approval>(snapshot.reader(), Some(&org_id(org)?))?;
+        value.retain(|open| {
+            unix_ms() < open.expires_at()
+                && (sees_all || authorize_act(&call.caller, org, &open.act).is_ok())
+        });
+        Ok(Reply { value, index: snapshot.index() })
+    }
+
+    /// Asks for a second person's consent to an act that the caller's roles allow.
+    ///
+    /// # Errors
+    /// `person_needed`, `invalid_reason`, `formation_not_found`, `quota_exceeded`.
+    pub async fn request_approval(
+        &self,
+        call: &Call,
+        org: &str,
+        act: GuardedAct,
+        reason: String,
+    ) -> Result<Reply<Approval>, Error> {
+        authorize_act(&call.caller, org, &act)?;
+        let id = ScopedId { org: Some(org_id(org)?), id: ulid::Ulid::generate().to_string() };
+        self.propose_in_person(call, ChangeAccess::RequestApproval { id, act, reason }).await
+    }
+
+    /// Consents to another person's request. The caller's own roles must allow the act.
+    ///
+    /// # Errors
+    /// `not_found`, `person_needed`, `own_request`.
+    pub async fn approve_act(
+        &self,
+        call: &Call,
+        org: &str,
+        approval: &str,
+    ) -> Result<Reply<Approval>, Error> {
+        let id = self.decidable(call, org, approval).await?;
+        self.propose_in_person(call, ChangeAccess::Approve(id)).await
+    }
+
+    /// Withdraws or denies a request.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn delete_approval(
+        &self,
+        call: &Call,
+        org: &str,
+        approval: &str,
+    ) -> Result<Reply<()>, Error> {
+        let id = self.decidable(call, org, approval).await?;
+        Ok(self.propose(call, ChangeAccess::DeleteApproval(id).into()).await?.map(drop))
+    }
+
+    async fn read_as_member(&self, call: &Call, org: &str) -> Result<Snapshot, Error> {
+        authorize(&call.caller, Operation::ReadOrganization, Resource::Organization(org))?;
+        let snapshot = self.read(call).await?;
+        existing_organization(&snapshot, &org_id(org)?)?;
+        Ok(snapshot)
+    }
+
+    /// Returns an approval's id, where the caller may do the approval's act.
+    async fn decidable(&self, call: &Call, org: &str, approval: &str) -> Result<ScopedId, Error> {
+        let snapshot = self.read_as_member(call, org).await?;
+        let id = ScopedId { org: Some(org_id(org)?), id: approval.to_owned() };
+        let found = query::scoped::<Approval>(snapshot.reader(), &id)?;
+        authorize_act(
+            &call.caller,
+            org,
+            &found.ok_or_else(|| Error::not_found("approval", approval))?.act,
+        )?;
+        Ok(id)
+    }
+
+    /// Refuses API tokens: one person could make a token, and be both requester and approver.
+    async fn propose_in_person(
+        &self,
+        call: &Call,
+        change: ChangeAccess,
+    ) -> Result<Reply<Approval>, Error> {
+        let is_token = call
+            .caller
+            .named()
+            .is_some_and(|named| matches!(named.signed_in, SignedIn::ApiToken(_)));
+        if is_token || matches!(call.caller, Caller::Open) {
+            let detail = "approvals are asked for and given by people: sign in under your own name";
+            return Err(Error::new(Kind::Forbidden, "person_needed", detail));
+        }
+        let reply = self.propose(call, change.into()).await?;
+        match reply.value {
+            Outcome::Approval(approval) => Ok(Reply { value: *approval, index: reply.index }),
+            other => Err(unexpected(&other)),
+        }
+    }
+}
+
+fn authorize_act(caller: &Caller, org: &str, act: &GuardedAct) -> Result<(), Error> {
+    let operation = match act {
+        GuardedAct::DeleteOrganization => Operation::DeleteOrganization,
+        GuardedAct::ExportCredentials(_) => Operation::ExportCredentials,
+        GuardedAct::EjectNode { .. } => Operation::RevokeCertificate,
+        GuardedAct::LiftRule => Operation::ChangeAccess,
+    };
+    authorize(caller, operation, Resource::of(Some(&org_id(org)?), act.formation()))
+}

@@ -1,0 +1,189 @@
+//! Resolves a credential to a caller with grants.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use peat_gateway_cluster::Consistency;
+use peat_gateway_config::Network;
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::ids::{Hash32, ScopedId};
+use peat_gateway_state::record::{
+    ApiToken, GROUPS_MAX, Grant, Holder, PERSON_NAME_BYTES_MAX, Person, Provider, Role,
+    RoleBinding, Session, is_plain_name,
+};
+use peat_gateway_state::{Reader, query};
+
+use super::{Caller, Credential, HeldGrant, Named, Purpose, SignedIn, Tokens};
+use crate::{Error, Kind, READ_TIMEOUT, Service};
+
+impl Service {
+    /// Returns the caller that a credential stands for, in a view that is as new as asked.
+    ///
+    /// # Errors
+    /// `unauthenticated` with the reason; `unavailable` where no such view can be had.
+    pub async fn identify(
+        &self,
+        credential: &Credential,
+        consistency: Consistency,
+    ) -> Result<Caller, Error> {
+        let found = caller(
+            self.cluster.read(consistency, READ_TIMEOUT).await?.reader(),
+            credential,
+            unix_ms(),
+        );
+        // The credential may be a moment old, and made through another node.
+        if found.is_err()
+            && consistency.stale
+            && let Ok(newest) = self.read_newest(0).await
+        {
+            return caller(newest.reader(), credential, unix_ms());
+        }
+        found
+    }
+
+    /// Returns a caller's rights as this node knows them now. A stream asks every few seconds.
+    ///
+    /// # Errors
+    /// `unauthenticated` once the credential has ended.
+    pub async fn refreshed(&self, before: &Caller) -> Result<Caller, Error> {
+        match before.named() {
+            Some(named) => caller(self.read_here().await?.reader(), &named.credential, unix_ms()),
+            None => Ok(before.clone()),
+        }
+    }
+}
+
+fn caller(state: &dyn Reader, credential: &Credential, now: u64) -> Result<Caller, Error> {
+    let (signed_in, until, session) = check(state, credential)?;
+    if until <= now || session.as_ref().is_some_and(|session| session.idle_until() <= now) {
+        return Err(ended());
+    }
+    let own = |grant| vec![HeldGrant { grant, binding_id: None }];
+    let (principal, grants) = match &signed_in {
+        SignedIn::AdminToken => (
+            Caller::Admin.name().to_owned(),
+            own(Grant { role: Role::PlatformAdmin, org_id: None, app_id: None }),
+        ),
+        SignedIn::ApiToken(token) => (token.principal(), own(token.grant.clone())),
+        SignedIn::Person(person) => {
+            (person.principal(), bindings(state, person)?.into_iter().map(Into::into).collect())
+        }
+    };
+    let credential = credential.clone();
+    Ok(Caller::Named(Arc::new(Named { principal, signed_in, grants, session, until, credential })))
+}
+
+/// Checks a credential except for its expiry. Returns its identity, its expiry and its session.
+fn check(
+    state: &dyn Reader,
+    credential: &Credential,
+) -> Result<(SignedIn, u64, Option<Session>), Error> {
+    let (secret, address, admin_tokens) = match credential {
+        Credential::Person { person, until } => {
+            check_person(state, person)?;
+            return Ok((SignedIn::Person(person.clone()), *until, None));
+        }
+        Credential::Secret { secret, address, admin_tokens } => {
+            (secret, *address, admin_tokens.as_ref())
+        }
+    };
+    match secret.purpose {
+        Purpose::ApiToken => {
+            let (token, until) = api_token(state, &secret.id, secret.hash(), address)?;
+            Ok((token, until, None))
+        }
+        Purpose::Interim => {
+            let admin = admin(admin_tokens, &secret.id.to_string(), secret.bits.as_slice())?;
+            Ok((admin, secret.id.id.parse().map_err(|_| ended())?, None))
+        }
+        Purpose::Session => {
+            let session = query::scoped::<Session>(state, &secret.id)?;
+            let session =
+                session.filter(|session| session.secret_hash == secret.hash()).ok_or_else(ended)?;
+            let (signed_in, until) = match &session.holder {
+                Holder::AdminToken(signed) => {
+                    (admin(admin_tokens, &secret.text(), &signed.0)?, u64::MAX)
+                }
+                Holder::ApiToken { id, secret_hash } => {
+                    api_token(state, id, *secret_hash, address)?
+                }
+                Holder::Person { person, .. } => (SignedIn::Person(person.clone()), u64::MAX),
+            };
+            Ok((signed_in, until.min(session.expires_at()), Some(session)))
+        }
+    }
+}
+
+fn admin(tokens: Option<&Tokens>, text: &str, signed: &[u8]) -> Result<SignedIn, Error> {
+    tokens
+        .filter(|tokens| tokens.have_signed(text, signed))
+        .map(|_| SignedIn::AdminToken)
+        .ok_or_else(ended)
+}
+
+fn api_token(
+    state: &dyn Reader,
+    id: &ScopedId,
+    hash: Hash32,
+    address: Option<IpAddr>,
+) -> Result<(SignedIn, u64), Error> {
+    let token = query::scoped::<ApiToken>(state, id)?.ok_or_else(ended)?;
+    let until = token.end_of(hash).ok_or_else(ended)?;
+    let mut networks = token.networks.iter().filter_map(|text| text.parse::<Network>().ok());
+    let is_within =
+        address.is_some_and(|address| networks.any(|network| network.contains(address)));
+    if !token.networks.is_empty() && !is_within {
+        return Err(refused(
+            "this API token is limited to networks that the request did not come from",
+        ));
+    }
+    Ok((SignedIn::ApiToken(Box::new(token)), until))
+}
+
+fn check_person(state: &dyn Reader, person: &Person) -> Result<(), Error> {
+    if !query::scoped::<Provider>(state, &person.provider)?.is_some_and(|provider| provider.enabled)
+    {
+        return Err(refused(
+            "the identity provider is switched off or deleted; sign in another way",
+        ));
+    }
+    if person.groups.len() > GROUPS_MAX {
+        return Err(refused(format!(
+            "the identity provider names {} groups, and at most {GROUPS_MAX} are taken; have the provider send only \
+             the groups that have roles here",
+            person.groups.len()
+        )));
+    }
+    if ![&person.name, &person.subject]
+        .into_iter()
+        .chain(&person.groups)
+        .all(|name| is_plain_name(name))
+    {
+        return Err(refused(format!(
+            "the identity provider gave a name or group that is empty, has control characters or more than \
+             {PERSON_NAME_BYTES_MAX} bytes; check which claims the provider's settings name"
+        )));
+    }
+    Ok(())
+}
+
+/// Returns the bindings of a person and of the person's groups.
+pub(super) fn bindings(state: &dyn Reader, person: &Person) -> Result<Vec<RoleBinding>, Error> {
+    let mut found = Vec::new();
+    for grantee in person.grantees() {
+        found.extend(query::bindings_of(state, &grantee)?);
+    }
+    Ok(found)
+}
+
+/// Returns the same error for an ended and for an unknown credential, so that guessing reveals
+/// nothing.
+fn ended() -> Error {
+    refused(
+        "this token or session has ended or was withdrawn; sign in again, or ask for a new token",
+    )
+}
+
+fn refused(detail: impl Into<String>) -> Error {
+    Error::new(Kind::Unauthenticated, "unauthenticated", detail)
+}

@@ -1,0 +1,85 @@
+//! Pages of role bindings, API tokens and sessions, over all owners whose records the caller may read.
+
+use peat_gateway_state::ids::ScopedId;
+use peat_gateway_state::keys::{self, KeyRange};
+use peat_gateway_state::query::{self, Scoped};
+
+use super::{Operation, Resource, authorize};
+use crate::{Call, Error, Kind, Page, Reply, Service, existing_organization, org_id};
+
+/// Selects a page of access records.
+#[derive(Clone, Debug)]
+pub struct Listing {
+    /// The one organisation to list; `None` lists all that the caller may read.
+    pub org_id: Option<String>,
+    /// The id with which the page before ended.
+    pub after: Option<String>,
+    /// Most records of the page.
+    pub limit: usize,
+}
+
+impl Service {
+    /// Returns a page of the records that `keep` lets through, by owner and id.
+    pub(super) async fn list<T: Scoped>(
+        &self,
+        call: &Call,
+        listing: &Listing,
+        keep: fn(&T) -> bool,
+    ) -> Result<Reply<Page<T>>, Error> {
+        let ranges = readable(call, listing)?;
+        let after = listing.after.as_deref().map(ScopedId::parse).transpose().map_err(|_| {
+            Error::new(
+                Kind::Invalid,
+                "invalid_query",
+                "the cursor is not one that a header Link gave",
+            )
+        })?;
+        let after = after.as_ref().map(keys::scoped).unwrap_or_default();
+        let snapshot = self.read(call).await?;
+        if let Some(org) = &listing.org_id {
+            existing_organization(&snapshot, &org_id(org)?)?;
+        }
+        let mut found = Vec::new();
+        for range in ranges.into_iter().map(|range| keys::after(range, &after)) {
+            if range.0 < range.1 && found.len() <= listing.limit {
+                query::scan_records(
+                    snapshot.reader(),
+                    T::SPACE,
+                    &range,
+                    false,
+                    &mut |_, record| {
+                        found.extend(Some(record).filter(keep));
+                        found.len() <= listing.limit
+                    },
+                )?;
+            }
+        }
+        Ok(Reply { value: Page::cut(found, listing.limit), index: snapshot.index() })
+    }
+}
+
+fn readable(call: &Call, listing: &Listing) -> Result<Vec<KeyRange>, Error> {
+    let check = |resource: Resource<'_>| authorize(&call.caller, Operation::ReadAccess, resource);
+    if let Some(org) = &listing.org_id {
+        check(Resource::Organization(org))?;
+        return Ok(vec![keys::organization_range(&org_id(org)?)]);
+    }
+    let Err(refusal) = check(Resource::Platform) else {
+        return Ok(vec![keys::whole_space()]);
+    };
+    let own = call
+        .caller
+        .organizations()
+        .into_iter()
+        .filter(|org| check(Resource::owner(Some(org))).is_ok());
+    Some(own.map(keys::organization_range).collect::<Vec<_>>())
+        .filter(|own| !own.is_empty())
+        .ok_or(refusal)
+}
+
+/// Reads a record's id from a path, and refuses a caller that may not change the access to the record's owner.
+pub(super) fn changeable<T: Scoped>(call: &Call, id: &str) -> Result<ScopedId, Error> {
+    let id = ScopedId::parse(id).map_err(|_| Error::not_found(T::NOUN, id))?;
+    authorize(&call.caller, Operation::ChangeAccess, Resource::owner(id.org.as_ref()))?;
+    Ok(id)
+}

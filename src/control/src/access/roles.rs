@@ -1,0 +1,186 @@
+//! Giving roles to people and groups, and trying out what somebody may do.
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::command::ChangeAccess;
+use peat_gateway_state::ids::{AppId, OrgId, ScopedId};
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::record::{
+    GROUPS_MAX, Grant, Grantee, Holder, Person, Provider, RoleBinding, Stamp,
+};
+use peat_gateway_state::{Outcome, Reader, query};
+
+use super::identify::bindings;
+use super::listing::changeable;
+use super::{Listing, Operation, Resource, authorize};
+use crate::place::Place;
+use crate::{Call, Error, Page, Reply, Service, existing_organization, unexpected};
+
+/// A query whether a person would be allowed an operation.
+#[derive(Debug)]
+pub struct Question {
+    /// The provider at which the person signs in.
+    pub provider: ScopedId,
+    /// The person's name at that provider.
+    pub name: String,
+    /// The person's groups; `None` takes those of the person's newest session.
+    pub groups: Option<Vec<String>>,
+    /// The operation to check.
+    pub operation: Operation,
+    /// The organisation in which the person would act; `None` is the platform.
+    pub org_id: Option<OrgId>,
+    /// The formation in which the person would act.
+    pub app_id: Option<AppId>,
+}
+
+/// The answer to a [`Question`].
+#[derive(Debug)]
+pub struct Verdict {
+    /// The bindings that allow the operation; none means that the operation is denied.
+    pub allowed_by: Vec<RoleBinding>,
+    /// Why the operation is allowed or denied, in a sentence.
+    pub reason: String,
+}
+
+impl Service {
+    /// Gives a role to a person or a group.
+    ///
+    /// # Errors
+    /// `invalid_grant`, `already_exists`, `quota_exceeded`; `not_found` for an unknown provider.
+    pub async fn grant_role(
+        &self,
+        call: &Call,
+        grantee: Grantee,
+        grant: Grant,
+    ) -> Result<Reply<RoleBinding>, Error> {
+        authorize_grant(call, &grant)?;
+        let reply = self.propose(call, ChangeAccess::GrantRole { grantee, grant }.into()).await?;
+        match reply.value {
+            Outcome::RoleBinding(binding) => Ok(Reply { value: *binding, index: reply.index }),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Returns the binding that [`Service::grant_role`] would make, and stores nothing.
+    ///
+    /// # Errors
+    /// `invalid_grant`; `not_found` for an unknown provider, organisation or formation.
+    pub async fn preview_grant(
+        &self,
+        call: &Call,
+        grantee: Grantee,
+        grant: Grant,
+    ) -> Result<Reply<RoleBinding>, Error> {
+        authorize_grant(call, &grant)?;
+        grant
+            .check(Some(&grantee.provider), &grantee.name)
+            .map_err(|why| Error::field(code::INVALID_GRANT, "/role", why))?;
+        let snapshot = self.read(call).await?;
+        provider(snapshot.reader(), &grantee.provider)?;
+        match (grant.org_id.clone(), grant.app_id.clone()) {
+            (Some(org), Some(app)) => drop(Place { org, app }.formation(&snapshot)?),
+            (Some(org), None) => existing_organization(&snapshot, &org)?,
+            (None, _) => {}
+        }
+        let stamp =
+            Stamp { revision: 0, changed_by: call.caller.name().to_owned(), changed_at: unix_ms() };
+        Ok(Reply { value: RoleBinding { grantee, grant, stamp }, index: snapshot.index() })
+    }
+
+    /// Takes a role away. The grantee's next request lacks the role, on every node.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn withdraw_role(&self, call: &Call, binding: &str) -> Result<Reply<()>, Error> {
+        let id = changeable::<RoleBinding>(call, binding)?;
+        Ok(self.propose(call, ChangeAccess::WithdrawRole(id).into()).await?.map(drop))
+    }
+
+    /// Returns a page of role bindings.
+    ///
+    /// # Errors
+    /// `not_found` for an unknown organisation.
+    pub async fn role_bindings(
+        &self,
+        call: &Call,
+        listing: &Listing,
+    ) -> Result<Reply<Page<RoleBinding>>, Error> {
+        self.list(call, listing, |_| true).await
+    }
+
+    /// Says whether a person may do something, and why, by the same rule that decides real requests.
+    ///
+    /// # Errors
+    /// `not_found` for an unknown provider, or one of another organisation.
+    pub async fn try_out(&self, call: &Call, question: Question) -> Result<Reply<Verdict>, Error> {
+        let Question { provider: at, name, groups, operation, org_id, app_id } = question;
+        authorize(&call.caller, Operation::ReadAccess, Resource::owner(org_id.as_ref()))?;
+        if let Some(org) = &at.org {
+            authorize(&call.caller, Operation::ReadAccess, Resource::owner(Some(org)))?;
+        }
+        if groups.as_ref().is_some_and(|groups| groups.len() > GROUPS_MAX) {
+            return Err(Error::field(
+                "too_many_groups",
+                "/groups",
+                format!("name at most {GROUPS_MAX} groups"),
+            ));
+        }
+        let snapshot = self.read(call).await?;
+        let state = snapshot.reader();
+        let is_enabled = provider(state, &at)?.enabled;
+        let mut person = Person {
+            provider: at,
+            subject: String::new(),
+            name,
+            groups: Vec::new(),
+            method: String::new(),
+        };
+        let groups = if groups.is_some() { groups } else { last_groups(state, &person)? };
+        let unknown = if groups.is_none() {
+            "; the person's groups are unknown without a session, so name them"
+        } else {
+            ""
+        };
+        person.groups = groups.unwrap_or_default();
+        let resource = Resource::of(org_id.as_ref(), app_id.as_ref());
+        let mut allowed_by = bindings(state, &person)?;
+        allowed_by
+            .retain(|binding| is_enabled && resource.is_allowed_by(&binding.grant, operation));
+        let permission = operation.permission();
+        let reason = match allowed_by.first() {
+            Some(RoleBinding { grantee, grant, .. }) => {
+                format!("{grantee} is {grant}, which includes {permission}")
+            }
+            None if !is_enabled => format!("the provider {} is switched off", person.provider),
+            None => {
+                format!("no role of {} includes {permission} here{unknown}", person.principal())
+            }
+        };
+        Ok(Reply { value: Verdict { allowed_by, reason }, index: snapshot.index() })
+    }
+}
+
+/// Refuses a caller that may not give roles here, or that would give a permission which the caller lacks.
+pub(super) fn authorize_grant(call: &Call, grant: &Grant) -> Result<(), Error> {
+    let owner = Resource::owner(grant.org_id.as_ref());
+    authorize(&call.caller, Operation::ChangeAccess, owner)?;
+    Operation::of(grant.role).try_for_each(|operation| authorize(&call.caller, operation, owner))
+}
+
+fn provider(state: &dyn Reader, name: &ScopedId) -> Result<Provider, Error> {
+    query::scoped(state, name)?
+        .ok_or_else(|| Error::not_found("identity provider", &name.to_string()))
+}
+
+fn last_groups(state: &dyn Reader, person: &Person) -> Result<Option<Vec<String>>, Error> {
+    let sessions = query::sessions_of(state, person.provider.org.as_ref(), &person.principal())?;
+    Ok(
+        match sessions
+            .into_iter()
+            .max_by_key(|session| session.created_at)
+            .map(|newest| newest.holder)
+        {
+            Some(Holder::Person { person, .. }) => Some(person.groups),
+            _ => None,
+        },
+    )
+}

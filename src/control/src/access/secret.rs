@@ -1,0 +1,109 @@
+//! The text of API tokens and session cookies.
+//!
+//! ```text
+//!   peatapi_acme.01JG…_9f3c…(64 digits)_1a2b3c4d
+//!   purpose owner id    256 random bits  CRC-32C of all before
+//! ```
+//!
+//! The prefix and the checksum let a scanner find a leaked token without asking the gateway.
+
+use std::fmt;
+
+use peat_gateway_state::ids::{Hash32, ScopedId};
+use sha2::{Digest, Sha256};
+use zeroize::Zeroizing;
+
+use crate::Error;
+
+/// The kind of credential that a secret is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// An API token, which carries its own role.
+    ApiToken,
+    /// A session in the replicated state.
+    Session,
+    /// An administrator's session that could not be stored. The id is the session's end, the bits are a signature.
+    Interim,
+}
+
+impl Purpose {
+    const fn prefix(self) -> &'static str {
+        match self {
+            Purpose::ApiToken => "peatapi",
+            Purpose::Session => "peatsession",
+            Purpose::Interim => "peatinterim",
+        }
+    }
+}
+
+/// An API token or a cookie's value. `Debug` shows the id only.
+#[derive(Clone)]
+pub struct Secret {
+    pub(super) purpose: Purpose,
+    pub(super) id: ScopedId,
+    pub(super) bits: Zeroizing<[u8; 32]>,
+}
+
+impl Secret {
+    pub(super) fn random(purpose: Purpose, id: ScopedId) -> Result<Self, Error> {
+        let mut bits = Zeroizing::new([0; 32]);
+        getrandom::fill(bits.as_mut_slice()).map_err(|error| Error::internal(error.to_string()))?;
+        Ok(Self { purpose, id, bits })
+    }
+
+    /// Reads what [`Secret::text`] wrote; `None` for any other text.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (prefix, rest) = text.split_once('_')?;
+        let purposes = [Purpose::ApiToken, Purpose::Session, Purpose::Interim];
+        let purpose = purposes.into_iter().find(|purpose| purpose.prefix() == prefix)?;
+        let (id, digits) = rest.rsplit_once('_')?.0.rsplit_once('_')?;
+        let mut bits = Zeroizing::new([0; 32]);
+        hex::decode_to_slice(digits, bits.as_mut_slice()).ok()?;
+        let secret = Self { purpose, id: ScopedId::parse(&id.replace('.', ":")).ok()?, bits };
+        (*secret.text() == text).then_some(secret)
+    }
+
+    /// Returns the text that the holder sends.
+    pub fn text(&self) -> Zeroizing<String> {
+        // A bearer token may hold a dot, but no colon (RFC 6750 §2.1).
+        let id = self.id.to_string().replace(':', ".");
+        let digits = Zeroizing::new(hex::encode(self.bits.as_slice()));
+        let checked = Zeroizing::new(format!("{}_{id}_{}", self.purpose.prefix(), *digits));
+        Zeroizing::new(format!("{}_{:08x}", *checked, crc32c::crc32c(checked.as_bytes())))
+    }
+
+    /// Returns the hash that is stored in place of the secret. The secret is random, so a slow hash
+    /// would add nothing.
+    pub(super) fn hash(&self) -> Hash32 {
+        Hash32(Sha256::digest(self.bits.as_slice()).into())
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "Secret({:?} {})", self.purpose, self.id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secret_is_read_back_and_every_cut_or_changed_one_is_refused() {
+        for id in ["01JG", "a_b-c_:01JG"] {
+            let secret = Secret::random(Purpose::ApiToken, ScopedId::parse(id).unwrap()).unwrap();
+            let text = secret.text();
+            let read = Secret::parse(&text).unwrap();
+            assert_eq!((read.id.to_string(), read.hash()), (id.to_owned(), secret.hash()));
+            for place in 0..text.len() {
+                assert!(Secret::parse(text.split_at(place).0).is_none());
+                for other in ["", "_", ".", ":", "0", "A", "ä", "\0"] {
+                    let mut changed = text.to_string();
+                    changed.replace_range(place..=place, other);
+                    assert_eq!(Secret::parse(&changed).is_some(), changed == *text, "{changed}");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Signing in and out. A session is in the replicated state, so every node knows the session and its end.
+
+use peat_gateway_cluster::Consistency;
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::command::{ChangeAccess, EndProviderSessions, OpenSession};
+use peat_gateway_state::ids::{OrgId, ScopedId};
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::record::{Holder, Person, SESSION_IDLE_MS, Session, TimedHash};
+use peat_gateway_state::{Actor, Envelope, query};
+use zeroize::Zeroizing;
+
+use super::listing::changeable;
+use super::{Caller, Credential, Listing, Purpose, Secret, SignedIn, Tokens};
+use crate::{Call, Error, Kind, Page, Reply, Service};
+
+impl Service {
+    /// Signs in a person whose proof was checked, and returns the cookie's value. The call's own caller doesn't count.
+    ///
+    /// `proof` opens no second session. `provider_session` is the provider's own id of the sign-in.
+    ///
+    /// # Errors
+    /// `proof_used`; `unauthenticated` where the provider is switched off or gave names that can't be stored.
+    pub async fn open_session(
+        &self,
+        call: &Call,
+        person: Person,
+        proof: Option<TimedHash>,
+        provider_session: Option<String>,
+    ) -> Result<Reply<Secret>, Error> {
+        let credential = Credential::Person { person: person.clone(), until: u64::MAX };
+        let caller = self.identify(&credential, Consistency::default()).await?;
+        let call = Call { caller, ..call.clone() };
+        self.store_session(&call, proof, |_| Holder::Person { person, provider_session }).await
+    }
+
+    /// Exchanges the token that the caller was identified by for a session, which ends with the token.
+    ///
+    /// # Errors
+    /// `token_needed` where the caller has shown neither the administrator's token nor an API token.
+    pub async fn exchange_for_session(
+        &self,
+        call: &Call,
+        token: &str,
+    ) -> Result<Reply<Secret>, Error> {
+        match (&call.caller, call.caller.named().map(|named| &named.credential)) {
+            (Caller::Admin, _) => self.open_admin_session(call, token).await,
+            (_, Some(Credential::Secret { secret, .. })) if secret.purpose == Purpose::ApiToken => {
+                self.store_session(call, None, |_| Holder::ApiToken {
+                    id: secret.id.clone(),
+                    secret_hash: secret.hash(),
+                })
+                .await
+            }
+            _ => {
+                let detail = "a session is given for the administrator's token or an API token: send \
+                              `Authorization: Bearer <token>`";
+                Err(Error::new(Kind::Invalid, "token_needed", detail))
+            }
+        }
+    }
+
+    /// The administrator is needed most when nothing can be stored: without a majority, with full disks, or before an
+    /// upgrade is finished. Then the session is a short one that the token signs.
+    async fn open_admin_session(&self, call: &Call, token: &str) -> Result<Reply<Secret>, Error> {
+        match self
+            .store_session(call, None, |secret| {
+                Holder::AdminToken(Tokens::sign(token, &secret.text()))
+            })
+            .await
+        {
+            Err(error)
+                if matches!(
+                    error.kind,
+                    Kind::Unavailable | Kind::UnknownOutcome | Kind::NoSpace
+                ) || error.code == code::VERSION_NOT_ENABLED =>
+            {
+                tracing::warn!(%error, source = call.source, "the administrator signed in with a session that is not stored");
+                let id = ScopedId { org: None, id: (unix_ms() + SESSION_IDLE_MS).to_string() };
+                let bits = Zeroizing::new(Tokens::sign(token, &id.to_string()).0);
+                Ok(Reply {
+                    value: Secret { purpose: Purpose::Interim, id, bits },
+                    index: self.applied_index(),
+                })
+            }
+            opened => opened,
+        }
+    }
+
+    async fn store_session(
+        &self,
+        call: &Call,
+        proof: Option<TimedHash>,
+        holder: impl FnOnce(&Secret) -> Holder,
+    ) -> Result<Reply<Secret>, Error> {
+        let id = format!("{}{}", Session::id_prefix(call.caller.name()), ulid::Ulid::generate());
+        let id = ScopedId { org: home(&call.caller).cloned(), id };
+        let secret = Secret::random(Purpose::Session, id.clone())?;
+        let command =
+            OpenSession { id, secret_hash: secret.hash(), holder: holder(&secret), proof };
+        // No idempotency key: a retry needs a session of its own, because the first one's secret is lost.
+        let envelope = Envelope::new(call.actor(), ChangeAccess::OpenSession(command).into());
+        Ok(self.propose_envelope(&envelope).await?.map(|_| secret))
+    }
+
+    /// Ends the caller's session, or all sessions of the caller.
+    ///
+    /// # Errors
+    /// As every write.
+    pub async fn sign_out(&self, call: &Call, everywhere: bool) -> Result<Reply<()>, Error> {
+        let change = match call.caller.named().and_then(|named| named.session.as_ref()) {
+            _ if everywhere => ChangeAccess::EndOwnSessions(home(&call.caller).cloned()),
+            Some(session) => ChangeAccess::EndSession(session.id.clone()),
+            None => return Ok(Reply { value: (), index: self.applied_index() }),
+        };
+        Ok(self.propose(call, change.into()).await?.map(drop))
+    }
+
+    /// Ends one session: the caller's own, or one of an organisation whose access the caller administers.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn end_session(&self, call: &Call, session: &str) -> Result<Reply<()>, Error> {
+        let own = ScopedId::parse(session).ok().filter(|id| {
+            id.org.as_ref() == home(&call.caller)
+                && id.id.starts_with(&Session::id_prefix(call.caller.name()))
+        });
+        let id = own.map_or_else(|| changeable::<Session>(call, session), Ok)?;
+        Ok(self.propose(call, ChangeAccess::EndSession(id).into()).await?.map(drop))
+    }
+
+    /// Ends sessions at their provider's request. The caller has checked the provider's signature.
+    ///
+    /// # Errors
+    /// As every write.
+    pub async fn end_provider_sessions(
+        &self,
+        call: &Call,
+        which: EndProviderSessions,
+    ) -> Result<Reply<()>, Error> {
+        let actor = Actor { principal: format!("idp/{}", which.provider), ..call.actor() };
+        let envelope = Envelope::new(actor, ChangeAccess::EndProviderSessions(which).into());
+        Ok(self.propose_envelope(&envelope).await?.map(drop))
+    }
+
+    /// Returns a page of the sessions that have not ended.
+    ///
+    /// # Errors
+    /// `not_found` for an unknown organisation.
+    pub async fn sessions(
+        &self,
+        call: &Call,
+        listing: &Listing,
+    ) -> Result<Reply<Page<Session>>, Error> {
+        self.list(call, listing, is_live).await
+    }
+
+    /// Returns all of the caller's own sessions that have not ended.
+    ///
+    /// # Errors
+    /// As every read.
+    pub async fn own_sessions(&self, call: &Call) -> Result<Reply<Page<Session>>, Error> {
+        let snapshot = self.read(call).await?;
+        let mut items =
+            query::sessions_of(snapshot.reader(), home(&call.caller), call.caller.name())?;
+        items.retain(is_live);
+        Ok(Reply { value: Page { items, more: false }, index: snapshot.index() })
+    }
+}
+
+fn is_live(session: &Session) -> bool {
+    unix_ms() < session.idle_until()
+}
+
+/// Returns the organisation that owns a caller's sessions; `None` is the platform.
+fn home(caller: &Caller) -> Option<&OrgId> {
+    match &caller.named()?.signed_in {
+        SignedIn::AdminToken => None,
+        SignedIn::ApiToken(token) => token.id.org.as_ref(),
+        SignedIn::Person(person) => person.provider.org.as_ref(),
+    }
+}

@@ -1,0 +1,103 @@
+//! Records when credentials were last used, without a write for each request.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::command::ChangeAccess;
+use peat_gateway_state::ids::ScopedId;
+use peat_gateway_state::record::{Role, RoleBinding};
+use peat_gateway_state::{Actor, Envelope, query};
+
+use super::{Caller, SignedIn};
+use crate::Service;
+
+/// How old the noted use of a session or API token gets before a new one is written, in ms.
+const NOTE_INTERVAL_MS: u64 = 5 * 60_000;
+/// How long the use of the administrator's token stays among a node's problems, in ms.
+const NOTICE_MS: u64 = 3_600_000;
+
+/// Whether a use at `now` is written, where the last written use was at `noted`. Both are Unix ms.
+pub fn use_is_due(noted: u64, now: u64) -> bool {
+    noted.saturating_add(NOTE_INTERVAL_MS) <= now
+}
+
+/// This node's record of recently used credentials.
+#[derive(Default)]
+pub(crate) struct Usage {
+    /// Credentials whose use is being proposed. Each has one proposal at a time.
+    being_noted: Mutex<BTreeSet<ScopedId>>,
+    /// Unix time in ms at which this node last took the administrator's token.
+    admin_token_used_at: AtomicU64,
+}
+
+impl Usage {
+    fn being_noted(&self) -> MutexGuard<'_, BTreeSet<ScopedId>> {
+        self.being_noted.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Service {
+    /// Notes a request of a caller. A request that a page sends by itself doesn't keep a session alive.
+    pub fn note_use(&self, caller: &Caller, is_background: bool) {
+        let now = unix_ms();
+        let is_old = |noted: u64| use_is_due(noted, now);
+        match (caller, caller.named().map(|named| &named.signed_in)) {
+            (Caller::Admin, _) | (_, Some(SignedIn::AdminToken)) => {
+                self.usage.admin_token_used_at.store(now, Ordering::Relaxed)
+            }
+            (_, Some(SignedIn::ApiToken(token))) if token.last_used_at.is_none_or(is_old) => {
+                self.write_use(caller, &token.id, ChangeAccess::NoteTokenUse);
+            }
+            _ => {}
+        }
+        if let Some(session) = caller.named().and_then(|named| named.session.as_ref())
+            && !is_background
+            && is_old(session.last_used_at)
+        {
+            self.write_use(caller, &session.id, ChangeAccess::NoteSessionUse);
+        }
+    }
+
+    /// Proposes the record in the background, because the request must be answered even without a
+    /// majority.
+    fn write_use(&self, caller: &Caller, id: &ScopedId, note: fn(ScopedId) -> ChangeAccess) {
+        if !self.usage.being_noted().insert(id.clone()) {
+            return;
+        }
+        let principal = caller.name().to_owned();
+        let actor =
+            Actor { principal, source: String::new(), request_id: String::new(), method: None };
+        let (service, id) = (self.clone(), id.clone());
+        tokio::spawn(async move {
+            if let Err(error) =
+                service.propose_envelope(&Envelope::new(actor, note(id.clone()).into())).await
+            {
+                tracing::debug!(%error, %id, "could not note the use of a credential; its next request tries again");
+            }
+            service.usage.being_noted().remove(&id);
+        });
+    }
+
+    /// Returns a warning if this node accepted the administrator's token within the last hour
+    /// although named people administer the platform. Until a person or group has that role, the
+    /// token is the ordinary way in.
+    pub async fn admin_token_notice(&self) -> Option<String> {
+        let used_at = self.usage.admin_token_used_at.load(Ordering::Relaxed);
+        let ago_ms = unix_ms().saturating_sub(used_at);
+        if ago_ms >= NOTICE_MS {
+            return None;
+        }
+        let bindings =
+            query::owned_by::<RoleBinding>(self.read_here().await.ok()?.reader(), None).ok()?;
+        let mut earlier = bindings.iter().filter(|binding| binding.stamp.changed_at < used_at);
+        earlier.any(|binding| binding.grant.role == Role::PlatformAdmin).then(|| {
+            format!(
+                "access: the administrator's token, which is meant for emergencies, was used {} min ago; the audit \
+                 log shows what 'admin' did",
+                ago_ms / 60_000
+            )
+        })
+    }
+}

@@ -1,0 +1,206 @@
+//! The audit of reads. A read waits for no write: its node counts the read in memory, and writes
+//! entries in the background.
+//!
+//! A caller's first access to a target is written within seconds; repetitions are counted and written once a minute.
+//! Without a majority the counts wait. A node that is killed loses its counts, so first accesses also go to the node's log.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::audit::chain_name;
+use peat_gateway_state::command::{AccessRecord, IDENTITY_FROM, RecordAccesses};
+use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::record::{AuditAction, AuditDetail};
+use peat_gateway_state::{Actor, Command, Reader, codec, query};
+use tokio_util::sync::CancellationToken;
+
+use crate::{Call, Error, Service};
+
+/// Pause between two writes.
+const WRITE_INTERVAL: Duration = Duration::from_secs(2);
+/// Shortest time between two entries about the same access.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
+/// How long the last accesses may take to be written when the node stops.
+const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Different accesses that are counted apart. Further accesses are counted per caller and organisation; beyond twice this
+/// number, per organisation.
+const COUNTED_MAX: usize = 20_000;
+/// Bytes after which a command takes no further access.
+const COMMAND_BYTES: usize = 128 << 10;
+
+/// The accesses that this node has counted.
+#[derive(Default)]
+pub(crate) struct Accesses(Mutex<BTreeMap<Access, Count>>);
+
+/// The key under which repeated accesses are counted together.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Access {
+    organization: Option<(OrgId, u64)>,
+    principal: String,
+    method: Option<String>,
+    source: String,
+    action: AuditAction,
+    target: String,
+}
+
+#[derive(Default)]
+struct Count {
+    /// Requests since the last entry.
+    requests: u32,
+    first_request_id: String,
+    first_at: u64,
+    last_at: u64,
+    written: Option<Instant>,
+}
+
+impl Service {
+    /// Counts an access for the audit log. `reader` is the view that the caller is shown.
+    pub(crate) fn note_access(
+        &self,
+        call: &Call,
+        reader: &dyn Reader,
+        org: Option<&OrgId>,
+        action: AuditAction,
+        target: String,
+    ) -> Result<(), Error> {
+        if self.cluster.cluster_version() < IDENTITY_FROM {
+            return Ok(());
+        }
+        let organization = org.map(|org| query::organization(reader, org)).transpose()?.flatten();
+        let organization = organization.map(|found| (found.org_id, found.created_at));
+        let Actor { principal, source, request_id, method } = call.actor();
+        let access = Access {
+            organization,
+            principal: principal.clone(),
+            method,
+            source,
+            action,
+            target: target.clone(),
+        };
+        if self.accesses.count(access, &request_id) {
+            tracing::info!(
+                principal,
+                request_id,
+                ?action,
+                on = target,
+                "an access waits for its audit entry"
+            );
+        }
+        Ok(())
+    }
+}
+
+impl Accesses {
+    /// Counts an access; returns whether it is the first of its entry.
+    fn count(&self, mut access: Access, request_id: &str) -> bool {
+        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if counts.len() >= COUNTED_MAX && !counts.contains_key(&access) {
+            access.target = format!(
+                "organization/{}",
+                chain_name(access.organization.as_ref().map(|(org, _)| org))
+            );
+        }
+        if counts.len() >= 2 * COUNTED_MAX && !counts.contains_key(&access) {
+            access = Access {
+                principal: "other".to_owned(),
+                method: None,
+                source: String::new(),
+                ..access
+            };
+        }
+        let count = counts.entry(access).or_default();
+        count.requests = count.requests.saturating_add(1);
+        count.last_at = unix_ms();
+        if count.requests == 1 {
+            (count.first_request_id, count.first_at) = (request_id.to_owned(), count.last_at);
+        }
+        count.requests == 1
+    }
+
+    /// Takes one command's worth of the accesses whose last entry is at least `rest` old.
+    fn take(&self, rest: Duration) -> Vec<AccessRecord> {
+        let (mut records, mut bytes, now) = (Vec::new(), 0, Instant::now());
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|access, count| {
+            if bytes >= COMMAND_BYTES || count.written.is_some_and(|written| now - written < rest) {
+                return true;
+            }
+            if count.requests == 0 {
+                return false;
+            }
+            let record = access
+                .record(std::mem::replace(count, Count { written: Some(now), ..Count::default() }));
+            bytes += codec::encode(&record).len();
+            records.push(record);
+            true
+        });
+        records
+    }
+}
+
+impl Access {
+    fn record(&self, count: Count) -> AccessRecord {
+        AccessRecord {
+            organization: self.organization.clone(),
+            actor: Actor {
+                principal: self.principal.clone(),
+                source: self.source.clone(),
+                request_id: count.first_request_id,
+                method: self.method.clone(),
+            },
+            action: self.action,
+            target: self.target.clone(),
+            count: count.requests,
+            details: vec![
+                AuditDetail::new("first_at", count.first_at),
+                AuditDetail::new("last_at", count.last_at),
+            ],
+        }
+    }
+}
+
+/// Accesses that are being written, under an idempotency key that makes a repeated write the same write.
+type Batch = Option<(String, Vec<AccessRecord>)>;
+
+/// Writes accesses into the audit log until `drained` says that no request is left, and then a last time.
+pub async fn record(service: Service, drained: CancellationToken) {
+    let mut batch = None;
+    let regularly = async {
+        let mut was_failing = false;
+        loop {
+            tokio::time::sleep(WRITE_INTERVAL).await;
+            let written = write(&service, &mut batch, REPEAT_INTERVAL).await;
+            if let (Err(error), false) = (&written, was_failing) {
+                tracing::warn!(%error, "reads wait to be written into the audit log");
+            }
+            was_failing = written.is_err();
+        }
+    };
+    drained.run_until_cancelled(regularly).await;
+    let last =
+        tokio::time::timeout(LAST_WRITE_TIMEOUT, write(&service, &mut batch, Duration::ZERO));
+    if !matches!(last.await, Ok(Ok(()))) {
+        tracing::warn!("the last reads were not written into the audit log; this log names them");
+    }
+}
+
+/// Writes all accesses that are due. Cancel-safe: a batch stays until it is committed.
+async fn write(service: &Service, batch: &mut Batch, rest: Duration) -> Result<(), Error> {
+    loop {
+        let (key, accesses) = batch.get_or_insert_with(|| {
+            (ulid::Ulid::generate().to_string(), service.accesses.take(rest))
+        });
+        let command = RecordAccesses { accesses: accesses.clone() };
+        let is_full = codec::encode(&command).len() >= COMMAND_BYTES;
+        let is_empty = accesses.is_empty();
+        if !is_empty {
+            service.record_once(key, Command::RecordAccesses(command)).await?;
+        }
+        *batch = None;
+        // While requests come, only a backlog is written without a pause. Else each read would get a write of its own.
+        if is_empty || !is_full && !rest.is_zero() {
+            return Ok(());
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! Answers "who let this device in, and when?".
+
+use peat_gateway_api_types::audit::entry::AuditEntryView;
+use peat_gateway_state::ids::MeshNodeId;
+use peat_gateway_state::record::{AuditAction, AuditEntry, AuditMark, Certificate, Grounds};
+use peat_gateway_state::{Reader, query};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::Chain;
+use crate::place::Place;
+use crate::{Call, Error, Reply, Service};
+
+/// The last admission of a device. Renewals don't change it.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct DeviceAdmission {
+    /// The device's id in the mesh.
+    node_id: String,
+    /// The principal responsible for the admission, who approved or issued the certificate, made
+    /// the token, opened the formation, admitted the delegate, or signed in at the provider. Null
+    /// if that happened before cluster version 7 and left no record.
+    admitted_by: Option<String>,
+    /// Unix time in ms at which the device was admitted.
+    admitted_at: u64,
+    /// How the device was admitted: `request`, `operator`, `token`, `open`, `delegate` or
+    /// `provider`.
+    grounds: String,
+    /// The device's Ed25519 key, hexadecimal.
+    public_key: String,
+    /// The entry that records the admission.
+    entry: AuditEntryView,
+}
+
+impl Service {
+    /// Returns the last admission of a device, also after its certificate, token or formation is gone.
+    pub async fn device_admission(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        node: &str,
+    ) -> Result<Reply<DeviceAdmission>, Error> {
+        let (snapshot, chain) = self.chain(call, Some(org), Some(app)).await?;
+        let (Place { org, app }, node) = (Place::parse(org, app)?, MeshNodeId::from_trusted(node));
+        let find = move |reader: &dyn Reader| {
+            if let Some(entry) =
+                query::marked_entry(reader, Some(&org), AuditMark::Admission(&app, &node))?
+            {
+                return Ok(recorded(&chain, &node, entry));
+            }
+            let certificate = query::certificate(reader, &org, &app, &node)?;
+            let found = certificate
+                .map(|certificate| reconstructed(reader, &chain, &certificate))
+                .transpose()?;
+            found.flatten().ok_or_else(|| Error::not_found("admitted device", node.as_str()))
+        };
+        snapshot.read_long(find).await
+    }
+}
+
+fn recorded(chain: &Chain, node: &MeshNodeId, entry: AuditEntry) -> DeviceAdmission {
+    let detail = |name| entry.detail(name).map(str::to_owned);
+    DeviceAdmission {
+        node_id: node.to_string(),
+        admitted_by: detail("admitted_by"),
+        admitted_at: entry.time,
+        grounds: detail("grounds").unwrap_or_default(),
+        public_key: detail("public_key").unwrap_or_default(),
+        entry: AuditEntryView::of(chain.org.as_ref(), entry),
+    }
+}
+
+/// Finds an admission from before cluster version 7, which has neither a mark nor details.
+fn reconstructed(
+    reader: &dyn Reader,
+    chain: &Chain,
+    certificate: &Certificate,
+) -> Result<Option<DeviceAdmission>, Error> {
+    let Certificate { org_id, app_id, node_id, grounds, .. } = certificate;
+    let (target, mut found) = (format!("certificate/{org_id}/{app_id}/{node_id}"), None);
+    query::scan_audit(reader, Some(org_id), chain.first..u64::MAX, true, &mut |entry| {
+        let issued = entry.action == AuditAction::IssueCertificate && entry.result == "done";
+        found = (issued && entry.target == target && entry.index <= certificate.serial)
+            .then_some(entry);
+        found.is_none()
+    })?;
+    let Some(entry) = found else { return Ok(None) };
+    let admitted_by = match grounds {
+        // The marks of the policy and of the delegate are younger than this admission, and would name the wrong person.
+        Grounds::Open | Grounds::Delegate(_) => None,
+        _ => query::admitted_by(reader, certificate, &entry.actor.principal)?,
+    };
+    let (grounds, public_key) = (grounds.word().to_owned(), certificate.subject.to_string());
+    Ok(Some(DeviceAdmission {
+        admitted_by,
+        grounds,
+        public_key,
+        ..recorded(chain, node_id, entry)
+    }))
+}

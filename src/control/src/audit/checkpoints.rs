@@ -1,0 +1,129 @@
+//! Signing the chains: on request, and by the leader at each interval.
+//!
+//! A round signs every organisation's chain that has new entries, and the cluster's chain last. So the cluster's last
+//! scheduled checkpoint tells a new leader when the next round is due, and an interrupted round is due at once.
+
+use std::time::Duration;
+
+use ed25519_dalek::{Signer, SigningKey};
+use peat_gateway_api_types::audit::entry::AuditEntryView;
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_keys::{Binding, SecretKind};
+use peat_gateway_state::audit::chain_name;
+use peat_gateway_state::command::{IDENTITY_FROM, SignAudit};
+use peat_gateway_state::ids::{OrgId, PublicKey};
+use peat_gateway_state::record::{AuditAction, AuditEntry, AuditMark, Checkpoint, SealedSecret};
+use peat_gateway_state::{Command, Envelope, Reader, keys, query};
+use zeroize::Zeroizing;
+
+use crate::{Call, Error, Reply, Service, seal_domain};
+
+/// Longest pause before a failed round is tried again.
+const RETRY_DELAY: Duration = Duration::from_secs(30);
+
+impl Service {
+    /// Signs a chain now and returns the checkpoint. A chain that ends with a checkpoint of all before gets no second one.
+    pub async fn sign_audit(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+    ) -> Result<Reply<AuditEntryView>, Error> {
+        let (mut snapshot, chain) = self.chain(call, org, None).await?;
+        let chain = chain.org.as_ref();
+        if has_unsigned(snapshot.reader(), chain)? {
+            let signed = self.propose(call, self.checkpoint(chain).await?).await?;
+            snapshot = self.read_since(signed.index).await?;
+        }
+        let entry = query::marked_entry(snapshot.reader(), chain, AuditMark::Checkpoint)?;
+        let entry = entry.ok_or_else(|| Error::not_found("organization", chain_name(chain)))?;
+        Ok(Reply { value: AuditEntryView::of(chain, entry), index: snapshot.index() })
+    }
+
+    /// Signs the chains once per `interval`, for ever. Leader work; cancel-safe.
+    pub async fn sign_regularly(&self, interval: Duration) {
+        let mut pause = self.until_first_round(interval).await.unwrap_or_default();
+        loop {
+            tokio::time::sleep(pause).await;
+            pause = interval.min(RETRY_DELAY);
+            if self.cluster.cluster_version() >= IDENTITY_FROM {
+                match self.sign_all().await {
+                    Ok(()) => pause = interval,
+                    Err(error) => {
+                        tracing::warn!(%error, "could not sign the audit log, will try again")
+                    }
+                }
+            }
+        }
+    }
+
+    async fn until_first_round(&self, interval: Duration) -> Result<Duration, Error> {
+        let snapshot = self.read_here().await?;
+        let last_round = match query::marked_entry(snapshot.reader(), None, AuditMark::Checkpoint)?
+        {
+            // A requested checkpoint hides when the last round was.
+            Some(entry) => Some(entry).filter(|entry| entry.actor.request_id.is_empty()),
+            None => query::audit_entry(snapshot.reader(), None, 1)?,
+        };
+        let age_ms = unix_ms().saturating_sub(last_round.map_or(0, |entry| entry.time));
+        Ok(interval.saturating_sub(Duration::from_millis(age_ms)))
+    }
+
+    async fn sign_all(&self) -> Result<(), Error> {
+        let unsigned = self.read_here().await?.read_long(|reader| {
+            let mut chains = Vec::new();
+            for org in query::audited_organizations(reader)? {
+                if has_unsigned(reader, Some(&org))? {
+                    chains.push(Some(org));
+                }
+            }
+            Ok(chains)
+        });
+        for chain in unsigned.await?.value.into_iter().chain([None]) {
+            let command = self.checkpoint(chain.as_ref()).await?;
+            self.propose_envelope(&Envelope::new(self.own_actor(), command)).await?;
+        }
+        Ok(())
+    }
+
+    /// Signs a chain's head. The cluster's first checkpoint makes the key.
+    async fn checkpoint(&self, chain: Option<&OrgId>) -> Result<Command, Error> {
+        let snapshot = self.read_here().await?;
+        let head = query::audit_head(snapshot.reader(), chain)?;
+        let sealed = query::audit_key(snapshot.reader())?;
+        let (seal_domain, kind) = (seal_domain(&snapshot)?, SecretKind::AuditKey);
+        drop(snapshot);
+        let binding =
+            Binding { seal_domain, org: "", kind, record: keys::AUDIT_SECRET, version: 1 };
+        let (seed, new_key) = match sealed {
+            Some(sealed) => (self.keyring.open(&binding, &sealed.envelope).await?, None),
+            None => {
+                let mut seed = Zeroizing::new(vec![0; ed25519_dalek::SECRET_KEY_LENGTH]);
+                getrandom::fill(&mut seed).map_err(|error| Error::internal(error.to_string()))?;
+                let envelope = self.keyring.seal(&binding, &seed).await?;
+                (seed, Some(SealedSecret { envelope, record_version: binding.version }))
+            }
+        };
+        let key = SigningKey::from_bytes(seed.as_slice().try_into().map_err(Error::internal)?);
+        let signed_at = unix_ms();
+        let signature =
+            key.sign(Checkpoint::statement(chain_name(chain), head, signed_at).as_bytes());
+        let public_key = PublicKey(key.verifying_key().to_bytes());
+        let checkpoint = Checkpoint {
+            head,
+            signed_at,
+            public_key,
+            signature: hex::encode(signature.to_bytes()),
+        };
+        Ok(Command::SignAudit(SignAudit { org_id: chain.cloned(), checkpoint, new_key }))
+    }
+}
+
+/// Whether a chain has entries that no checkpoint covers, the closing checkpoint itself aside.
+fn has_unsigned(reader: &dyn Reader, chain: Option<&OrgId>) -> Result<bool, Error> {
+    let closes = |entry: &AuditEntry| {
+        entry.action == AuditAction::Checkpoint
+            && Checkpoint::of(entry)
+                .is_some_and(|checkpoint| checkpoint.head.hash == entry.previous)
+    };
+    Ok(!query::audit_entries(reader, chain, None, 1)?.iter().all(closes))
+}

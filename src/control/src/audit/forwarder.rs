@@ -1,0 +1,250 @@
+//! Copies audit chains to their destinations, in order and at least once. Leader work.
+//!
+//! A chain is never trimmed, so a destination may be down for any time, and needs neither a queue nor dead letters.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use peat_gateway_api_types::audit::entry::AuditEntryView;
+use peat_gateway_cdc::sinks::{AUDIT_KIND, Delivery, Destination, NodeSettings, Opening, SinkType};
+use peat_gateway_leader::LeaderWork;
+use peat_gateway_state::audit::chain_name;
+use peat_gateway_state::command::ReportForwarding;
+use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
+use peat_gateway_state::record::{AuditAction, AuditEntry, AuditMark, Forwarding};
+use peat_gateway_state::{Command, Outcome, ReadError, Reader, query};
+use serde_json::json;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::Service;
+use crate::notices::Notices;
+
+/// Shortest pause between two looks for new entries, and the first pause after a failure.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// An idle forwarding rests this many times as long as its look took, so that many chains cost little processor time.
+const REST_FACTOR: u32 = 20;
+/// Longest pause after a failure.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
+/// Most entries that are delivered between two reports, and therefore repeated after a change of leader.
+const STEP_ENTRIES_MAX: usize = 256;
+/// Most entries that one step looks through for checkpoints.
+const STEP_SCANNED_MAX: u64 = 50_000;
+/// Stands where events have their formation, and names the directory of files. No formation or organisation has this id.
+const PLACE: &str = "_audit";
+/// The name of the notice in `/health`.
+const NOTICE: &str = "audit_forwarding";
+
+type Attempted<T> = Result<T, Box<dyn Error + Send + Sync>>;
+
+/// Runs a task for each forwarding until this node leads no more.
+pub async fn run(work: LeaderWork, service: Service, mut node: NodeSettings, notices: Notices) {
+    node.file_sink_root.push(PLACE);
+    let mut tasks = BTreeMap::new();
+    while work.shutdown.run_until_cancelled(tokio::time::sleep(LOOK_INTERVAL)).await.is_some() {
+        let forwardings = match work.look(query::forwardings).await {
+            Ok(forwardings) => forwardings,
+            Err(error) => {
+                tracing::error!(%error, "could not read where audit chains are forwarded to");
+                continue;
+            }
+        };
+        let failing = forwardings.iter().filter(|forwarding| forwarding.failure.is_some()).count();
+        let notice = || format!("{failing} failing; `peat-gateway audit forward show` says why");
+        notices.note(NOTICE, (failing > 0).then(notice));
+        let mut former = std::mem::take(&mut tasks);
+        for forwarding in forwardings {
+            let revision = forwarding.revision;
+            let task = former.remove(&revision).unwrap_or_else(|| {
+                let forwarder = Forwarder {
+                    work: work.clone(),
+                    service: service.clone(),
+                    node: node.clone(),
+                    forwarding,
+                };
+                AbortOnDropHandle::new(tokio::spawn(forwarder.run()))
+            });
+            tasks.insert(revision, task);
+        }
+    }
+    notices.note(NOTICE, None);
+}
+
+struct Forwarder {
+    work: LeaderWork,
+    service: Service,
+    node: NodeSettings,
+    forwarding: Forwarding,
+}
+
+impl Forwarder {
+    async fn run(mut self) {
+        let (mut destination, mut delay) = (None, LOOK_INTERVAL);
+        loop {
+            let Err(error) = self.round(&mut destination).await else {
+                delay = LOOK_INTERVAL;
+                continue;
+            };
+            let failure = Some(error.to_string());
+            if failure != self.forwarding.failure {
+                let chain = chain_name(self.forwarding.org_id.as_ref());
+                tracing::warn!(chain, %error, "could not forward audit entries, will try again");
+                // A report that fails is repeated after the next attempt.
+                self.report(None, failure).await.ok();
+            }
+            tokio::time::sleep(delay).await;
+            delay = RETRY_DELAY_MAX.min(delay * 2);
+        }
+    }
+
+    /// Takes one step in each chain that has new entries, and rests unless a chain has more.
+    async fn round(&mut self, destination: &mut Option<Arc<dyn Destination>>) -> Attempted<()> {
+        let destination = match destination {
+            Some(open) => open,
+            None => destination.insert(self.open().await?),
+        };
+        let (forwarding, began) = (self.forwarding.clone(), Instant::now());
+        let backlogs = self.work.look(move |view| backlogs(view, &forwarding)).await?;
+        let mut rest = LOOK_INTERVAL.max(began.elapsed() * REST_FACTOR);
+        if backlogs.is_empty() && self.forwarding.failure.is_some() {
+            self.report(None, None).await?;
+        }
+        for backlog in backlogs {
+            if self.step(destination.as_ref(), &backlog).await? < backlog.last {
+                rest = Duration::ZERO;
+            }
+        }
+        tokio::time::sleep(rest).await;
+        Ok(())
+    }
+
+    async fn open(&self) -> Attempted<Arc<dyn Destination>> {
+        let owner = self.forwarding.org_id.as_ref();
+        let (credentials, _) =
+            self.service.forwarding_credentials(owner, Some(self.forwarding.revision)).await?;
+        let org = OrgId::from_trusted(chain_name(owner));
+        let opening = Opening {
+            writer: format!("{PLACE}/{org}"),
+            epoch: self.work.fence.epoch.unwrap_or_default(),
+            ..Opening::for_trial(&org, &credentials, &self.node)
+        };
+        Ok(SinkType::read(&self.forwarding.settings.sink_type)?.open(&opening)?)
+    }
+
+    /// Delivers the next entries of a chain, and returns the number that the chain has reached.
+    async fn step(&mut self, destination: &dyn Destination, backlog: &Backlog) -> Attempted<u64> {
+        let (unread, checkpoints_only) =
+            (backlog.clone(), self.forwarding.settings.checkpoints_only);
+        let (events, reached) =
+            self.work.look(move |view| unread.next(view, checkpoints_only)).await?;
+        let shape = destination.shape();
+        let largest = events.iter().map(|event| event.body.len()).max().unwrap_or(1);
+        let mut acknowledged = None;
+        for batch in events.chunks(shape.batch_events.min(shape.batch_bytes / largest).max(1)) {
+            if let Err(failure) = destination.deliver(batch).await {
+                // Without this report, a destination that limits its rate would get the same entries for ever.
+                if acknowledged.is_some() {
+                    self.report(acknowledged, None).await?;
+                }
+                return Err(failure.into());
+            }
+            acknowledged = batch.last().map(|last| (backlog.chain.clone(), last.sequence));
+        }
+        self.report(Some((backlog.chain.clone(), reached)), None).await?;
+        Ok(reached)
+    }
+
+    async fn report(
+        &mut self,
+        reached: Option<(Option<OrgId>, u64)>,
+        failure: Option<String>,
+    ) -> Attempted<()> {
+        let report = ReportForwarding {
+            fence: self.work.fence,
+            org_id: self.forwarding.org_id.clone(),
+            revision: self.forwarding.revision,
+            reached,
+            failure: failure.clone(),
+        };
+        if let Outcome::Refused(refusal) =
+            self.work.propose(Command::ReportForwarding(report)).await?.outcome
+        {
+            return Err(refusal.detail.into());
+        }
+        self.forwarding.failure = failure;
+        Ok(())
+    }
+}
+
+/// The entries `first..=last` of a chain, which a destination doesn't have yet.
+#[derive(Clone)]
+struct Backlog {
+    chain: Option<OrgId>,
+    first: u64,
+    last: u64,
+}
+
+impl Backlog {
+    /// Returns the events of one step, and the number of the last entry that was looked at.
+    fn next(
+        &self,
+        view: &dyn Reader,
+        checkpoints_only: bool,
+    ) -> Result<(Vec<Delivery>, u64), ReadError> {
+        let (chain, mut events) = (self.chain.as_ref(), Vec::new());
+        let mut reached = self.last.min(self.first + STEP_SCANNED_MAX);
+        query::scan_audit(view, chain, self.first..reached + 1, false, &mut |entry| {
+            reached = entry.number;
+            if !checkpoints_only || entry.action == AuditAction::Checkpoint {
+                events.push(delivery(chain, entry));
+            }
+            events.len() < STEP_ENTRIES_MAX
+        })?;
+        Ok((events, reached))
+    }
+}
+
+fn backlogs(view: &dyn Reader, forwarding: &Forwarding) -> Result<Vec<Backlog>, ReadError> {
+    let owner = forwarding.org_id.as_ref();
+    // The task outlives its forwarding by a moment, in which the organisation's id may get a new owner.
+    if query::forwarding(view, owner)?.is_none_or(|now| now.revision != forwarding.revision) {
+        return Ok(Vec::new());
+    }
+    let mut chains = vec![owner.cloned()];
+    if owner.is_none() && forwarding.settings.all_chains {
+        chains.extend(query::audited_organizations(view)?.into_iter().map(Some));
+    }
+    let mut backlogs = Vec::new();
+    for chain in chains {
+        let last = match forwarding.settings.checkpoints_only {
+            true => query::audit_mark(view, chain.as_ref(), AuditMark::Checkpoint)?.unwrap_or(0),
+            false => query::audit_head(view, chain.as_ref())?.number,
+        };
+        let first =
+            match (query::audit_mark(view, owner, AuditMark::Forwarded(chain.as_ref()))?, owner) {
+                (Some(reached), _) => reached + 1,
+                (None, Some(org)) => {
+                    query::founding_entry(view, org)?.map_or(u64::MAX, |entry| entry.number)
+                }
+                (None, None) => 1,
+            };
+        backlogs.extend((first <= last).then_some(Backlog { chain, first, last }));
+    }
+    Ok(backlogs)
+}
+
+fn delivery(chain: Option<&OrgId>, entry: AuditEntry) -> Delivery {
+    Delivery {
+        sequence: entry.number,
+        event_id: entry.hash,
+        app: AppId::from_trusted(PLACE),
+        document: DocumentKey::from_trusted(chain_name(chain)),
+        kind: AUDIT_KIND,
+        observed_at: entry.time,
+        body: json!(AuditEntryView::of(chain, entry)).to_string().into(),
+        // Each chain has its own numbers, so a destination must deduplicate by id and not by position.
+        is_letter: true,
+        unjournalled: None,
+    }
+}

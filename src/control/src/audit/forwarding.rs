@@ -1,0 +1,154 @@
+//! Setting where a chain is forwarded to.
+//!
+//! The destination is not one of the organisation's sinks: an operator who may change sinks must neither get the audit log
+//! nor be able to stop its export.
+
+use peat_gateway_cdc::sinks::SinkType;
+use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
+use peat_gateway_keys::{Binding, SecretKind};
+use peat_gateway_state::audit::chain_name;
+use peat_gateway_state::command::SetForwarding;
+use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::record::{AuditMark, Forwarding, ForwardingSettings, SealedSecret};
+use peat_gateway_state::{Command, keys, query};
+
+use crate::access::{Operation, Resource, authorize};
+use crate::sinks::sealing::complete;
+use crate::{Call, Error, Reply, Service, Snapshot, org_id, seal_domain};
+
+/// The forwarding of a chain, and how far it is.
+#[derive(Debug)]
+pub struct ForwardingStatus {
+    /// `None` where the chain is not forwarded.
+    pub forwarding: Option<Forwarding>,
+    /// The last entry of the owner's own chain that the forwarding is done with.
+    pub through: u64,
+    /// A webhook's secret that this request made.
+    pub signing_secret: Option<SecretText>,
+}
+
+impl Service {
+    /// Returns the forwarding of a chain.
+    pub async fn forwarding(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+    ) -> Result<Reply<ForwardingStatus>, Error> {
+        let (snapshot, chain) = self.chain(call, org, None).await?;
+        status(&snapshot, chain.org.as_ref(), None)
+    }
+
+    /// Sets the forwarding of a chain. Of former credentials only a webhook's signing secret stays, so a changed address
+    /// never gets the former destination's token.
+    pub async fn set_forwarding(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+        mut settings: ForwardingSettings,
+        mut credentials: Option<SinkCredentials>,
+        expected_revision: Option<u64>,
+    ) -> Result<Reply<ForwardingStatus>, Error> {
+        let owner = changeable(call, org)?;
+        if settings.all_chains && owner.is_some() {
+            let detail = "only the cluster's forwarding can carry all chains";
+            return Err(Error::field(code::INVALID_SETTINGS, "/all_chains", detail));
+        }
+        let sink_type = self.checked_type(
+            call,
+            chain_name(owner.as_ref()),
+            &settings.sink_type,
+            &mut credentials,
+        )?;
+        if matches!(sink_type, SinkType::Postgres(_)) {
+            let detail = "the tables of a Postgres sink hold documents; forward to a file, webhook, NATS, Kafka or Redis";
+            return Err(Error::field(code::INVALID_SINK_TYPE, "/sink_type", detail));
+        }
+        settings.sink_type = sink_type.stored();
+        let (former, mut binding) = self.forwarding_credentials(owner.as_ref(), None).await?;
+        let (credentials, made) = complete(credentials, former.signing_secrets, &sink_type)?;
+        binding.version += 1;
+        let credentials = match credentials {
+            Some(credentials) => {
+                let envelope = self.keyring.seal(&binding, &credentials.encode()).await?;
+                Some(SealedSecret { envelope, record_version: binding.version })
+            }
+            None => None,
+        };
+        let command = SetForwarding {
+            org_id: owner.clone(),
+            expected_revision,
+            settings: Some(settings),
+            credentials,
+        };
+        let index = self.propose(call, Command::SetForwarding(command)).await?.index;
+        status(&self.read_since(index).await?, owner.as_ref(), made)
+    }
+
+    /// Ends the forwarding of a chain.
+    pub async fn end_forwarding(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+        expected_revision: Option<u64>,
+    ) -> Result<Reply<()>, Error> {
+        let command = SetForwarding {
+            org_id: changeable(call, org)?,
+            expected_revision,
+            settings: None,
+            credentials: None,
+        };
+        Ok(self.propose(call, Command::SetForwarding(command)).await?.map(drop))
+    }
+
+    /// Opens the credentials of a forwarding, and returns them with their binding. With a `revision`, credentials that were
+    /// given for other settings are refused.
+    pub(crate) async fn forwarding_credentials<'o>(
+        &self,
+        owner: Option<&'o OrgId>,
+        revision: Option<u64>,
+    ) -> Result<(SinkCredentials, Binding<'o>), Error> {
+        let snapshot = self.read_newest(0).await?;
+        if revision.is_some()
+            && query::forwarding(snapshot.reader(), owner)?.map(|now| now.revision) != revision
+        {
+            return Err(Error::not_found("such forwarding of", chain_name(owner)));
+        }
+        let sealed = query::forwarding_credentials(snapshot.reader(), owner)?;
+        let binding = Binding {
+            seal_domain: seal_domain(&snapshot)?,
+            org: owner.map_or("", OrgId::as_str),
+            kind: SecretKind::ForwardingCredentials,
+            record: keys::AUDIT_SECRET,
+            version: sealed.as_ref().map_or(0, |sealed| sealed.record_version),
+        };
+        drop(snapshot);
+        let Some(sealed) = sealed else { return Ok((SinkCredentials::default(), binding)) };
+        let opened = self.keyring.open(&binding, &sealed.envelope).await?;
+        Ok((SinkCredentials::decode(&opened).map_err(Error::internal)?, binding))
+    }
+}
+
+/// Authorises a change, and returns the forwarding's owner.
+fn changeable(call: &Call, org: Option<&str>) -> Result<Option<OrgId>, Error> {
+    authorize(
+        &call.caller,
+        Operation::ForwardAudit,
+        org.map_or(Resource::Platform, Resource::Organization),
+    )?;
+    org.map(org_id).transpose()
+}
+
+fn status(
+    snapshot: &Snapshot,
+    owner: Option<&OrgId>,
+    signing_secret: Option<SecretText>,
+) -> Result<Reply<ForwardingStatus>, Error> {
+    let forwarding = query::forwarding(snapshot.reader(), owner)?;
+    let through =
+        query::audit_mark(snapshot.reader(), owner, AuditMark::Forwarded(owner))?.unwrap_or(0);
+    Ok(Reply {
+        value: ForwardingStatus { forwarding, through, signing_secret },
+        index: snapshot.index(),
+    })
+}

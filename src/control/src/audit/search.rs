@@ -1,0 +1,274 @@
+//! Searching and exporting a chain. Times are found by binary search; other conditions by a bounded scan.
+
+use std::ops::Range;
+
+use peat_gateway_state::audit::chain_target;
+use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::record::{AuditAction, AuditEntry};
+use peat_gateway_state::{Reader, query};
+
+use super::{Chain, authorize_reading};
+use crate::access::Caller;
+use crate::{Call, Error, Reply, Service, refusals};
+
+/// Entries that one request looks through; the answer says where to go on.
+const SCANNED_ENTRIES_MAX: u64 = 10_000;
+/// Entries that one count looks through; the answer says where to go on.
+pub const COUNTED_ENTRIES_MAX: u64 = 100_000;
+/// Most entries that an export holds in memory.
+const EXPORTED_AT_ONCE: usize = 1000;
+
+/// Selects the entries that meet every condition that is given.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Search {
+    /// A formation, with its certificates, tokens and documents.
+    pub app: Option<String>,
+    /// A part of the principal, in lower case.
+    pub actor: Option<String>,
+    /// Any of these actions; empty for all.
+    pub actions: Vec<AuditAction>,
+    /// A target, with everything below that target.
+    pub target: Option<String>,
+    /// A result, or `refused` for every refusal.
+    pub result: Option<String>,
+    /// The id of the request.
+    pub request_id: Option<String>,
+    /// A part of the target or of a detail, or the whole hash, in lower case.
+    pub text: Option<String>,
+    /// Written at this Unix time in ms or later.
+    pub from: Option<u64>,
+    /// Written before this Unix time in ms.
+    pub until: Option<u64>,
+    /// Numbers above this one.
+    pub after: Option<u64>,
+    /// Numbers below this one.
+    pub before: Option<u64>,
+}
+
+/// Entries that a search found.
+#[derive(Debug)]
+pub struct AuditPage {
+    /// The chain of the entries.
+    pub chain: Option<OrgId>,
+    /// The matching entries, in the order of the scan.
+    pub entries: Vec<AuditEntry>,
+    /// The numbers that were not looked at yet.
+    pub left: Range<u64>,
+}
+
+/// How many entries a search matches.
+#[derive(Debug, PartialEq, Eq)]
+pub struct AuditCount {
+    /// The matches among the entries that were looked at.
+    pub matches: u64,
+    /// Entries below this number were not looked at; `None` where the count is complete.
+    pub before: Option<u64>,
+}
+
+impl Service {
+    /// Counts the matching entries of a chain, reading only the newest `scanned_max` in the search's range.
+    pub async fn count_audit(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+        search: Search,
+        scanned_max: u64,
+    ) -> Result<Reply<AuditCount>, Error> {
+        let (snapshot, chain) = self.chain(call, org, search.app.as_deref()).await?;
+        let count = move |reader: &dyn Reader| {
+            let AuditPage { chain, left, .. } = AuditPage::begin(reader, chain, &search)?;
+            if left.is_empty() || search.is_only_a_range() {
+                // A chain's numbers have no gaps.
+                return Ok(AuditCount {
+                    matches: left.end.saturating_sub(left.start),
+                    before: None,
+                });
+            }
+            let (start, mut matches) = (left.end.saturating_sub(scanned_max).max(left.start), 0);
+            query::scan_audit(reader, chain.as_ref(), start..left.end, false, &mut |entry| {
+                matches += u64::from(search.matches(&entry));
+                true
+            })?;
+            Ok(AuditCount { matches, before: (start > left.start).then_some(start) })
+        };
+        snapshot.read_long(count).await
+    }
+
+    /// Returns matching entries of a chain, the newest first.
+    pub async fn audit(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+        search: Search,
+        limit: usize,
+    ) -> Result<Reply<AuditPage>, Error> {
+        let (snapshot, chain) = self.chain(call, org, search.app.as_deref()).await?;
+        let find = move |reader: &dyn Reader| {
+            AuditPage::begin(reader, chain, &search)?
+                .fill(reader, true, limit, |entry| search.matches(entry))
+        };
+        snapshot.read_long(find).await
+    }
+
+    /// Returns refused requests of an organisation's devices, the newest first. These stand in the cluster's chain, so that
+    /// strangers can't fill an organisation's chain.
+    pub async fn refused_devices(
+        &self,
+        call: &Call,
+        org: &str,
+        mut search: Search,
+        limit: usize,
+    ) -> Result<Reply<AuditPage>, Error> {
+        let (org, app) = (org.to_owned(), search.app.take());
+        let (snapshot, own) = self.chain(call, Some(&org), app.as_deref()).await?;
+        let find = move |reader: &dyn Reader| {
+            if own.first > 1 {
+                // Refusals are written up to one window late, so the first window may still be the former organisation's.
+                let window_ms = refusals::WINDOW.as_secs() * 1000;
+                let founding = query::audit_entry(reader, own.org.as_ref(), own.first)?;
+                search.from = search.from.max(founding.map(|entry| entry.time + window_ms));
+            }
+            let chain = Chain { org: None, first: 1, head: query::audit_head(reader, None)? };
+            AuditPage::begin(reader, chain, &search)?.fill(reader, true, limit, |entry| {
+                // The target is what was asked, and in which formation: `peat/enroll/1 acme/alpha`.
+                let place =
+                    entry.target.rsplit_once(' ').and_then(|(_, place)| place.split_once('/'));
+                entry.action == AuditAction::Refused
+                    && place.is_some_and(|place| {
+                        place.0 == org && app.as_ref().is_none_or(|app| place.1 == app)
+                    })
+                    && search.matches(entry)
+            })
+        };
+        snapshot.read_long(find).await
+    }
+
+    /// Begins an export of the matching entries that a chain has now, the oldest first.
+    pub async fn export_audit(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+        search: Search,
+    ) -> Result<Reply<Export>, Error> {
+        let (snapshot, chain) = self.chain(call, org, search.app.as_deref()).await?;
+        let AuditPage { chain, left, .. } = AuditPage::begin(snapshot.reader(), chain, &search)?;
+        let owner = chain.as_ref();
+        self.note_access(
+            call,
+            snapshot.reader(),
+            owner,
+            AuditAction::ExportAudit,
+            chain_target(owner),
+        )?;
+        let value =
+            Export { service: self.clone(), caller: call.caller.clone(), search, chain, left };
+        Ok(Reply { value, index: snapshot.index() })
+    }
+}
+
+/// An export in progress. Entries never change, so each part takes a new view and a slow client holds none.
+pub struct Export {
+    service: Service,
+    caller: Caller,
+    search: Search,
+    chain: Option<OrgId>,
+    left: Range<u64>,
+}
+
+impl Export {
+    /// Returns the next part, which may be empty; `None` at the end. Fails once the caller has lost the right to read.
+    pub async fn next(&mut self) -> Result<Option<AuditPage>, Error> {
+        if self.left.is_empty() {
+            return Ok(None);
+        }
+        let (caller, search) = (self.service.refreshed(&self.caller).await?, self.search.clone());
+        authorize_reading(&caller, self.chain.as_ref().map(OrgId::as_str), search.app.as_deref())?;
+        let page =
+            AuditPage { chain: self.chain.clone(), entries: Vec::new(), left: self.left.clone() };
+        let fill = move |reader: &dyn Reader| {
+            page.fill(reader, false, EXPORTED_AT_ONCE, |entry| search.matches(entry))
+        };
+        let page = self.service.read_here().await?.read_long(fill).await?.value;
+        self.left = page.left.clone();
+        Ok(Some(page))
+    }
+}
+
+impl AuditPage {
+    /// Returns an empty page whose unscanned range covers the search's times and numbers.
+    fn begin(reader: &dyn Reader, chain: Chain, search: &Search) -> Result<Self, Error> {
+        let at = |time: Option<u64>| {
+            time.map(|time| query::audit_number_at(reader, chain.org.as_ref(), time)).transpose()
+        };
+        let starts = [search.after.map(|after| after.saturating_add(1)), at(search.from)?];
+        let start = starts.into_iter().flatten().fold(chain.first, u64::max);
+        let end = [search.before, at(search.until)?]
+            .into_iter()
+            .flatten()
+            .fold(chain.head.number + 1, u64::min);
+        Ok(Self { chain: chain.org, entries: Vec::new(), left: start..end })
+    }
+
+    fn fill(
+        mut self,
+        reader: &dyn Reader,
+        newest_first: bool,
+        limit: usize,
+        is_wanted: impl Fn(&AuditEntry) -> bool,
+    ) -> Result<Self, Error> {
+        let (Range { start, end }, mut scanned) = (std::mem::take(&mut self.left), 0);
+        query::scan_audit(reader, self.chain.as_ref(), start..end, newest_first, &mut |entry| {
+            scanned += 1;
+            self.left = if newest_first { start..entry.number } else { entry.number + 1..end };
+            self.entries.extend(Some(entry).filter(&is_wanted));
+            self.entries.len() < limit && scanned < SCANNED_ENTRIES_MAX
+        })?;
+        Ok(self)
+    }
+}
+
+impl Search {
+    fn is_only_a_range(&self) -> bool {
+        let Self { from, until, after, before, .. } = *self;
+        *self == Self { from, until, after, before, ..Self::default() }
+    }
+
+    fn matches(&self, entry: &AuditEntry) -> bool {
+        let is_refused = !matches!(entry.result.as_str(), "done" | "decided");
+        (self.actions.is_empty() || self.actions.contains(&entry.action))
+            && self.app.as_ref().is_none_or(|app| formation_of(&entry.target) == Some(app))
+            && self.target.as_ref().is_none_or(|target| is_within(&entry.target, target))
+            && self
+                .result
+                .as_ref()
+                .is_none_or(|result| *result == entry.result || result == "refused" && is_refused)
+            && self.request_id.as_ref().is_none_or(|id| *id == entry.actor.request_id)
+            && self
+                .actor
+                .as_ref()
+                .is_none_or(|part| entry.actor.principal.to_lowercase().contains(part))
+            && self.text.as_ref().is_none_or(|part| mentions(entry, part))
+    }
+}
+
+/// Returns the formation in a target such as `formation/acme/alpha` or `certificate/acme/alpha/drone-7`.
+fn formation_of(target: &str) -> Option<&str> {
+    let mut parts = target.split('/');
+    let (kind, app) = (parts.next()?, parts.nth(1)?);
+    // A sink's id stands in the same place, and may look like a formation's.
+    (kind == "formation" || kind != "sink" && parts.next().is_some()).then_some(app)
+}
+
+/// Whether a target is `parent` or lies below. A colon precedes a document's id, and the remark in a sink's target.
+fn is_within(target: &str, parent: &str) -> bool {
+    let rest = target.strip_prefix(parent.trim_end_matches('/'));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', ':']))
+}
+
+fn mentions(entry: &AuditEntry, part: &str) -> bool {
+    let details = entry.details.iter().flatten();
+    let texts =
+        details.flat_map(|detail| [&detail.name, &detail.value].into_iter().chain(&detail.before));
+    texts.chain([&entry.target]).any(|text| text.to_lowercase().contains(part))
+        || entry.hash.to_string() == part
+}

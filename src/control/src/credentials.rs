@@ -1,0 +1,135 @@
+//! A formation's shared key: importing it, exporting it, and deriving device keys from it.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use peat_gateway_cdc::sinks::credentials::SecretText;
+use peat_gateway_keys::SecretKind;
+use peat_gateway_mesh::genesis::Genesis;
+use peat_gateway_mesh::identity::{EndpointId, endpoint_id};
+use peat_gateway_state::command::ExportCredentials;
+use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
+use peat_gateway_state::record::Formation;
+use peat_gateway_state::{Command, query};
+use zeroize::Zeroizing;
+
+use super::access::{Operation, Resource, authorize};
+use super::{Call, Error, Reply, Service, Snapshot, app_id, binding, org_id, seal_domain};
+
+/// How the devices of an existing peat-node mesh are configured.
+#[derive(Clone, Debug)]
+pub struct SharedKey {
+    /// `PEAT_NODE_SHARED_KEY`: standard base64.
+    pub key: SecretText,
+    /// `PEAT_NODE_APP_ID`, if it differs from the formation's ID.
+    pub device_app_id: Option<String>,
+}
+
+impl SharedKey {
+    /// Gives a new genesis this key. Errors never quote the key.
+    pub(super) fn apply(&self, genesis: Genesis) -> Result<Genesis, Error> {
+        let invalid = |detail: String| Error::field("invalid_shared_key", "/shared_key", detail);
+        let key = STANDARD.decode(self.key.expose().trim()).map_err(|_| {
+            invalid(
+                "the shared key is not base64; use the value of PEAT_NODE_SHARED_KEY".to_owned(),
+            )
+        })?;
+        genesis.with_shared_key(Zeroizing::new(key)).map_err(|error| invalid(error.to_string()))
+    }
+}
+
+/// The credentials with which a node joins a mesh. Secret, so there is no `Debug`.
+pub struct MeshCredentials {
+    /// The id of the mesh that these credentials admit to.
+    pub mesh_id: String,
+    /// The gateway's endpoint id in the mesh: devices that enrol there need it. Not secret.
+    pub gateway_id: EndpointId,
+    /// Mesh credentials as mesh nodes read them, in standard base64.
+    pub credentials: Zeroizing<String>,
+    /// The app ID with which devices authenticate.
+    pub device_app_id: String,
+    /// The key that devices share, in standard base64.
+    pub shared_key: Zeroizing<String>,
+    /// Where devices reach the gateway, as `host:port`; empty if that isn't known.
+    pub mesh_addresses: Vec<String>,
+}
+
+impl Service {
+    /// Returns the credentials for joining the formation's mesh, once the audit entry that names
+    /// the caller is committed.
+    ///
+    /// # Errors
+    /// `not_found`; `key_provider_unavailable` where the genesis can't be opened now.
+    pub async fn mesh_credentials(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+    ) -> Result<Reply<MeshCredentials>, Error> {
+        authorize(&call.caller, Operation::ExportCredentials, Resource::Formation(org, app))?;
+        let (org_key, app_key) = (org_id(org)?, app_id(app)?);
+        let snapshot = self.read(call).await?;
+        let Reply { value: (formation, genesis), index } =
+            self.decrypt_genesis(snapshot, &org_key, &app_key).await?;
+        let command =
+            Command::ExportCredentials(ExportCredentials { org_id: org_key, app_id: app_key });
+        // Until the upgrade is finished, the export is recorded only in the node's log.
+        let index = match command.minimum_version() <= self.cluster.cluster_version() {
+            true => self.propose(call, command).await?.index,
+            false => index,
+        };
+        tracing::info!(
+            principal = call.caller.name(),
+            source = call.source,
+            request_id = call.request_id,
+            organization = org,
+            formation = app,
+            "mesh credentials were exported"
+        );
+        let shared_key = genesis.shared_key();
+        let value = MeshCredentials {
+            mesh_id: formation.mesh_id,
+            gateway_id: endpoint_id(&shared_key, &self.settings.mesh_node_name),
+            credentials: Zeroizing::new(STANDARD.encode(&*genesis.credentials().encode())),
+            device_app_id: genesis.mesh_name().to_owned(),
+            shared_key: Zeroizing::new(STANDARD.encode(&*shared_key)),
+            mesh_addresses: self.settings.mesh.of(formation.mesh_slot),
+        };
+        Ok(Reply { value, index })
+    }
+
+    /// Returns the public key of the device with this node name, as peat-node derives it from the shared key.
+    ///
+    /// # Errors
+    /// `not_found`, `key_provider_unavailable`.
+    pub async fn key_of_node_name(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        node_name: &str,
+    ) -> Result<PublicKey, Error> {
+        authorize(&call.caller, Operation::IssueCertificate, Resource::Formation(org, app))?;
+        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        let (_, genesis) =
+            self.decrypt_genesis(snapshot, &org_id(org)?, &app_id(app)?).await?.value;
+        Ok(PublicKey(*endpoint_id(&genesis.shared_key(), node_name).as_bytes()))
+    }
+
+    async fn decrypt_genesis(
+        &self,
+        snapshot: Snapshot,
+        org: &OrgId,
+        app: &AppId,
+    ) -> Result<Reply<(Formation, Genesis)>, Error> {
+        let formation = query::formation(snapshot.reader(), org, app)?;
+        let sealed = query::genesis(snapshot.reader(), org, app)?;
+        let (formation, sealed) =
+            formation.zip(sealed).ok_or_else(|| Error::not_found("formation", app.as_str()))?;
+        let (domain, index) = (seal_domain(&snapshot)?, snapshot.index());
+        // The key provider may be slow, and a snapshot keeps old rows from being deleted.
+        drop(snapshot);
+        let bound = binding(domain, org, SecretKind::Genesis, app.as_str(), sealed.record_version);
+        let genesis =
+            self.keyring.open_genesis(&bound, &sealed.envelope, &formation.mesh_id).await?;
+        Ok(Reply { value: (formation, genesis), index })
+    }
+}

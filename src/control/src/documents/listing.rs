@@ -1,0 +1,206 @@
+//! Lists and counts of documents, from their head records.
+//!
+//! The order by key reads one page. The order by time and the counts read every matching head record, which the formation's
+//! quota bounds: an index by time would cost two more rows for every change.
+
+use std::collections::BTreeMap;
+
+use peat_gateway_state::ids::DocumentKey;
+use peat_gateway_state::{Reader, query};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::access::{Operation, Resource, authorize};
+use crate::place::Place;
+use crate::{Call, Error, Page, Reply, Service, Snapshot};
+
+/// Most collections that are counted apart; further collections count in the total only.
+const COLLECTIONS_MAX: usize = 1000;
+
+/// Which documents are meant.
+#[derive(Debug, Default)]
+pub struct Selection {
+    /// The part of the key before the first `:`.
+    pub collection: Option<String>,
+    /// How the key begins; with a collection, how the id after the `:` begins.
+    pub prefix: String,
+    /// Selects only the documents that are diverged, or only those that aren't.
+    pub diverged: Option<bool>,
+}
+
+/// The order of a listing, with the last document of the page before.
+#[derive(Debug)]
+pub enum Position {
+    /// In ascending order of the documents' keys.
+    ByKey(Option<DocumentKey>),
+    /// Descending times of the last change, then descending keys.
+    NewestFirst(Option<(u64, DocumentKey)>),
+}
+
+/// A document in a listing.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct SummaryView {
+    /// The document's key: `<collection>:<id>`.
+    pub doc_id: String,
+    /// Unix time in ms of the document's newest event.
+    pub last_modified: u64,
+    /// Whether the document is deleted.
+    pub(crate) deleted: bool,
+    /// Whether devices hold conflicting versions of the document.
+    diverged: bool,
+    /// The document's stored size in bytes, history included.
+    bytes: u64,
+    /// The position of the document's newest event in the document's own order.
+    document_sequence: u64,
+}
+
+/// How many documents match.
+#[derive(Debug, Default, Serialize, ToSchema)]
+pub struct DocumentCounts {
+    #[serde(flatten)]
+    total: DocumentCount,
+    /// The first 1000 collections by name.
+    collections: Vec<CollectionCount>,
+}
+
+/// How many documents of one collection match.
+#[derive(Debug, Serialize, ToSchema)]
+struct CollectionCount {
+    /// The part of the keys before the first `:`.
+    collection: String,
+    #[serde(flatten)]
+    count: DocumentCount,
+}
+
+/// Number and size of some documents.
+#[derive(Debug, Default, Serialize, ToSchema)]
+struct DocumentCount {
+    /// The number of documents, deleted ones included.
+    documents: u64,
+    /// The number of documents that are deleted.
+    deleted: u64,
+    /// The number of documents that are diverged.
+    diverged: u64,
+    /// The documents' stored size in bytes, history included.
+    bytes: u64,
+}
+
+impl Service {
+    /// Returns a page of a formation's documents, deleted ones too.
+    pub async fn documents(
+        &self,
+        call: &Call,
+        formation: (&str, &str),
+        selection: Selection,
+        position: Position,
+        limit: usize,
+    ) -> Result<Reply<Page<SummaryView>>, Error> {
+        let (snapshot, place) = self.listable(call, formation).await?;
+        let list = move |reader: &dyn Reader| {
+            let mut found = Vec::new();
+            match position {
+                Position::ByKey(after) => {
+                    selection.scan(reader, &place, after.as_ref(), |_, document| {
+                        found.push(document);
+                        found.len() <= limit
+                    })?
+                }
+                Position::NewestFirst(after) => {
+                    let mut newest = BTreeMap::new();
+                    selection.scan(reader, &place, None, |key, document| {
+                        let rank = (document.last_modified, key);
+                        if after.as_ref().is_none_or(|after| rank < *after) {
+                            newest.insert(rank, document);
+                        }
+                        if newest.len() > limit + 1 {
+                            newest.pop_first();
+                        }
+                        true
+                    })?;
+                    found.extend(newest.into_values().rev());
+                }
+            }
+            Ok(Page::cut(found, limit))
+        };
+        snapshot.read_long(list).await
+    }
+
+    /// Counts a formation's documents, in all and per collection.
+    pub async fn count_documents(
+        &self,
+        call: &Call,
+        formation: (&str, &str),
+        selection: Selection,
+    ) -> Result<Reply<DocumentCounts>, Error> {
+        let (snapshot, place) = self.listable(call, formation).await?;
+        let count = move |reader: &dyn Reader| {
+            let (mut total, mut collections) = (DocumentCount::default(), BTreeMap::new());
+            selection.scan(reader, &place, None, |key, document| {
+                for count in
+                    [&mut total, collections.entry(key.collection().to_owned()).or_default()]
+                {
+                    count.documents += 1;
+                    count.deleted += u64::from(document.deleted);
+                    count.diverged += u64::from(document.diverged);
+                    count.bytes += document.bytes;
+                }
+                if collections.len() > COLLECTIONS_MAX {
+                    collections.pop_last();
+                }
+                true
+            })?;
+            let collections = collections
+                .into_iter()
+                .map(|(collection, count)| CollectionCount { collection, count });
+            Ok(DocumentCounts { total, collections: collections.collect() })
+        };
+        snapshot.read_long(count).await
+    }
+
+    async fn listable(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+    ) -> Result<(Snapshot, Place), Error> {
+        authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
+        let (place, snapshot) = (Place::parse(org, app)?, self.read(call).await?);
+        place.formation(&snapshot)?;
+        Ok((snapshot, place))
+    }
+}
+
+impl Selection {
+    fn scan(
+        &self,
+        reader: &dyn Reader,
+        place: &Place,
+        after: Option<&DocumentKey>,
+        mut visit: impl FnMut(DocumentKey, SummaryView) -> bool,
+    ) -> Result<(), Error> {
+        let prefix = match &self.collection {
+            // A key without a colon is a collection by itself.
+            Some(collection) if self.prefix.is_empty() => collection.clone(),
+            Some(collection) => format!("{collection}:{}", self.prefix),
+            None => self.prefix.clone(),
+        };
+        Ok(query::scan_documents(
+            reader,
+            (&place.org, &place.app),
+            &prefix,
+            after,
+            &mut |key, record| {
+                let summary = SummaryView {
+                    doc_id: key.to_string(),
+                    last_modified: record.last_modified,
+                    deleted: record.deleted,
+                    diverged: record.divergence.is_some(),
+                    bytes: record.bytes,
+                    document_sequence: record.document_sequence,
+                };
+                self.collection.as_ref().is_some_and(|name| name != key.collection())
+                    || self.diverged.is_some_and(|wanted| wanted != summary.diverged)
+                    || visit(key, summary)
+            },
+        )?)
+    }
+}

@@ -1,0 +1,174 @@
+//! Documents: bytes in the state, made into JSON when they are read.
+
+pub(crate) mod fields;
+pub mod history;
+pub mod listing;
+pub mod versions;
+
+use automerge::{Automerge, ChangeHash, ReadDoc};
+use peat_gateway_mesh::{json, value_wrapper};
+use peat_gateway_state::ids::DocumentKey;
+use peat_gateway_state::record::{AuditAction, Document};
+use peat_gateway_state::{Reader, query};
+use serde::Serialize;
+use serde_json::value::RawValue;
+use utoipa::ToSchema;
+
+use self::fields::DocumentField;
+use self::versions::DocumentVersion;
+use super::access::{Operation, Resource, authorize};
+use super::place::Place;
+use super::{Call, Error, Reply, Service};
+
+/// A document with its content.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct DocumentView {
+    /// The document's key: `<collection>:<id>`.
+    pub(crate) doc_id: String,
+    /// Automerge heads of the content that is shown, hexadecimal.
+    pub(crate) heads: Vec<String>,
+    /// The position of the document's newest event in the document's own order.
+    pub(crate) document_sequence: u64,
+    /// Unix time in ms of the document's newest event.
+    pub(crate) last_modified: u64,
+    /// Whether the document is deleted.
+    pub(crate) deleted: bool,
+    /// The document's stored size in bytes, history included.
+    bytes: u64,
+    /// The number of changes in the document's whole history.
+    changes: u64,
+    /// The document's content as JSON; null for a deleted document.
+    #[schema(value_type = Object, nullable)]
+    pub(crate) content: Box<RawValue>,
+    /// Whether devices hold conflicting versions of the document.
+    diverged: bool,
+    /// For a diverged document: each version, the current one first. `form` and `heads` don't
+    /// affect this list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    versions: Option<Vec<DocumentVersion>>,
+    /// With `fields=true`: each value with its type and origin.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fields: Option<Vec<DocumentField>>,
+    /// Whether the document has more fields than are listed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fields_cut: Option<bool>,
+}
+
+/// In which form a document's content is shown.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Form {
+    /// If peat-protocol or peat-node stores the document as JSON text in one field, that JSON.
+    #[default]
+    Said,
+    /// As the mesh stores the document.
+    Stored,
+}
+
+/// What is asked of a document.
+#[derive(Debug, Default)]
+pub struct Reading {
+    /// The form of the content and of the fields.
+    pub form: Form,
+    /// An earlier version; empty for the newest.
+    pub heads: Vec<ChangeHash>,
+    /// Whether the fields are listed too.
+    pub with_fields: bool,
+}
+
+/// A document that was loaded for one request.
+struct Loaded<'r> {
+    reader: &'r dyn Reader,
+    place: Place,
+    key: DocumentKey,
+    record: Document,
+    /// Empty where the document is deleted.
+    document: Automerge,
+}
+
+impl Service {
+    /// Returns a document with its content.
+    pub async fn document(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        key: &str,
+        reading: Reading,
+    ) -> Result<Reply<DocumentView>, Error> {
+        self.with_document(call, (org, app), key, move |loaded| loaded.view(&reading)).await
+    }
+
+    /// Loads a document, shows it, and notes the read for the audit log.
+    async fn with_document<T: Send + 'static>(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        key: &str,
+        show: impl FnOnce(Loaded<'_>) -> Result<T, Error> + Send + 'static,
+    ) -> Result<Reply<T>, Error> {
+        authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
+        let (place, target) = (Place::parse(org, app)?, format!("document/{org}/{app}/{key}"));
+        let key = DocumentKey::parse(key).map_err(|_| Error::not_found("document", key))?;
+        let (snapshot, service, call) = (self.read(call).await?, self.clone(), call.clone());
+        let load = move |reader: &dyn Reader| {
+            let stored = query::document_content(reader, &place.org, &place.app, &key)?
+                .ok_or_else(|| Error::not_found("document", key.as_str()))?;
+            service.note_access(
+                &call,
+                reader,
+                Some(&place.org),
+                AuditAction::ReadDocument,
+                target,
+            )?;
+            let document = peat_gateway_cdc::content::load(&stored)?;
+            show(Loaded { reader, place, key, record: stored.document, document })
+        };
+        snapshot.read_long(load).await
+    }
+}
+
+impl Loaded<'_> {
+    fn view(mut self, reading: &Reading) -> Result<DocumentView, Error> {
+        let changes = self.document.stats().num_changes;
+        let versions = self.versions()?;
+        let mut heads = texts(&self.record.heads);
+        if !reading.heads.is_empty() {
+            let unknown = |_| {
+                Error::not_found(
+                    "version of this document with the heads",
+                    &texts(&reading.heads).join(","),
+                )
+            };
+            self.document = self.document.fork_at(&reading.heads).map_err(unknown)?;
+            heads = texts(self.document.get_heads());
+        }
+        let Document { document_sequence, last_modified, deleted, bytes, .. } = self.record;
+        let content = match reading.form {
+            _ if deleted => "null".to_owned(),
+            Form::Said => value_wrapper::content_text(&self.document),
+            Form::Stored => json::document(&self.document).to_string(),
+        };
+        let content = RawValue::from_string(content).map_err(Error::internal)?;
+        let (fields, fields_cut) =
+            reading.with_fields.then(|| fields::list(&self, reading.form)).transpose()?.unzip();
+        let doc_id = self.key.to_string();
+        Ok(DocumentView {
+            doc_id,
+            heads,
+            document_sequence,
+            last_modified,
+            deleted,
+            bytes,
+            changes,
+            content,
+            diverged: versions.is_some(),
+            versions,
+            fields,
+            fields_cut,
+        })
+    }
+}
+
+fn texts(hashes: impl IntoIterator<Item: ToString>) -> Vec<String> {
+    hashes.into_iter().map(|hash| hash.to_string()).collect()
+}

@@ -1,0 +1,370 @@
+//! Decides a device's request to join a mesh.
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_identity::Polled;
+use peat_gateway_state::apply::Overlay;
+use peat_gateway_state::command::{Entitlement, IssueCertificate, RequestEnrollment};
+use peat_gateway_state::ids::{MeshNodeId, PublicKey, ScopedId};
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::record::{
+    Certificate, EnrollmentPolicy, EnrollmentRequest, EnrollmentToken, Formation, FormationStatus,
+    Grantee, Tier,
+};
+use peat_gateway_state::{Actor, Command, EntryPosition, Envelope, Outcome, apply, codec, query};
+use zeroize::Zeroizing;
+
+use super::attempts::Asker;
+use super::authority::{Mesh, Sealed, Wanted};
+use super::proof::{Claim, Proof, Purpose};
+use super::tokens::{token_refused, usable_token};
+use super::{Applicant, Evidence, Place, check_new_name, node_id, vouching};
+use crate::{Error, Kind, Reply, Service, Snapshot, unexpected};
+
+/// A device's tier unless a token or an operator sets another.
+pub(super) const OPEN_TIER: Tier = Tier::Tactical;
+/// The permissions of a device that is admitted without a token or an operator's word: none.
+const OPEN_PERMISSIONS: u8 = 0;
+
+impl<'a> From<&'a Applicant> for Asker<'a> {
+    fn from(applicant: &'a Applicant) -> Self {
+        let Applicant { org, app, key, node_id, source, .. } = applicant;
+        Self { source, org, app, node_id, key: *key, applicant: Some(applicant) }
+    }
+}
+
+/// The result of an enrolment that wasn't refused.
+pub enum Admission {
+    /// The device has its certificate.
+    Enrolled(Box<Enrolled>),
+    /// The request waits for an operator, or was denied if `denied` is set. A waiting device asks
+    /// again with the same key.
+    Waiting(Box<EnrollmentRequest>),
+    /// Nobody has approved the device's code at the provider yet.
+    Unapproved {
+        /// Whether the provider wants five more seconds between requests.
+        slow_down: bool,
+    },
+}
+
+/// A new mesh node's certificate and the details of its mesh. May hold the formation secret, so
+/// there is no `Debug`.
+pub struct Enrolled {
+    /// The certificate for the device's key.
+    pub certificate: Certificate,
+    /// The id of the mesh that the device was admitted to.
+    pub mesh_id: String,
+    /// The public key that signs the mesh's certificates.
+    pub authority: PublicKey,
+    /// The secret for the mesh's handshake, where the formation shares it with enrolled devices.
+    pub formation_secret: Option<Zeroizing<[u8; 32]>>,
+    /// When to renew, Unix ms; `None` where the certificate never expires.
+    pub renew_after: Option<u64>,
+}
+
+/// The next step for an applicant, as decided from one view of the state.
+enum Plan {
+    /// The device is enrolled already: its answer was lost, or an operator approved it.
+    Answer(Box<Certificate>),
+    /// The device is enrolled, and most of its certificate's time is over. The mesh's own protocol
+    /// has no other way to renew.
+    Renew(Box<Certificate>),
+    Issue(Box<Wanted>, Entitlement),
+    /// The identity provider checks the evidence, and the admission rules decide.
+    AskProvider(Evidence),
+    /// Propose this command, which notes that the device waits for an operator.
+    Request(Box<Envelope>),
+    Wait(Box<EnrollmentRequest>),
+}
+
+impl Service {
+    /// Enrols a device that proves over HTTP that it holds its key.
+    ///
+    /// # Errors
+    /// As [`Service::enroll`]; `proof_refused`, `proof_out_of_time`.
+    pub async fn enroll_with_proof(
+        &self,
+        applicant: Applicant,
+        proof: &Proof,
+    ) -> Result<Reply<Admission>, Error> {
+        let Applicant { org, app, node_id, key, .. } = &applicant;
+        let claim = Claim::new(proof, Purpose::Enroll, (org, app), node_id, *key);
+        self.bounded(Asker::from(&applicant), self.admit(&applicant, Some(claim))).await
+    }
+
+    /// Enrols a device, records its request, or repeats an earlier decision. A certificate that is
+    /// past two thirds of its validity is renewed, which uses up nothing.
+    ///
+    /// # Errors
+    /// `not_found`, `invalid_node_id`, `formation_suspended`, `node_id_taken`, `key_taken`, `key_revoked`;
+    /// `token_required` and `token_refused`; `quota_exceeded`, `enrollment_quota_exceeded`,
+    /// `too_many_requests`, `too_many_attempts`; `key_provider_unavailable`, which uses up nothing.
+    pub async fn enroll(&self, applicant: Applicant) -> Result<Reply<Admission>, Error> {
+        self.bounded(Asker::from(&applicant), self.admit(&applicant, None)).await
+    }
+
+    /// Proposes a device's command. Refusals by `apply` stay in the audit log for ever, so a
+    /// recently refused source's command is proposed only if it is expected to succeed.
+    pub(super) async fn propose_for_device(
+        &self,
+        envelope: &Envelope,
+    ) -> Result<Reply<Outcome>, Error> {
+        if self.attempts.has_refused(&envelope.actor.source) {
+            let snapshot = self.read_newest(0).await?;
+            foresee(&snapshot, envelope)?;
+        }
+        self.propose_envelope(envelope).await
+    }
+
+    /// Decides an enrolment. `claim` is checked before any state is revealed or anything is signed.
+    async fn admit(
+        &self,
+        applicant: &Applicant,
+        mut claim: Option<Claim>,
+    ) -> Result<Reply<Admission>, Error> {
+        let place = Place::parse(&applicant.org, &applicant.app)?;
+        let node = node_id(&applicant.node_id)?;
+        // The local state is enough for a proposal, because `apply` decides. This node may be
+        // behind, though, so refusing a device or showing a secret takes the newest state.
+        let local = if vouching::shows_foreign_proof(applicant) {
+            // Providers are always taken from the newest state, so a local plan would be thrown away.
+            None
+        } else {
+            self.prepare(&self.read_here().await?, &place, &node, applicant).ok()
+        };
+        let (plan, formation, sealed, index) = match local {
+            Some(prepared @ (Plan::Issue(..), ..)) => prepared,
+            _ => {
+                if let Some(claim) = claim.take() {
+                    self.busy.run(move |_| claim.check(unix_ms())).await?;
+                }
+                self.prepare(&self.read_newest(0).await?, &place, &node, applicant)?
+            }
+        };
+        match plan {
+            Plan::Answer(certificate) => {
+                let (mesh, _) = self.sign(sealed, None, None).await?;
+                Ok(Reply { value: enrolled(*certificate, mesh, &formation), index })
+            }
+            Plan::Renew(current) => {
+                let device = (applicant.source.as_str(), applicant.request_id.as_str());
+                let (mesh, renewed) =
+                    self.renew_current(place, &formation, sealed, *current, device).await?;
+                Ok(renewed.map(|certificate| enrolled(certificate, mesh, &formation)))
+            }
+            Plan::Wait(request) => Ok(Reply { value: Admission::Waiting(request), index }),
+            Plan::Request(envelope) => self.request(&envelope).await,
+            Plan::Issue(wanted, entitlement) => {
+                self.issue_to(applicant, (&place, formation, sealed), *wanted, entitlement, claim)
+                    .await
+            }
+            Plan::AskProvider(evidence) => {
+                let unapproved =
+                    |slow_down| Ok(Reply { value: Admission::Unapproved { slow_down }, index });
+                let vouched =
+                    match Box::pin(self.vouched(&place, applicant, evidence, index)).await? {
+                        Polled::Done(vouched) => vouched,
+                        Polled::Pending => return unapproved(false),
+                        Polled::SlowDown => return unapproved(true),
+                    };
+                let (allowance, entitlement) = self.judge(&place, &formation, vouched).await?;
+                let usual_ms = formation.enrollment_settings().certificate_validity_ms;
+                let wanted = Wanted {
+                    subject: applicant.key,
+                    node_id: node,
+                    tier: allowance.tier,
+                    permissions: allowance.permissions,
+                    validity_ms: allowance.certificate_validity_ms.unwrap_or(usual_ms),
+                };
+                self.issue_to(applicant, (&place, formation, sealed), wanted, entitlement, claim)
+                    .await
+            }
+        }
+    }
+
+    /// Signs a certificate and proposes it. A `claim` that isn't checked yet is checked before signing.
+    async fn issue_to(
+        &self,
+        applicant: &Applicant,
+        (place, formation, sealed): (&Place, Formation, Sealed),
+        wanted: Wanted,
+        entitlement: Entitlement,
+        claim: Option<Claim>,
+    ) -> Result<Reply<Admission>, Error> {
+        let actor = match &entitlement {
+            Entitlement::Token { token_id, .. } => actor(applicant, format!("token/{token_id}")),
+            Entitlement::Provider { voucher, .. } => {
+                let provider =
+                    ScopedId { org: Some(place.org.clone()), id: voucher.idp_id.clone() };
+                let person = Grantee::person(provider, &voucher.name).to_string();
+                Actor { method: Some(voucher.method.clone()), ..actor(applicant, person) }
+            }
+            _ => actor(applicant, "anonymous".to_owned()),
+        };
+        let (mesh, signed) = self.sign(sealed, Some(wanted), claim).await?;
+        let command = Command::IssueCertificate(IssueCertificate {
+            org_id: place.org.clone(),
+            app_id: place.app.clone(),
+            certificate: signed.ok_or_else(|| Error::internal("nothing was signed"))?,
+            entitlement,
+        });
+        let envelope = Envelope::new(actor, command);
+        let reply = self.propose_for_device(&envelope).await.map_err(as_device_sees_it)?;
+        let formation = match formation.enrollment_settings().shares_secret {
+            // An operator may have stopped the sharing of the secret since this node's earlier
+            // view.
+            true => place.formation(&self.read_since(reply.index).await?)?,
+            false => formation,
+        };
+        match reply.value {
+            Outcome::Certificate(certificate) => {
+                let value = enrolled(*certificate, mesh, &formation);
+                Ok(Reply { value, index: reply.index })
+            }
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    fn prepare(
+        &self,
+        snapshot: &Snapshot,
+        place: &Place,
+        node: &MeshNodeId,
+        applicant: &Applicant,
+    ) -> Result<(Plan, Formation, Sealed, u64), Error> {
+        let formation = place.formation(snapshot)?;
+        if formation.status == FormationStatus::Suspended {
+            let detail = "the formation is suspended; it enrols nobody until it is resumed";
+            return Err(Error::new(Kind::Conflict, code::FORMATION_SUSPENDED, detail));
+        }
+        let plan = plan(snapshot, place, &formation, node, applicant)?;
+        let sealed = Sealed::of(place, &formation, snapshot)?;
+        Ok((plan, formation, sealed, snapshot.index()))
+    }
+
+    /// Notes that a device waits for an operator.
+    async fn request(&self, envelope: &Envelope) -> Result<Reply<Admission>, Error> {
+        let reply = self.propose_envelope(envelope).await?;
+        match reply.value {
+            Outcome::EnrollmentRequest(request) => {
+                Ok(Reply { value: Admission::Waiting(request), index: reply.index })
+            }
+            // The request was approved just now; the device gets its certificate by asking again.
+            Outcome::Certificate(_) => Err(Error::new(
+                Kind::Unavailable,
+                "approved_meanwhile",
+                "the request was approved in this moment; ask again",
+            )),
+            other => Err(unexpected(&other)),
+        }
+    }
+}
+
+/// Returns what `apply` would decide in this view, without anything being written.
+///
+/// # Errors
+/// The refusal that `apply` would give. No audit entry is written for it, so the caller must count
+/// the refusal.
+fn foresee(snapshot: &Snapshot, envelope: &Envelope) -> Result<Outcome, Error> {
+    // A client's command doesn't look at the term.
+    let position = EntryPosition { index: snapshot.index() + 1, term: 0, time_ms: unix_ms() };
+    let mut rows = Overlay::new(snapshot.reader());
+    let applied = apply(&mut rows, &position, &codec::encode(envelope)).map_err(Error::internal)?;
+    match applied.outcome {
+        Outcome::Refused(refusal) => Err(Error { audited: false, ..refusal.into() }),
+        outcome => Ok(outcome),
+    }
+}
+
+/// Decides what to do about an applicant, as far as this view can tell.
+fn plan(
+    snapshot: &Snapshot,
+    place: &Place,
+    formation: &Formation,
+    node: &MeshNodeId,
+    applicant: &Applicant,
+) -> Result<Plan, Error> {
+    let Place { org, app } = place;
+    let (reader, key) = (snapshot.reader(), &applicant.key);
+    // The cluster's clock stands still while nothing is written.
+    let now = query::clock(reader)?.now.max(unix_ms());
+    let own = query::certificate(reader, org, app, node)?.filter(|own| own.subject == *key);
+    if let Some(own) = own.filter(|own| own.is_valid_at(now)) {
+        let is_due = own.is_due_at(now);
+        let own = Box::new(own);
+        return Ok(if is_due { Plan::Renew(own) } else { Plan::Answer(own) });
+    }
+    if query::revocation(reader, org, app, key)?.is_some() {
+        let detail = "this key was revoked; make a new one and enrol with that";
+        return Err(Error::new(Kind::Forbidden, code::KEY_REVOKED, detail));
+    }
+    check_new_name(node)?;
+    if let Some(evidence) = vouching::evidence(snapshot, place, formation, applicant)? {
+        return Ok(Plan::AskProvider(evidence));
+    }
+    let wanted = |tier, permissions, validity_ms| {
+        let (subject, node_id) = (*key, node.clone());
+        Box::new(Wanted { subject, node_id, tier, permissions, validity_ms })
+    };
+    let validity_ms = formation.enrollment_settings().certificate_validity_ms;
+    match (formation.enrollment_policy, &applicant.token) {
+        (EnrollmentPolicy::Strict, _) => {
+            let command = Command::RequestEnrollment(RequestEnrollment {
+                org_id: org.clone(),
+                app_id: app.clone(),
+                subject: *key,
+                node_id: node.clone(),
+                tier: applicant.tier.unwrap_or(OPEN_TIER),
+            });
+            let envelope = Envelope::new(actor(applicant, "anonymous".to_owned()), command);
+            Ok(match foresee(snapshot, &envelope)? {
+                // The device already waits or was denied, and asking again writes nothing.
+                Outcome::EnrollmentRequest(request) if request.revision <= snapshot.index() => {
+                    Plan::Wait(request)
+                }
+                _ => Plan::Request(Box::new(envelope)),
+            })
+        }
+        (_, Some(shown)) => {
+            let token = usable_token(snapshot, place, shown, now)?;
+            let validity_ms = token.certificate_validity_ms.unwrap_or(validity_ms);
+            let EnrollmentToken { token_id, secret_hash, tier, permissions, .. } = token;
+            let entitlement = Entitlement::Token { token_id, secret_hash };
+            Ok(Plan::Issue(wanted(tier, permissions, validity_ms), entitlement))
+        }
+        (EnrollmentPolicy::Open, None) => {
+            Ok(Plan::Issue(wanted(OPEN_TIER, OPEN_PERMISSIONS, validity_ms), Entitlement::Open))
+        }
+        (EnrollmentPolicy::Controlled, None) => {
+            let detail =
+                "this formation enrols holders of a token: send it as `token`, or as bearer";
+            Err(Error::new(Kind::Unauthenticated, "token_required", detail))
+        }
+    }
+}
+
+/// Gives a token that `apply` refused the same error as a token that was refused before the
+/// proposal.
+fn as_device_sees_it(error: Error) -> Error {
+    if error.code == code::TOKEN_REFUSED {
+        Error { audited: error.audited, ..token_refused() }
+    } else {
+        error
+    }
+}
+
+fn actor(applicant: &Applicant, principal: String) -> Actor {
+    let Applicant { source, request_id, .. } = applicant;
+    Actor { principal, source: source.clone(), request_id: request_id.clone(), method: None }
+}
+
+fn enrolled(certificate: Certificate, mesh: Mesh, formation: &Formation) -> Admission {
+    let Mesh { mesh_id, authority, formation_secret } = mesh;
+    let shares = formation.enrollment_settings().shares_secret;
+    Admission::Enrolled(Box::new(Enrolled {
+        renew_after: certificate.renew_after(),
+        certificate,
+        mesh_id,
+        authority,
+        formation_secret: shares.then_some(formation_secret),
+    }))
+}

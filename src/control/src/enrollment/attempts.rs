@@ -1,0 +1,212 @@
+//! Limits on refused enrolments: a source that guesses tokens or floods a formation is soon turned
+//! away unheard.
+//!
+//! Many devices share one address behind a router, and one of them must not shut the others out. So a device is heard
+//! whatever was refused before if it shows a token that is good, or asks with a key that has a certificate.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::ids::{MeshNodeId, PublicKey};
+use peat_gateway_state::query;
+use peat_gateway_state::record::source_network;
+
+use super::tokens::usable_token;
+use super::{Applicant, Place};
+use crate::{Error, Kind, Service};
+
+/// The time over which refusals are counted.
+const WINDOW: Duration = Duration::from_secs(60);
+/// Most refusals of one source in a window; then strangers there are refused unheard until the window ends.
+const PER_SOURCE_MAX: u32 = 30;
+/// Most refusals in one organisation in a window, from whatever source.
+const PER_ORGANIZATION_MAX: u32 = 3000;
+/// Most addresses and organisations that are counted at once; further ones share one count.
+const COUNTED_MAX: usize = 16_384;
+/// The key shared by all sources that found no room in the table.
+const OTHERS: &str = "";
+
+/// Refusals on this node within the present window.
+#[derive(Debug)]
+pub(crate) struct Attempts(Mutex<Window>);
+
+#[derive(Debug)]
+struct Window {
+    began: Instant,
+    sources: HashMap<String, u32>,
+    organizations: HashMap<String, u32>,
+}
+
+impl Default for Attempts {
+    fn default() -> Self {
+        let (sources, organizations) = (HashMap::new(), HashMap::new());
+        Self(Mutex::new(Window { began: Instant::now(), sources, organizations }))
+    }
+}
+
+impl Window {
+    fn counted(counts: &HashMap<String, u32>, key: &str) -> u32 {
+        let counted =
+            if counts.len() >= COUNTED_MAX && !counts.contains_key(key) { OTHERS } else { key };
+        counts.get(counted).copied().unwrap_or_default()
+    }
+
+    fn count(counts: &mut HashMap<String, u32>, key: &str) {
+        let counted =
+            if counts.len() >= COUNTED_MAX && !counts.contains_key(key) { OTHERS } else { key };
+        *counts.entry(counted.to_owned()).or_default() += 1;
+    }
+}
+
+impl Attempts {
+    /// Refuses a source that was refused too often in this window.
+    ///
+    /// # Errors
+    /// `too_many_attempts`, with nothing said about what was asked.
+    pub(super) fn check(&self, source: &str, org: &str) -> Result<(), Error> {
+        let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let age = window.began.elapsed();
+        if age >= WINDOW {
+            *window = Window {
+                began: Instant::now(),
+                sources: HashMap::new(),
+                organizations: HashMap::new(),
+            };
+            return Ok(());
+        }
+        if Window::counted(&window.sources, &source_network(source)) >= PER_SOURCE_MAX
+            || Window::counted(&window.organizations, org) >= PER_ORGANIZATION_MAX
+        {
+            let seconds = (WINDOW - age).as_secs() + 1;
+            let detail = format!("too many refused enrollments; try again in {seconds} s");
+            return Err(Error::new(Kind::TooMany, "too_many_attempts", detail));
+        }
+        Ok(())
+    }
+
+    /// Counts a refusal.
+    pub(super) fn refused(&self, source: &str, org: &str) {
+        let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        Window::count(&mut window.sources, &source_network(source));
+        Window::count(&mut window.organizations, org);
+    }
+
+    /// Whether a source was refused in this window.
+    pub(super) fn has_refused(&self, source: &str) -> bool {
+        let window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        window.began.elapsed() < WINDOW
+            && Window::counted(&window.sources, &source_network(source)) > 0
+    }
+}
+
+/// The facts about a device that decide whether its request is heard.
+pub(super) struct Asker<'a> {
+    /// The device's address without port, by which refusals are counted.
+    pub(super) source: &'a str,
+    pub(super) org: &'a str,
+    pub(super) app: &'a str,
+    /// The node id that the device has or wants.
+    pub(super) node_id: &'a str,
+    pub(super) key: PublicKey,
+    /// The whole request, unless it is a renewal.
+    pub(super) applicant: Option<&'a Applicant>,
+}
+
+impl Service {
+    /// Counts a device whose request was refused before reaching the service. Unreadable and
+    /// unsigned requests count like wrong tokens.
+    pub fn device_refused(&self, source: &str, org: &str) {
+        self.attempts.refused(source, org);
+    }
+
+    /// Runs a device's request under the limits on refusals, and counts the request if it is
+    /// refused.
+    pub(super) async fn bounded<T>(
+        &self,
+        asker: Asker<'_>,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let Asker { source, org, .. } = asker;
+        if let Err(too_many) = self.attempts.check(source, org)
+            && !self.is_known(&asker).await
+        {
+            return Err(too_many);
+        }
+        let done = work.await;
+        // The gateway's own failures, such as overload, don't count against the device.
+        let refused = |error: &Error| {
+            !matches!(error.kind, Kind::UnknownOutcome | Kind::Internal)
+                && error.retry_after_seconds().is_none()
+        };
+        if done.as_ref().is_err_and(refused) {
+            self.attempts.refused(source, org);
+        }
+        done
+    }
+
+    /// Whether a device shows a valid token or a certified key, by this node's state. Possession of
+    /// the key is checked later.
+    async fn is_known(&self, asker: &Asker<'_>) -> bool {
+        if let Some(applicant) = asker.applicant
+            && matches!(Box::pin(self.shows_signed_proof(applicant)).await, Ok(true))
+        {
+            return true;
+        }
+        let Ok(place) = Place::parse(asker.org, asker.app) else { return false };
+        let Ok(snapshot) = self.read_here().await else { return false };
+        let now = unix_ms();
+        let token = asker.applicant.and_then(|applicant| applicant.token.as_deref());
+        if token.is_some_and(|shown| usable_token(&snapshot, &place, shown, now).is_ok()) {
+            return true;
+        }
+        let node = MeshNodeId::from_trusted(asker.node_id);
+        let own = query::certificate(snapshot.reader(), &place.org, &place.app, &node);
+        own.is_ok_and(|own| own.is_some_and(|own| own.subject == asker.key && own.is_valid_at(now)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_was_refused_too_often_is_not_heard_and_others_are() {
+        let attempts = Attempts::default();
+        for _ in 0..PER_SOURCE_MAX {
+            attempts.check("192.0.2.1", "acme").unwrap();
+            attempts.refused("192.0.2.1", "acme");
+        }
+        let refused = attempts.check("192.0.2.1", "acme").unwrap_err();
+        assert_eq!((refused.kind, refused.code.as_ref()), (Kind::TooMany, "too_many_attempts"));
+        attempts.check("192.0.2.2", "acme").unwrap();
+        assert!(attempts.has_refused("192.0.2.1") && !attempts.has_refused("192.0.2.2"));
+    }
+
+    #[test]
+    fn a_host_with_a_whole_network_is_one_source() {
+        let attempts = Attempts::default();
+        for number in 0..PER_SOURCE_MAX {
+            attempts.refused(&format!("2001:db8::{number:x}"), "acme");
+        }
+        assert!(attempts.check("2001:db8::ffff", "acme").is_err());
+        attempts.check("2001:db8:0:1::", "acme").unwrap();
+    }
+
+    #[test]
+    fn many_sources_are_counted_in_bounded_memory_and_bounded_for_an_organization() {
+        let attempts = Attempts::default();
+        for number in 0..PER_ORGANIZATION_MAX {
+            attempts.check(&number.to_string(), "acme").unwrap();
+            attempts.refused(&number.to_string(), "acme");
+        }
+        assert!(attempts.check("another", "acme").is_err());
+        for number in 0..2 * COUNTED_MAX {
+            attempts.refused(&format!("source {number}"), &format!("org {number}"));
+        }
+        let window = attempts.0.lock().unwrap();
+        assert!(window.sources.len() <= COUNTED_MAX + 1);
+        assert!(window.organizations.len() <= COUNTED_MAX + 1);
+    }
+}

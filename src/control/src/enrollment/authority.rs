@@ -1,0 +1,135 @@
+//! Signs certificates with a formation's root of trust, which stays unsealed only while signatures
+//! of that formation are queued.
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_keys::{Binding, SecretKind};
+use peat_gateway_mesh::certificate::Permissions;
+use peat_gateway_mesh::genesis::Genesis;
+use peat_gateway_state::command::SignedCertificate;
+use peat_gateway_state::ids::{MeshNodeId, PublicKey};
+use peat_gateway_state::query;
+use peat_gateway_state::record::{Formation, SealedSecret, Tier};
+use zeroize::Zeroizing;
+
+use super::proof::Claim;
+use super::{Place, tier_on_wire};
+use crate::{Error, Service, Snapshot, binding, seal_domain};
+
+/// Certificates are backdated by this many ms, because a device's clock may be slow.
+pub(super) const BACKDATED_MS: u64 = 60_000;
+
+/// The contents of a certificate that is to be signed.
+#[derive(Clone, Debug)]
+pub(super) struct Wanted {
+    pub(super) subject: PublicKey,
+    pub(super) node_id: MeshNodeId,
+    pub(super) tier: Tier,
+    pub(super) permissions: u8,
+    /// How long the certificate is valid; 0 is for ever.
+    pub(super) validity_ms: u64,
+}
+
+/// The details of a mesh that an enrolled device gets.
+#[derive(Clone)]
+pub(super) struct Mesh {
+    pub(super) mesh_id: String,
+    pub(super) authority: PublicKey,
+    /// The secret that admits a node to the mesh.
+    pub(super) formation_secret: Zeroizing<[u8; 32]>,
+}
+
+/// The genesis that a thread has opened last. It is wiped when nothing waits for a signature.
+#[derive(Default)]
+pub(crate) struct Opened(Option<(Sealed, Genesis, Mesh)>);
+
+/// A formation's sealed genesis and the values of its binding, taken from one view.
+#[derive(PartialEq, Eq)]
+pub(super) struct Sealed {
+    place: Place,
+    mesh_id: String,
+    genesis: SealedSecret,
+    seal_domain: [u8; 16],
+}
+
+impl Sealed {
+    pub(super) fn of(
+        place: &Place,
+        formation: &Formation,
+        snapshot: &Snapshot,
+    ) -> Result<Self, Error> {
+        let genesis = query::genesis(snapshot.reader(), &place.org, &place.app)?
+            .ok_or_else(|| Error::not_found("formation", place.app.as_str()))?;
+        let (place, mesh_id) = (place.clone(), formation.mesh_id.clone());
+        Ok(Self { place, mesh_id, genesis, seal_domain: seal_domain(snapshot)? })
+    }
+
+    fn binding(&self) -> Binding<'_> {
+        let (kind, version) = (SecretKind::Genesis, self.genesis.record_version);
+        binding(self.seal_domain, &self.place.org, kind, self.place.app.as_str(), version)
+    }
+}
+
+impl Service {
+    /// Checks the caller's claim, opens a genesis and signs the wanted certificate. The genesis
+    /// stays open only while further signatures are queued.
+    ///
+    /// # Errors
+    /// The errors of [`Claim::check`]; `key_provider_unavailable`: nothing is used up.
+    /// `invalid_node_id`.
+    pub(super) async fn sign(
+        &self,
+        sealed: Sealed,
+        wanted: Option<Wanted>,
+        claim: Option<Claim>,
+    ) -> Result<(Mesh, Option<SignedCertificate>), Error> {
+        // Fetch the data key first, so that a slow key provider doesn't block a signing thread.
+        self.keyring.keep_warm(&sealed.binding(), &sealed.genesis.envelope).await?;
+        let keyring = self.keyring.clone();
+        let runtime = tokio::runtime::Handle::current();
+        let signing = self.busy.run(move |desk| {
+            claim.map_or(Ok(()), |claim| claim.check(unix_ms()))?;
+            if desk.0.as_ref().is_none_or(|(of, ..)| *of != sealed) {
+                let (binding, mesh_id) = (sealed.binding(), &sealed.mesh_id);
+                let opening = keyring.open_genesis(&binding, &sealed.genesis.envelope, mesh_id);
+                let genesis = runtime.block_on(opening)?;
+                let mesh = Mesh {
+                    mesh_id: mesh_id.clone(),
+                    authority: PublicKey(genesis.authority_public_key()),
+                    formation_secret: genesis.formation_secret(),
+                };
+                desk.0 = Some((sealed, genesis, mesh));
+            }
+            let (_, genesis, mesh) = desk.0.as_ref().expect("it was opened above");
+            let signed = wanted.map(|wanted| sign(genesis, wanted)).transpose()?;
+            Ok((mesh.clone(), signed))
+        });
+        signing.await
+    }
+}
+
+fn sign(genesis: &Genesis, wanted: Wanted) -> Result<SignedCertificate, Error> {
+    let Wanted { subject, node_id, tier, permissions, validity_ms } = wanted;
+    let now = unix_ms();
+    let expires_at = if validity_ms == 0 { 0 } else { now.saturating_add(validity_ms) };
+    let issued_at = now.saturating_sub(BACKDATED_MS);
+    let certificate = genesis
+        .issue_certificate(
+            subject.0,
+            node_id.as_str(),
+            tier_on_wire(tier),
+            Permissions::from_bits(permissions),
+            issued_at,
+            expires_at,
+        )
+        .map_err(|error| Error::field("invalid_node_id", "/node_id", error.to_string()))?;
+    Ok(SignedCertificate {
+        node_id,
+        subject,
+        tier,
+        permissions,
+        issued_at,
+        expires_at,
+        issuer: PublicKey(certificate.issuer_key()),
+        encoded: certificate.encode(),
+    })
+}

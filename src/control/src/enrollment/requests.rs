@@ -1,0 +1,180 @@
+//! Use cases that list, approve and deny waiting devices.
+
+use peat_gateway_state::command::{
+    DenyEnrollment, Entitlement, IssueCertificate, ReopenEnrollment,
+};
+use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::record::{Certificate, EnrollmentRequest, Tier};
+use peat_gateway_state::{Command, Outcome, codec, query};
+
+use super::Place;
+use super::admission::OPEN_TIER;
+use super::authority::{Sealed, Wanted};
+use super::certificates::certificate;
+use crate::access::{Operation, Resource, authorize};
+use crate::meant::check_validity;
+use crate::{Call, Error, Kind, Page, Reply, Service, Snapshot, unexpected};
+
+/// The terms of an operator's approval. Only the node id comes from the device's request, and must
+/// be the id that the operator saw.
+#[derive(Clone, Debug, Default)]
+pub struct Approval {
+    /// The node id that the operator saw; where the device waits under another one, it isn't approved.
+    pub node_id: String,
+    /// The tier to certify; `None` is an ordinary device's tier, whatever the device asked for.
+    pub tier: Option<Tier>,
+    /// The permissions to certify, as bits on the mesh's wire.
+    pub permissions: u8,
+    /// How long its certificate is valid, ms; 0 is for ever, `None` as long as the formation's are.
+    pub validity_ms: Option<u64>,
+}
+
+impl Service {
+    /// Returns the devices that wait in a formation or were denied, by key, starting behind
+    /// `after`.
+    ///
+    /// # Errors
+    /// `not_found` where there is no such formation.
+    pub async fn enrollment_requests(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Reply<Page<EnrollmentRequest>>, Error> {
+        let asked = (call, Operation::ReadEnrollment);
+        let page = (after.and_then(PublicKey::from_hex), limit);
+        self.page_of_formation(asked, (org, app), page, query::enrollment_requests).await
+    }
+
+    /// Admits a waiting device. The device's next request returns the certificate.
+    ///
+    /// # Errors
+    /// `request_not_found`; `precondition_failed` where the device waits under another node id; `quota_exceeded`,
+    /// `node_id_taken`, `key_provider_unavailable`.
+    pub async fn approve_enrollment(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        key: &str,
+        approval: Approval,
+    ) -> Result<Reply<Certificate>, Error> {
+        authorize(&call.caller, Operation::DecideEnrollment, Resource::Formation(org, app))?;
+        let place = Place::parse(org, app)?;
+        let subject = public_key(key)?;
+        check_validity("/certificate_validity_ms", approval.validity_ms)?;
+        let (wanted, sealed) = {
+            let snapshot = self.read_newest(call.consistency.min_index).await?;
+            let formation = place.formation(&snapshot)?;
+            let Place { org, app } = &place;
+            let request = query::enrollment_request(snapshot.reader(), org, app, &subject)?;
+            // An approval removes its request, so a retry would find none.
+            if request.is_none()
+                && let Some(kept) = kept_certificate(&snapshot, call)?
+            {
+                return Ok(Reply { value: kept, index: snapshot.index() });
+            }
+            let request = request.ok_or_else(|| no_request(key))?;
+            if request.node_id.as_str() != approval.node_id {
+                let detail = format!(
+                    "this device asks to be '{}', not '{}'; look at the requests again",
+                    request.node_id, approval.node_id
+                );
+                return Err(Error::new(
+                    Kind::PreconditionFailed,
+                    code::PRECONDITION_FAILED,
+                    detail,
+                ));
+            }
+            let validity_ms = formation.enrollment_settings().certificate_validity_ms;
+            let wanted = Wanted {
+                subject,
+                node_id: request.node_id,
+                tier: approval.tier.unwrap_or(OPEN_TIER),
+                permissions: approval.permissions,
+                validity_ms: approval.validity_ms.unwrap_or(validity_ms),
+            };
+            (wanted, Sealed::of(&place, &formation, &snapshot)?)
+        };
+        let (_, signed) = self.sign(sealed, Some(wanted), None).await?;
+        let command = Command::IssueCertificate(IssueCertificate {
+            org_id: place.org,
+            app_id: place.app,
+            certificate: signed.ok_or_else(|| Error::internal("nothing was signed"))?,
+            entitlement: Entitlement::Request,
+        });
+        certificate(self.propose(call, command).await?)
+    }
+
+    /// Denies a waiting device. For 7 days, the device's requests are answered with the denial.
+    ///
+    /// # Errors
+    /// `request_not_found`, `invalid_reason`.
+    pub async fn deny_enrollment(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        key: &str,
+        reason: String,
+    ) -> Result<Reply<EnrollmentRequest>, Error> {
+        authorize(&call.caller, Operation::DecideEnrollment, Resource::Formation(org, app))?;
+        let Place { org, app } = Place::parse(org, app)?;
+        let subject = public_key(key)?;
+        let command =
+            Command::DenyEnrollment(DenyEnrollment { org_id: org, app_id: app, subject, reason });
+        self.change_request(call, command).await
+    }
+
+    /// Takes a denial back, so that the device waits again.
+    ///
+    /// # Errors
+    /// `request_not_found`, `too_many_requests`, `version_not_enabled`.
+    pub async fn reopen_enrollment(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        key: &str,
+    ) -> Result<Reply<EnrollmentRequest>, Error> {
+        authorize(&call.caller, Operation::DecideEnrollment, Resource::Formation(org, app))?;
+        let Place { org, app } = Place::parse(org, app)?;
+        let command = ReopenEnrollment { org_id: org, app_id: app, subject: public_key(key)? };
+        self.change_request(call, Command::ReopenEnrollment(command)).await
+    }
+
+    async fn change_request(
+        &self,
+        call: &Call,
+        command: Command,
+    ) -> Result<Reply<EnrollmentRequest>, Error> {
+        let reply = self.propose(call, command).await?;
+        match reply.value {
+            Outcome::EnrollmentRequest(value) => Ok(Reply { value: *value, index: reply.index }),
+            other => Err(unexpected(&other)),
+        }
+    }
+}
+
+/// Returns the certificate with which the same request was answered before.
+fn kept_certificate(snapshot: &Snapshot, call: &Call) -> Result<Option<Certificate>, Error> {
+    let Some(asked) = &call.idempotency else { return Ok(None) };
+    let kept = query::idempotency_record(snapshot.reader(), &call.actor().principal, &asked.key)?;
+    let kept = kept.filter(|kept| kept.request_digest == asked.request_digest);
+    match kept.map(|kept| codec::decode(&kept.outcome)).transpose().map_err(Error::internal)? {
+        Some(Outcome::Certificate(certificate)) => Ok(Some(*certificate)),
+        _ => Ok(None),
+    }
+}
+
+fn public_key(text: &str) -> Result<PublicKey, Error> {
+    PublicKey::from_hex(text).ok_or_else(|| no_request(text))
+}
+
+fn no_request(key: &str) -> Error {
+    let detail = format!("no device with the key '{key}' waits here");
+    Error::new(Kind::NotFound, code::REQUEST_NOT_FOUND, detail)
+}

@@ -1,0 +1,170 @@
+//! Changing, reading and simulating admission rules.
+
+use peat_gateway_identity::Claims;
+use peat_gateway_state::command::{ChangeRule, RuleChange};
+use peat_gateway_state::ids::ScopedId;
+use peat_gateway_state::record::RuleTerms;
+use peat_gateway_state::{Command, Outcome};
+
+use super::Place;
+use super::rulebook::Case;
+pub use super::rulebook::{Rule, Verdict};
+use crate::access::{Operation, Resource, authorize};
+use crate::meant::check_validity;
+use crate::providers::{DeviceProviders, Proof};
+use crate::{Call, Error, Kind, Reply, Service, existing_organization, org_id, unexpected};
+
+/// The input of a simulation of admission rules.
+pub enum Specimen {
+    /// Claims that nobody vouches for.
+    Claims(Claims),
+    /// A proof, which is checked but not used up.
+    Proof(Proof),
+}
+
+/// The result of a simulation of admission rules.
+#[derive(Debug, Default)]
+pub struct Simulation {
+    /// Why the proof is refused before any rule is tried.
+    pub refusal: Option<String>,
+    /// The person or machine that the proof names.
+    pub name: Option<String>,
+    /// The provider whose rules were tried.
+    pub idp_id: Option<String>,
+    /// The claims that the rules saw.
+    pub claims: Claims,
+    /// The first rule that matches.
+    pub deciding: Option<Rule>,
+    /// Every rule in the order of evaluation.
+    pub verdicts: Vec<(Rule, Verdict)>,
+}
+
+impl Service {
+    /// Returns all rules of an organisation in the order in which they are tried.
+    ///
+    /// # Errors
+    /// `not_found` where there is no such organisation.
+    pub async fn rules(&self, call: &Call, org: &str) -> Result<Reply<Vec<Rule>>, Error> {
+        authorize(&call.caller, Operation::ReadRule, Resource::Organization(org))?;
+        let org = org_id(org)?;
+        let snapshot = self.read(call).await?;
+        existing_organization(&snapshot, &org)?;
+        Ok(Reply {
+            value: self.rulebooks.of(&snapshot, &org)?.rules.clone(),
+            index: snapshot.index(),
+        })
+    }
+
+    /// Returns one rule.
+    ///
+    /// # Errors
+    /// `not_found` where there is no such organisation or rule.
+    pub async fn rule(&self, call: &Call, org: &str, id: &str) -> Result<Reply<Rule>, Error> {
+        let Reply { value: rules, index } = self.rules(call, org).await?;
+        let rule = rules.into_iter().find(|rule| rule.stored.id.id == id);
+        Ok(Reply { value: rule.ok_or_else(|| Error::not_found("admission rule", id))?, index })
+    }
+
+    /// Replaces the terms of the rule `id`, or without an id creates a rule.
+    ///
+    /// # Errors
+    /// What [`ChangeRule`] lists; `implausible_value`.
+    pub async fn put_rule(
+        &self,
+        call: &Call,
+        org: &str,
+        id: Option<&str>,
+        terms: RuleTerms,
+        expected_revision: Option<u64>,
+    ) -> Result<Reply<Rule>, Error> {
+        check_validity(
+            "/certificate_validity_ms",
+            terms.allows.and_then(|given| given.certificate_validity_ms),
+        )?;
+        let (id, change) = match id {
+            Some(id) => (id.to_owned(), RuleChange::Replace(terms)),
+            None => (ulid::Ulid::generate().to_string(), RuleChange::Create(terms)),
+        };
+        let Reply { value, index } =
+            self.change_rule(call, org, &id, change, expected_revision).await?;
+        match value {
+            Outcome::Rule(rule) => Ok(Reply { value: Rule::parse(*rule)?, index }),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Deletes a rule. Devices that it admitted stay.
+    ///
+    /// # Errors
+    /// `not_found`, `precondition_failed`.
+    pub async fn delete_rule(
+        &self,
+        call: &Call,
+        org: &str,
+        id: &str,
+        expected_revision: Option<u64>,
+    ) -> Result<Reply<()>, Error> {
+        Ok(self.change_rule(call, org, id, RuleChange::Delete, expected_revision).await?.map(drop))
+    }
+
+    async fn change_rule(
+        &self,
+        call: &Call,
+        org: &str,
+        id: &str,
+        change: RuleChange,
+        expected_revision: Option<u64>,
+    ) -> Result<Reply<Outcome>, Error> {
+        authorize(&call.caller, Operation::ChangeRule, Resource::Organization(org))?;
+        let rule_id =
+            ScopedId::new(None, id).map_err(|_| Error::not_found("admission rule", id))?.id;
+        let command = ChangeRule { org_id: org_id(org)?, rule_id, change, expected_revision };
+        self.propose(call, Command::ChangeRule(command)).await
+    }
+
+    /// Tries every rule on a proof or on plain claims. Nothing is stored or used up.
+    ///
+    /// # Errors
+    /// `not_found` where there is no such formation; `provider_unavailable`.
+    pub async fn simulate_rules(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        idp_id: Option<String>,
+        specimen: Specimen,
+    ) -> Result<Reply<Simulation>, Error> {
+        authorize(&call.caller, Operation::ReadRule, Resource::Organization(org))?;
+        let place = Place::parse(org, app)?;
+        let (rulebook, index) = {
+            let snapshot = self.read(call).await?;
+            place.formation(&snapshot)?;
+            (self.rulebooks.of(&snapshot, &place.org)?, snapshot.index())
+        };
+        let among =
+            DeviceProviders { org: &place.org, idp_id: idp_id.as_deref(), min_index: index };
+        let (name, idp_id, claims) = match specimen {
+            Specimen::Claims(claims) => (None, idp_id, claims),
+            Specimen::Proof(proof) => match self.vouch(among, &proof).await {
+                Ok(vouched) => (
+                    Some(vouched.identity.name),
+                    Some(vouched.provider.id),
+                    vouched.identity.claims,
+                ),
+                // A 401 would tell the administrator's client that its own session has ended.
+                Err(error) if error.kind == Kind::Unauthenticated => {
+                    let value = Simulation { refusal: Some(error.detail), ..Simulation::default() };
+                    return Ok(Reply { value, index });
+                }
+                Err(error) => return Err(error),
+            },
+        };
+        let simulate = move || {
+            let case = Case { app: &place.app, idp_id: idp_id.as_deref(), claims: &claims };
+            let deciding = rulebook.deciding(case).cloned();
+            let verdicts =
+                rulebook.rules.iter().map(|rule| (rule.clone(), rule.verdict(case))).collect();
+            Simulation { refusal: None, name, idp_id, claims, deciding, verdicts }
+        };
+        Ok(Reply { value: self.busy.run(move |_| Ok(simulate())).await?, index })
+    }
+}

@@ -1,0 +1,249 @@
+//! Enrolment tokens: `peat_<token id>_<secret>`. The secret is shown once; its hash is stored.
+
+use peat_gateway_state::command::{CreateToken, DeleteToken, RevokeToken};
+use peat_gateway_state::ids::{Hash32, TokenId};
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::record::{EnrollmentToken, Tier};
+use peat_gateway_state::{Command, Outcome, query};
+use sha2::{Digest, Sha256};
+use subtle::ConstantTimeEq;
+use zeroize::Zeroizing;
+
+use super::Place;
+use crate::access::{Operation, Resource, authorize};
+use crate::meant::{check_end, check_validity};
+use crate::{
+    Call, Error, Kind, Page, Reply, Service, Snapshot, existing_organization, org_id, unexpected,
+};
+
+/// How every token begins, so that scanners of repositories and logs can find one that leaked.
+pub(super) const PREFIX: &str = "peat_";
+/// Bytes of randomness in a secret.
+const SECRET_BYTES: usize = 20;
+
+/// Whether a text has the form of an enrolment token.
+pub fn is_token(text: &str) -> bool {
+    Shown::parse(text).is_some()
+}
+
+/// The request to create an enrolment token.
+#[derive(Clone, Debug)]
+pub struct NewToken {
+    /// The formation that the token admits devices to.
+    pub app_id: String,
+    /// A text by which operators recognise the token.
+    pub label: String,
+    /// How many keys the token may certify.
+    pub max_uses: Option<u32>,
+    /// Unix time in ms from which the token isn't honoured any more.
+    pub expires_at: Option<u64>,
+    /// The tier of the certificates that the token gives.
+    pub tier: Tier,
+    /// The permissions of the certificates that the token gives, as bits on the mesh's wire.
+    pub permissions: u8,
+    /// The validity of the certificates that the token gives, ms.
+    pub certificate_validity_ms: Option<u64>,
+}
+
+/// A new token, with the secret that is shown only once.
+pub struct MadeToken {
+    /// The token's stored record.
+    pub token: EnrollmentToken,
+    /// The token's text for devices. `None` in the answer to a retry, because the text is stored
+    /// nowhere.
+    pub secret: Option<Zeroizing<String>>,
+}
+
+/// A token as a device showed it.
+pub(super) struct Shown {
+    pub(super) token_id: TokenId,
+    pub(super) secret_hash: Hash32,
+}
+
+impl Shown {
+    /// Parses a token; `None` if the text isn't in this gateway's format.
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let (token_id, secret) = text.trim().strip_prefix(PREFIX)?.split_once('_')?;
+        let token_id = TokenId::parse(token_id).ok()?;
+        Some(Self { token_id, secret_hash: hash(secret) })
+    }
+}
+
+fn hash(secret: &str) -> Hash32 {
+    Hash32(Sha256::digest(secret.as_bytes()).into())
+}
+
+impl Service {
+    /// Creates a token. Only this answer contains the secret.
+    ///
+    /// # Errors
+    /// `organization_not_found`, `formation_not_found`, `invalid_token`, `implausible_value`, `quota_exceeded`.
+    pub async fn create_token(
+        &self,
+        call: &Call,
+        org: &str,
+        new: NewToken,
+    ) -> Result<Reply<MadeToken>, Error> {
+        authorize(&call.caller, Operation::CreateToken, Resource::Formation(org, &new.app_id))?;
+        let Place { org, app } = Place::parse(org, &new.app_id)?;
+        check_end("/expires_at", new.expires_at)?;
+        check_validity("/certificate_validity_ms", new.certificate_validity_ms)?;
+        let token_id = TokenId::from_trusted(ulid::Ulid::generate().to_string());
+        let mut random = Zeroizing::new([0; SECRET_BYTES]);
+        getrandom::fill(random.as_mut_slice())
+            .map_err(|error| Error::internal(error.to_string()))?;
+        let secret = Zeroizing::new(hex::encode(random.as_slice()));
+        let secret_hash = hash(&secret);
+        let command = Command::CreateToken(CreateToken {
+            org_id: org,
+            app_id: app,
+            token_id: token_id.clone(),
+            secret_hash,
+            label: new.label,
+            max_uses: new.max_uses,
+            expires_at: new.expires_at,
+            tier: new.tier,
+            permissions: new.permissions,
+            certificate_validity_ms: new.certificate_validity_ms,
+        });
+        let reply = token(self.propose(call, command).await?)?;
+        Ok(reply.map(|token| {
+            let ours = token.secret_hash == secret_hash;
+            let secret =
+                ours.then(|| Zeroizing::new(format!("{PREFIX}{token_id}_{}", secret.as_str())));
+            MadeToken { token, secret }
+        }))
+    }
+
+    /// Returns a formation's tokens by id, starting behind `after`, without their secrets.
+    ///
+    /// # Errors
+    /// `not_found` where there is no such formation.
+    pub async fn tokens(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Reply<Page<EnrollmentToken>>, Error> {
+        let asked = (call, Operation::ReadToken);
+        let page = (after.map(TokenId::from_trusted), limit);
+        self.page_of_formation(asked, (org, app), page, query::tokens).await
+    }
+
+    /// Returns a token, without its secret.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn token(
+        &self,
+        call: &Call,
+        org: &str,
+        token: &str,
+    ) -> Result<Reply<EnrollmentToken>, Error> {
+        self.authorize_for_token(call, Operation::ReadToken, org, token).await?;
+        let (org, token_id) = (org_id(org)?, token_id(token)?);
+        let snapshot = self.read(call).await?;
+        existing_organization(&snapshot, &org)?;
+        let value = query::token(snapshot.reader(), &org, &token_id)?
+            .ok_or_else(|| Error::not_found("token", token))?;
+        Ok(Reply { value, index: snapshot.index() })
+    }
+
+    /// Ends a token: it admits nobody from then on. Enrolled devices keep their certificates.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn revoke_token(
+        &self,
+        call: &Call,
+        org: &str,
+        id: &str,
+    ) -> Result<Reply<EnrollmentToken>, Error> {
+        self.authorize_for_token(call, Operation::RevokeToken, org, id).await?;
+        let command = RevokeToken { org_id: org_id(org)?, token_id: token_id(id)? };
+        token(self.propose(call, Command::RevokeToken(command)).await?)
+    }
+
+    /// Deletes a token.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn delete_token(&self, call: &Call, org: &str, id: &str) -> Result<Reply<()>, Error> {
+        self.authorize_for_token(call, Operation::DeleteToken, org, id).await?;
+        let command = DeleteToken { org_id: org_id(org)?, token_id: token_id(id)? };
+        let reply = self.propose(call, Command::DeleteToken(command)).await?;
+        Ok(reply.map(|_| ()))
+    }
+
+    /// A token's path names no formation, so a role for one formation is held against the formation of the stored token.
+    async fn authorize_for_token(
+        &self,
+        call: &Call,
+        operation: Operation,
+        org: &str,
+        id: &str,
+    ) -> Result<(), Error> {
+        let own = call.caller.formations(operation, org);
+        if !own.is_empty() {
+            let token =
+                query::token(self.read(call).await?.reader(), &org_id(org)?, &token_id(id)?)?;
+            // A token that is gone is "not found", or the request is the retry of its deletion.
+            if token.is_none_or(|token| own.contains(&token.app_id)) {
+                return Ok(());
+            }
+        }
+        authorize(&call.caller, operation, Resource::Organization(org))
+    }
+}
+
+fn token_id(text: &str) -> Result<TokenId, Error> {
+    TokenId::parse(text).map_err(|_| Error::not_found("token", text))
+}
+
+fn token(reply: Reply<Outcome>) -> Result<Reply<EnrollmentToken>, Error> {
+    match reply.value {
+        Outcome::Token(value) => Ok(Reply { value: *value, index: reply.index }),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// Looks up a presented token. The error doesn't reveal why a token is unusable.
+pub(super) fn usable_token(
+    snapshot: &Snapshot,
+    place: &Place,
+    shown: &str,
+    now: u64,
+) -> Result<EnrollmentToken, Error> {
+    let token = match Shown::parse(shown) {
+        Some(shown) => query::token(snapshot.reader(), &place.org, &shown.token_id)?
+            .filter(|token| token.secret_hash.0.ct_eq(&shown.secret_hash.0).into()),
+        None => None,
+    };
+    token
+        .filter(|token| token.app_id == place.app && token.is_usable_at(now))
+        .ok_or_else(token_refused)
+}
+
+pub(super) fn token_refused() -> Error {
+    let detail =
+        "the enrollment token is unknown, revoked, used up or out of time; ask for a new one";
+    Error::new(Kind::Unauthenticated, code::TOKEN_REFUSED, detail)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_form_of_a_token_is_read_as_one() {
+        let shown = Shown::parse("peat_01J9ZQ_abcdef").unwrap();
+        assert_eq!((shown.token_id.as_str(), shown.secret_hash), ("01J9ZQ", hash("abcdef")));
+        for other in
+            ["", "peat_", "peat_x", "peat__", "peat_a b_c", "Bearer peat_a_b", "eyJhbGciOi.x.y"]
+        {
+            assert!(Shown::parse(other).is_none(), "{other}");
+        }
+    }
+}

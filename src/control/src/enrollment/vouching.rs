@@ -1,0 +1,181 @@
+//! Enrolment with a proof from the organisation's identity provider.
+//!
+//! ```text
+//!   token, assertion, certificate or device code ──► provider's checker ──► claims ──► first rule that matches
+//!                                                                                         │
+//!              `apply`: provider enabled, rules unchanged, proof unused ◄── certificate ◄─┘
+//! ```
+
+pub use peat_gateway_api_types::statements::vouching_statement;
+use peat_gateway_identity::oidc::Token;
+use peat_gateway_identity::{DeviceCode, Polled, certificate};
+use peat_gateway_state::command::Entitlement;
+use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::query;
+use peat_gateway_state::record::{Allowance, EnrollmentPolicy, Formation, Voucher};
+use rustls::pki_types::CertificateDer;
+use sha2::{Digest, Sha256};
+
+use super::rulebook::Case;
+use super::{Applicant, Evidence, Place, Vouching, tokens};
+use crate::providers::{DeviceProviders, Proof, Vouched};
+use crate::{Error, Kind, Reply, Service, Snapshot};
+
+/// Whether an applicant shows a proof that only a provider can have made.
+pub(super) fn shows_foreign_proof(applicant: &Applicant) -> bool {
+    applicant.vouching.shown.is_some()
+        || applicant.token.as_ref().is_some_and(|token| !token.trim().starts_with(tokens::PREFIX))
+}
+
+/// Returns the evidence for a provider to check, or `None` if the enrolment doesn't rest on a
+/// provider.
+pub(super) fn evidence(
+    snapshot: &Snapshot,
+    place: &Place,
+    formation: &Formation,
+    applicant: &Applicant,
+) -> Result<Option<Evidence>, Error> {
+    let Vouching { shown, incidental, .. } = &applicant.vouching;
+    let possible =
+        match (formation.enrollment_policy, applicant.token.as_ref().map(|token| token.trim())) {
+            (EnrollmentPolicy::Strict, _) => None,
+            _ if shown.is_some() => return Ok(shown.clone()),
+            // The gateway's own secrets, even mistyped ones, are never sent to a provider.
+            (_, Some(token)) => {
+                (!token.starts_with(tokens::PREFIX)).then(|| Evidence::Token(token.to_owned()))
+            }
+            (EnrollmentPolicy::Controlled, None) => incidental.clone(),
+            (EnrollmentPolicy::Open, None) => None,
+        };
+    Ok(if possible.is_some() && query::has_provider(snapshot.reader(), &place.org)? {
+        possible
+    } else {
+        None
+    })
+}
+
+impl Service {
+    /// Asks the organisation's provider for a code that a person approves elsewhere (RFC 8628).
+    ///
+    /// # Errors
+    /// `not_found`, `policy_forbids`, `too_many_attempts`, `provider_unavailable`.
+    pub async fn device_code_for_enrollment(
+        &self,
+        source: &str,
+        (org, app): (&str, &str),
+        idp_id: Option<&str>,
+    ) -> Result<Reply<DeviceCode>, Error> {
+        // Anybody may ask, and each code costs the provider, so codes are rationed like refusals.
+        self.attempts.check(source, org)?;
+        self.attempts.refused(source, org);
+        let place = Place::parse(org, app)?;
+        let (formation, index) = {
+            let snapshot = self.read_newest(0).await?;
+            (place.formation(&snapshot)?, snapshot.index())
+        };
+        if formation.enrollment_policy == EnrollmentPolicy::Strict {
+            let detail =
+                "in this formation an operator approves each device: enrol without a device code";
+            return Err(Error::new(Kind::Conflict, code::POLICY_FORBIDS, detail));
+        }
+        let among = DeviceProviders { org: &place.org, idp_id, min_index: index };
+        Ok(Reply { value: self.begin_device_code(among).await?, index })
+    }
+
+    /// Finds out whom the evidence names, by the providers as of `min_index` or later. Only a device code can be pending.
+    pub(super) async fn vouched(
+        &self,
+        place: &Place,
+        applicant: &Applicant,
+        evidence: Evidence,
+        min_index: u64,
+    ) -> Result<Polled<Vouched>, Error> {
+        let Applicant { org, app, key, node_id, vouching, .. } = applicant;
+        let among =
+            DeviceProviders { org: &place.org, idp_id: vouching.idp_id.as_deref(), min_index };
+        let proof = match evidence {
+            Evidence::DeviceCode(code) => {
+                return self.poll_device_code(among, &code).await;
+            }
+            Evidence::Token(token) => Proof::Token(token),
+            Evidence::Assertion(assertion) => Proof::Assertion(assertion),
+            Evidence::Handshake(chain) => Proof::Certificate(chain),
+            Evidence::Certificate(chain, signature) => {
+                let statement = vouching_statement(org, app, key, node_id);
+                self.busy.run(move |_| possessed(chain, &statement, &signature)).await?
+            }
+        };
+        self.vouch(among, &proof).await.map(Polled::Done)
+    }
+
+    /// Whether an applicant shows a provider's signature. Evidence that only the provider itself can judge doesn't count.
+    pub(super) async fn shows_signed_proof(&self, applicant: &Applicant) -> Result<bool, Error> {
+        let place = Place::parse(&applicant.org, &applicant.app)?;
+        let found = {
+            let snapshot = self.read_here().await?;
+            evidence(&snapshot, &place, &place.formation(&snapshot)?, applicant)?
+        };
+        match found {
+            None | Some(Evidence::DeviceCode(_)) => Ok(false),
+            Some(Evidence::Token(token)) if Token::read(&token).is_none() => Ok(false),
+            Some(evidence) => {
+                let newest = self.read_newest(0).await?.index();
+                Ok(self.vouched(&place, applicant, evidence, newest).await.is_ok())
+            }
+        }
+    }
+
+    /// Applies the admission rules. A refusal doesn't reveal the rules to the device.
+    pub(super) async fn judge(
+        &self,
+        place: &Place,
+        formation: &Formation,
+        vouched: Vouched,
+    ) -> Result<(Allowance, Entitlement), Error> {
+        let Vouched { provider, method, identity, .. } = vouched;
+        let rulebook = self.rulebooks.of(&self.read_here().await?, &place.org)?;
+        let case = Case { app: &place.app, idp_id: Some(&provider.id), claims: &identity.claims };
+        let rule = rulebook.deciding(case).map(|rule| &rule.stored);
+        let Some((rule, allowance)) = rule.and_then(|rule| Some((rule, rule.terms.allows?))) else {
+            let denied_by = rule.map(|rule| rule.id.id.as_str());
+            tracing::info!(%provider, app = %place.app, name = identity.name, denied_by, "the admission rules denied a device");
+            let detail = format!(
+                "the admission rules don't let '{}' enrol a device here; an administrator sees why with `rule simulate`",
+                identity.name
+            );
+            return Err(Error::new(Kind::Forbidden, "admission_denied", detail));
+        };
+        // A machine gets a new token for each formation that it joins, but keeps its one certificate.
+        let proof_hash = Hash32(match method {
+            "certificate" => Sha256::new()
+                .chain_update(identity.proof_hash)
+                .chain_update(&formation.mesh_id)
+                .finalize()
+                .into(),
+            _ => identity.proof_hash,
+        });
+        let voucher = Box::new(Voucher {
+            idp_id: provider.id,
+            name: identity.name,
+            method: method.to_owned(),
+            proof_hash,
+            rule_id: rule.id.id.clone(),
+        });
+        let (proof_ends_at, rules_revision) = (identity.valid_until_ms, rulebook.revision);
+        Ok((allowance, Entitlement::Provider { voucher, proof_ends_at, rules_revision }))
+    }
+}
+
+fn possessed(
+    chain: Vec<CertificateDer<'static>>,
+    statement: &str,
+    signature: &[u8],
+) -> Result<Proof, Error> {
+    let refused = |why: String| Error::new(Kind::Unauthenticated, "proof_refused", why);
+    let holder =
+        chain.first().ok_or_else(|| refused("the certificate chain is empty".to_owned()))?;
+    certificate::check_possession(holder, statement, signature)
+        .map_err(|error| refused(error.to_string()))?;
+    Ok(Proof::Certificate(chain))
+}

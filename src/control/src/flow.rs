@@ -1,0 +1,204 @@
+//! How events flow: journal heads and sinks' cursors, now and over the last 15 minutes.
+//!
+//! Each node samples the replicated state into its own memory, so all nodes show the same without asking the leader.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use peat_gateway_cdc::SinkState;
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::{Reader, Space, keys, query};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::access::{Operation, Resource};
+use super::reach::Reach;
+use super::{Call, Error, Page, Reply, Service};
+
+/// Time between two samples.
+const STEP_MS: u64 = 5000;
+/// Samples kept per organisation: 15 minutes.
+const SAMPLES_KEPT: usize = 180;
+
+/// An organisation's journal head, and the progress of its sinks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, ToSchema)]
+pub struct Flow {
+    /// Sequence of the journal's newest event.
+    head: u64,
+    /// The sinks by id.
+    sinks: BTreeMap<String, SinkFlow>,
+}
+
+/// A sink's state and position in the journal.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+struct SinkFlow {
+    /// The sink's name for people; null if it has none.
+    name: Option<String>,
+    /// The kind of sink: the key of its `sink_type`, such as `Webhook`.
+    kind: String,
+    /// Whether the sink is delivering, or why it isn't.
+    state: SinkState,
+    /// Every event up to this sequence is acknowledged.
+    acknowledged: u64,
+    /// The number of events that the sink hasn't acknowledged.
+    behind: u64,
+    /// The number of dead letters: events that the sink refused, and events that wait behind them.
+    dead_letters: u64,
+}
+
+/// An organisation's flow at one moment.
+#[derive(Debug, Serialize, ToSchema)]
+struct FlowPoint {
+    /// Unix time in ms at which the sample was taken.
+    at: u64,
+    #[serde(flatten)]
+    flow: Flow,
+}
+
+/// An organisation's flow over time.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct FlowSeries {
+    /// The organisation's id.
+    pub org_id: String,
+    /// A point every 5 s, the oldest first, and a last one for now.
+    points: Vec<FlowPoint>,
+}
+
+/// An organisation's flow, and its time of creation: an id that is used again must not inherit the history.
+type Reading = (u64, Arc<Flow>);
+/// The flow of each organisation that has a formation or a sink.
+pub(super) type Flows = BTreeMap<OrgId, Reading>;
+
+/// A node's samples.
+#[derive(Default)]
+pub(super) struct Recorder {
+    /// The last readings, with the index of the last change that they contain.
+    newest: tokio::sync::Mutex<(u64, Arc<Flows>)>,
+    history: Mutex<BTreeMap<OrgId, VecDeque<(u64, Reading)>>>,
+}
+
+impl Recorder {
+    fn add(&self, at: u64, flows: &Flows) {
+        let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
+        history.retain(|org, _| flows.contains_key(org));
+        for (org, reading) in flows {
+            let samples = history.entry(org.clone()).or_default();
+            // The clock may have been set back.
+            samples.retain(|(earlier, _)| *earlier < at);
+            // Equal samples share their memory, so an idle organisation costs little.
+            let same = samples.back().map(|(_, last)| last).filter(|last| *last == reading);
+            samples.push_back((at, same.unwrap_or(reading).clone()));
+            if samples.len() > SAMPLES_KEPT {
+                samples.pop_front();
+            }
+        }
+    }
+
+    fn series(&self, org: &OrgId, current: &Reading, since: u64) -> FlowSeries {
+        let now = unix_ms();
+        let history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
+        let samples = history.get(org).into_iter().flatten();
+        let past = samples
+            .filter(|(at, (created_at, _))| (since..now).contains(at) && *created_at == current.0);
+        let all = past.map(|(at, reading)| (*at, reading)).chain([(now, current)]);
+        let points = all.map(|(at, (_, flow))| FlowPoint { at, flow: Flow::clone(flow) }).collect();
+        FlowSeries { org_id: org.to_string(), points }
+    }
+}
+
+impl Service {
+    /// Samples the flow for as long as it is polled, at the same moments on every node.
+    pub async fn record_flow(self) {
+        loop {
+            let now = unix_ms();
+            let at = (now + 1).next_multiple_of(STEP_MS);
+            tokio::time::sleep(Duration::from_millis(at - now)).await;
+            match self.flows(0).await {
+                Ok(flows) => self.flow.add(at, &flows),
+                Err(error) => tracing::debug!(%error, "could not sample the flow of events"),
+            }
+        }
+    }
+
+    /// Returns the flow from `since` (Unix ms) on, by organisation, starting behind `after`.
+    ///
+    /// # Errors
+    /// The caller may read no sinks within the reach.
+    pub async fn flow(
+        &self,
+        call: &Call,
+        reach: Reach,
+        since: u64,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Reply<Page<FlowSeries>>, Error> {
+        reach.authorize(&call.caller, Operation::ReadSink)?;
+        let index = self.read(call).await?.index();
+        let flows = self.flows(index).await?;
+        let shown = flows.iter().filter(|(org, _)| {
+            Some(org.as_str()) > after
+                && reach.shows(
+                    &call.caller,
+                    Operation::ReadSink,
+                    Resource::Organization(org.as_str()),
+                )
+        });
+        let series =
+            shown.take(limit + 1).map(|(org, current)| self.flow.series(org, current, since));
+        Ok(Reply { value: Page::cut(series.collect(), limit), index })
+    }
+
+    /// Returns the flows as this node has them, which has applied `min_index`. The state is read only where something has moved.
+    pub(super) async fn flows(&self, min_index: u64) -> Result<Arc<Flows>, Error> {
+        let changes = *self.cluster.changes().borrow();
+        let moved = changes
+            .journal
+            .max(changes.cursors)
+            .max(changes.sinks)
+            .max(changes.formations)
+            .max(changes.letters);
+        // Callers wait here for one reading instead of each making its own.
+        let mut newest = self.flow.newest.lock().await;
+        // A view is published a moment before its changes are announced.
+        if newest.0 < moved || changes.applied < min_index {
+            let snapshot = self.read_here().await?;
+            let index = snapshot.index();
+            let read = tokio::task::spawn_blocking(move || read_flows(snapshot.reader())).await;
+            *newest = (index, Arc::new(read.map_err(Error::internal)??));
+        }
+        Ok(newest.1.clone())
+    }
+}
+
+fn read_flows(reader: &dyn Reader) -> Result<Flows, Error> {
+    let mut sinks_of: BTreeMap<OrgId, Vec<_>> = BTreeMap::new();
+    let (start, end) = keys::whole_space();
+    reader.scan(Space::Formation, &start, &end, false, &mut |key, _| {
+        sinks_of.extend(keys::organization_id(key).map(|org| (org, Vec::new())));
+        true
+    })?;
+    for sink in query::all_sinks(reader)? {
+        sinks_of.entry(sink.org_id.clone()).or_default().push(sink);
+    }
+    let mut flows = Flows::new();
+    for (org, sinks) in sinks_of {
+        let mut flow = Flow { head: query::journal_bounds(reader, &org)?.last, ..Flow::default() };
+        for sink in sinks {
+            let cursor = query::cursor(reader, &org, &sink.sink_id)?.unwrap_or_default();
+            let shown = SinkFlow {
+                kind: sink.sink_type.name().to_owned(),
+                state: SinkState::of(&sink, &cursor),
+                name: sink.name,
+                acknowledged: cursor.acknowledged,
+                behind: cursor.lag(flow.head),
+                dead_letters: cursor.letters.map_or(0, |count| count.letters),
+            };
+            flow.sinks.insert(sink.sink_id.to_string(), shown);
+        }
+        let created_at = query::organization(reader, &org)?.map_or(0, |found| found.created_at);
+        flows.insert(org, (created_at, Arc::new(flow)));
+    }
+    Ok(flows)
+}

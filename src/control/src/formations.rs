@@ -1,0 +1,423 @@
+//! Formations: created with a genesis that is sealed before it is proposed.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use peat_gateway_cdc::sinks::credentials::SecretText;
+use peat_gateway_keys::envelope::MAGIC;
+use peat_gateway_keys::{KeyError, SecretKind};
+use peat_gateway_mesh::genesis::Genesis;
+use peat_gateway_mesh::policy::Policy;
+use peat_gateway_state::command::{
+    CreateFormation, DeleteFormation, PEAT_NODE_FROM, UpdateFormation,
+};
+use peat_gateway_state::ids::{AppId, OrgId};
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::record::{
+    EnrollmentPolicy, EnrollmentSettings, Formation, FormationStatus, MeshAccess, SealedSecret,
+};
+use peat_gateway_state::{Command, Outcome, query};
+use zeroize::Zeroizing;
+
+use super::access::{Operation, Resource, authorize};
+pub use super::credentials::{MeshCredentials, SharedKey};
+use super::disconnections;
+use super::meant::check_enrollment;
+use super::mesh_address::MeshAddresses;
+use super::{
+    Call, Error, Kind, Page, Reply, Service, app_id, binding, org_id, seal_domain, unexpected,
+};
+
+/// How often a new genesis is made where its 32-bit mesh id is taken; then the request is a conflict.
+const GENESIS_ATTEMPTS_MAX: usize = 8;
+/// Most attempts of an update that concurrent updates keep overtaking.
+const UPDATE_ATTEMPTS_MAX: usize = 8;
+/// The record version of a genesis: it never changes.
+const GENESIS_VERSION: u64 = 1;
+
+/// The request to create a formation.
+#[derive(Clone, Debug)]
+pub struct NewFormation {
+    /// The formation's id; also the mesh's name.
+    pub app_id: String,
+    /// What a device needs in order to be enrolled.
+    pub enrollment_policy: EnrollmentPolicy,
+    /// Mesh nodes to dial: `host:port` or `name@host:port`.
+    pub static_peers: Vec<String>,
+    /// How certificates are made; `None` is the default.
+    pub enrollment: Option<EnrollmentSettings>,
+}
+
+/// Changes to a formation. A field that is `None` keeps its value.
+#[derive(Clone, Debug, Default)]
+pub struct FormationChanges {
+    /// What a device needs in order to be enrolled.
+    pub enrollment_policy: Option<EnrollmentPolicy>,
+    /// Suspends or resumes the observation of the mesh.
+    pub status: Option<FormationStatus>,
+    /// Mesh nodes to dial.
+    pub static_peers: Option<Vec<String>>,
+    /// The settings for certificates and mesh access.
+    pub enrollment: Option<EnrollmentChanges>,
+    /// Confirms that a change of mesh access may disconnect devices.
+    pub disconnect_devices: bool,
+}
+
+/// Changes to a formation's enrolment settings. A field that is `None` keeps its value.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct EnrollmentChanges {
+    /// How long a certificate is valid, ms; 0 is for ever.
+    pub certificate_validity_ms: Option<u64>,
+    /// Whether an enrolled device gets the formation secret.
+    pub shares_secret: Option<bool>,
+    /// Which mesh nodes the gateway takes changes from.
+    pub mesh_access: Option<MeshAccess>,
+}
+
+impl EnrollmentChanges {
+    /// Applies the changes to the default settings, for a new formation.
+    pub fn over_default(self) -> EnrollmentSettings {
+        self.over(EnrollmentSettings::default())
+    }
+
+    fn over(self, present: EnrollmentSettings) -> EnrollmentSettings {
+        EnrollmentSettings {
+            certificate_validity_ms: self
+                .certificate_validity_ms
+                .unwrap_or(present.certificate_validity_ms),
+            shares_secret: self.shares_secret.unwrap_or(present.shares_secret),
+            mesh_access: self.mesh_access.or(present.mesh_access),
+        }
+    }
+}
+
+impl NewFormation {
+    /// Checks the fields, and returns the formation's id.
+    fn check(&self) -> Result<AppId, Error> {
+        let app_id = AppId::parse(&self.app_id)
+            .map_err(|invalid| Error::field("invalid_app_id", "/app_id", invalid.to_string()))?;
+        check_static_peers(&self.static_peers)?;
+        check_enrollment(self.enrollment.as_ref())?;
+        Ok(app_id)
+    }
+}
+
+impl Service {
+    /// Creates a formation with its genesis in one step.
+    ///
+    /// # Errors
+    /// `invalid_app_id`, `invalid_static_peers`, `implausible_value`, `organization_not_found`, `already_exists`,
+    /// `quota_exceeded`; `key_provider_unavailable` where the genesis can't be sealed.
+    pub async fn create_formation(
+        &self,
+        call: &Call,
+        org: &str,
+        new: NewFormation,
+    ) -> Result<Reply<Formation>, Error> {
+        authorize(&call.caller, Operation::CreateFormation, Resource::Organization(org))?;
+        self.create_with_new_genesis(call, org, new, None).await
+    }
+
+    /// Creates a formation for an existing peat-node mesh, whose devices keep their key. Unless `new`
+    /// specifies otherwise, the shared key alone admits a device, because peat-node can't enroll.
+    ///
+    /// # Errors
+    /// As [`Service::create_formation`]; `invalid_shared_key`, `version_not_enabled`.
+    pub async fn attach_formation(
+        &self,
+        call: &Call,
+        org: &str,
+        mut new: NewFormation,
+        shared: &SharedKey,
+    ) -> Result<Reply<Formation>, Error> {
+        authorize(&call.caller, Operation::CreateFormation, Resource::Organization(org))?;
+        // An older build would ignore the key in the genesis, and derive another one.
+        if self.cluster.cluster_version() < PEAT_NODE_FROM {
+            let detail = format!(
+                "a shared key needs cluster version {PEAT_NODE_FROM}; finish the upgrade first"
+            );
+            return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
+        }
+        new.enrollment.get_or_insert_default().mesh_access.get_or_insert(MeshAccess::Secret);
+        self.create_with_new_genesis(call, org, new, Some(shared)).await
+    }
+
+    async fn create_with_new_genesis(
+        &self,
+        call: &Call,
+        org: &str,
+        new: NewFormation,
+        shared: Option<&SharedKey>,
+    ) -> Result<Reply<Formation>, Error> {
+        let org_id = org_id(org)?;
+        let app_id = new.check()?;
+        let name = shared.and_then(|shared| shared.device_app_id.as_deref());
+        let mut attempt = 1;
+        loop {
+            let mut genesis =
+                fresh_genesis(name.unwrap_or(app_id.as_str()), new.enrollment_policy)?;
+            if let Some(shared) = shared {
+                genesis = shared.apply(genesis)?;
+            }
+            let (seal_domain, taken) = {
+                let snapshot = self.read_newest(call.consistency.min_index).await?;
+                let owner = query::mesh_id_owner(snapshot.reader(), &genesis.mesh_id())?;
+                (seal_domain(&snapshot)?, owner.is_some())
+            };
+            if taken && attempt < GENESIS_ATTEMPTS_MAX {
+                attempt += 1;
+                continue;
+            }
+            match self.create_with(call, (&org_id, &app_id), &new, &genesis, seal_domain).await {
+                Err(error)
+                    if error.code == code::MESH_ID_TAKEN && attempt < GENESIS_ATTEMPTS_MAX =>
+                {
+                    attempt += 1;
+                }
+                decided => return decided,
+            }
+        }
+    }
+
+    /// Creates a formation for an existing mesh. The genesis is in base64, either plain or sealed
+    /// by an earlier single-node gateway with a key that this node has.
+    ///
+    /// # Errors
+    /// As [`Service::create_formation`]; `invalid_genesis` where it can't be read, or is another mesh's;
+    /// `mesh_id_taken` where the cluster has that mesh already; `key_provider_unavailable` also where it can't be opened.
+    pub async fn import_formation(
+        &self,
+        call: &Call,
+        org: &str,
+        new: NewFormation,
+        genesis: &SecretText,
+    ) -> Result<Reply<Formation>, Error> {
+        authorize(&call.caller, Operation::CreateFormation, Resource::Organization(org))?;
+        let org_id = org_id(org)?;
+        let app_id = new.check()?;
+        let genesis = self.given_genesis(&app_id, genesis).await?;
+        let seal_domain = seal_domain(&self.read_newest(call.consistency.min_index).await?)?;
+        self.create_with(call, (&org_id, &app_id), &new, &genesis, seal_domain).await
+    }
+
+    /// Seals a genesis and proposes its formation.
+    async fn create_with(
+        &self,
+        call: &Call,
+        (org_id, app_id): (&OrgId, &AppId),
+        new: &NewFormation,
+        genesis: &Genesis,
+        seal_domain: [u8; 16],
+    ) -> Result<Reply<Formation>, Error> {
+        let (kind, version) = (SecretKind::Genesis, GENESIS_VERSION);
+        let bound = binding(seal_domain, org_id, kind, app_id.as_str(), version);
+        let envelope = self.keyring.seal(&bound, &genesis.encode()).await?;
+        let command = Command::CreateFormation(CreateFormation {
+            org_id: org_id.clone(),
+            app_id: app_id.clone(),
+            mesh_id: genesis.mesh_id(),
+            enrollment_policy: new.enrollment_policy,
+            genesis: SealedSecret { envelope, record_version: GENESIS_VERSION },
+            static_peers: new.static_peers.clone(),
+            enrollment: new.enrollment,
+        });
+        formation(self.propose(call, command).await?)
+    }
+
+    /// Reads an imported genesis. Errors never quote the genesis.
+    async fn given_genesis(&self, app: &AppId, given: &SecretText) -> Result<Genesis, Error> {
+        let invalid = |why: String| Error::field("invalid_genesis", "/genesis", why);
+        let decoded = STANDARD
+            .decode(given.expose().trim())
+            .map(Zeroizing::new)
+            .map_err(|_| invalid("the genesis is not base64".to_owned()))?;
+        let encoded = if decoded.starts_with(MAGIC) {
+            self.keyring.open_v1(app.as_str(), &decoded).await.map_err(|error| match error {
+                KeyError::Unavailable(_) => error.into(),
+                _ => invalid(error.to_string()),
+            })?
+        } else {
+            decoded
+        };
+        let genesis = Genesis::decode(&encoded).map_err(|error| invalid(error.to_string()))?;
+        if genesis.mesh_name() != app.as_str() {
+            let name = genesis.mesh_name();
+            let why =
+                format!("it is the genesis of the mesh '{name}': the formation must have that id");
+            return Err(invalid(why));
+        }
+        Ok(genesis)
+    }
+
+    /// Returns an organisation's formations by id, starting behind `after`.
+    ///
+    /// # Errors
+    /// `not_found` where there is no such organisation.
+    pub async fn formations(
+        &self,
+        call: &Call,
+        org: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Reply<Page<Formation>>, Error> {
+        let asked = (call, Operation::ReadFormation);
+        let page = (after.map(AppId::from_trusted), limit);
+        let own = call.caller.formations(Operation::ReadFormation, org);
+        if own.is_empty() || call.caller.may(Operation::ReadFormation, Resource::Organization(org))
+        {
+            return self.page_of_organization(asked, org, page, query::formations).await;
+        }
+        let (org, snapshot) = (org_id(org)?, self.read(call).await?);
+        let own = own.into_iter().filter(|app| Some(*app) > page.0.as_ref());
+        let found =
+            own.filter_map(|app| query::formation(snapshot.reader(), &org, app).transpose());
+        let found = found.take(limit + 1).collect::<Result<_, _>>()?;
+        Ok(Reply { value: Page::cut(found, limit), index: snapshot.index() })
+    }
+
+    /// Returns a formation.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn formation(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+    ) -> Result<Reply<Formation>, Error> {
+        authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
+        let snapshot = self.read(call).await?;
+        let found = query::formation(snapshot.reader(), &org_id(org)?, &app_id(app)?)?;
+        let value = found.ok_or_else(|| Error::not_found("formation", app))?;
+        Ok(Reply { value, index: snapshot.index() })
+    }
+
+    /// Changes, suspends or resumes a formation.
+    ///
+    /// # Errors
+    /// `not_found`, `precondition_failed`, `invalid_static_peers`, `implausible_value`,
+    /// `confirmation_required`.
+    pub async fn update_formation(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        expected_revision: Option<u64>,
+        changes: FormationChanges,
+    ) -> Result<Reply<Formation>, Error> {
+        authorize(&call.caller, Operation::UpdateFormation, Resource::Formation(org, app))?;
+        if changes.enrollment_policy.is_some() || changes.enrollment.is_some() {
+            authorize(&call.caller, Operation::ChangeAdmission, Resource::Formation(org, app))?;
+        }
+        check_static_peers(changes.static_peers.as_deref().unwrap_or_default())?;
+        let mut command = UpdateFormation {
+            org_id: org_id(org)?,
+            app_id: app_id(app)?,
+            expected_revision,
+            enrollment_policy: changes.enrollment_policy,
+            status: changes.status,
+            static_peers: changes.static_peers,
+            enrollment: None,
+        };
+        let Some(changed) = changes.enrollment else {
+            return formation(self.propose(call, Command::UpdateFormation(command)).await?);
+        };
+        let mut attempt = 1;
+        loop {
+            // The command carries all settings, so omitted ones are copied from the current
+            // formation.
+            let snapshot = self.read_newest(call.consistency.min_index).await?;
+            let found = query::formation(snapshot.reader(), &command.org_id, &command.app_id)?;
+            let present = found.ok_or_else(|| Error::not_found("formation", app))?;
+            let settings = changed.over(present.enrollment_settings());
+            check_enrollment(Some(&settings))?;
+            if let Some(access) = changed.mesh_access.filter(|_| !changes.disconnect_devices) {
+                disconnections::require_none(snapshot.reader(), &present, access)?;
+            }
+            command.enrollment = Some(settings);
+            command.expected_revision = expected_revision.or(Some(present.revision));
+            let proposed = Command::UpdateFormation(command.clone());
+            match self.propose(call, proposed).await {
+                // Another request changed the formation since the read.
+                Err(error)
+                    if error.code == code::PRECONDITION_FAILED
+                        && expected_revision.is_none()
+                        && attempt < UPDATE_ATTEMPTS_MAX =>
+                {
+                    attempt += 1;
+                }
+                decided => return formation(decided?),
+            }
+        }
+    }
+
+    /// Deletes a formation with its genesis, peers and documents; its events stay in the journal.
+    ///
+    /// # Errors
+    /// `not_found`, `precondition_failed`.
+    pub async fn delete_formation(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        expected_revision: Option<u64>,
+    ) -> Result<Reply<()>, Error> {
+        authorize(&call.caller, Operation::DeleteFormation, Resource::Formation(org, app))?;
+        let command =
+            DeleteFormation { org_id: org_id(org)?, app_id: app_id(app)?, expected_revision };
+        let reply = self.propose(call, Command::DeleteFormation(command)).await?;
+        Ok(reply.map(|_| ()))
+    }
+
+    /// Returns where devices reach the gateway in their meshes.
+    pub fn mesh_addresses(&self) -> &MeshAddresses {
+        &self.settings.mesh
+    }
+}
+
+fn formation(reply: Reply<Outcome>) -> Result<Reply<Formation>, Error> {
+    match reply.value {
+        Outcome::Formation(value) => Ok(Reply { value, index: reply.index }),
+        other => Err(unexpected(&other)),
+    }
+}
+
+fn fresh_genesis(name: &str, policy: EnrollmentPolicy) -> Result<Genesis, Error> {
+    let policy = match policy {
+        EnrollmentPolicy::Open => Policy::Open,
+        EnrollmentPolicy::Controlled => Policy::Controlled,
+        EnrollmentPolicy::Strict => Policy::Strict,
+    };
+    let mut seed = Zeroizing::new([0; 32]);
+    getrandom::fill(seed.as_mut_slice()).map_err(|error| Error::internal(error.to_string()))?;
+    // Only shown to people; the formation's own creation time is the leader's stamp.
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let created_at_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
+    Genesis::create(name, policy, created_at_ms, seed)
+        .map_err(|error| Error::field("invalid_app_id", "/device_app_id", error.to_string()))
+}
+
+/// Checks the form `host:port` or `name@host:port`; `apply` checks numbers and lengths.
+fn check_static_peers(peers: &[String]) -> Result<(), Error> {
+    for (at, peer) in peers.iter().enumerate() {
+        let address = peer.split_once('@').map_or(peer.as_str(), |(_, address)| address);
+        let parts = address.rsplit_once(':');
+        let good = parts.is_some_and(|(host, port)| {
+            !host.is_empty()
+                && !host.contains(char::is_whitespace)
+                && port.parse::<u16>().is_ok_and(|port| port > 0)
+        });
+        if !good {
+            return Err(Error {
+                pointer: Some(format!("/static_peers/{at}")),
+                ..Error::new(
+                    Kind::Invalid,
+                    "invalid_static_peers",
+                    "a static peer must be 'host:port' or 'name@host:port'",
+                )
+            });
+        }
+    }
+    Ok(())
+}

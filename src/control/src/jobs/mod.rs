@@ -1,0 +1,258 @@
+//! Jobs: long work that any node can show, and that outlives the leader.
+//!
+//! A job's id is its owner and the log index at which the job began: `acme.8412`, `cluster.77`.
+
+pub(crate) mod runner;
+
+use std::cmp::Reverse;
+
+use peat_gateway_state::audit::{CLUSTER_CHAIN, chain_name};
+use peat_gateway_state::command::{CancelJob, StartJob};
+use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::record::{self, Job, JobProgress, JobTask, KeyRewrap};
+use peat_gateway_state::{Command, Reader, query};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::access::{Operation, Resource, authorize};
+use super::{Call, Error, Kind, Reply, Service, Snapshot, existing_organization, org_id};
+
+/// What a job does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum JobKind {
+    /// Delivers dead letters again.
+    Redrive,
+    /// Moves all secrets to another key.
+    Rewrap,
+    /// Recomputes an audit chain.
+    Verify,
+    /// Has the members save a snapshot.
+    Backup,
+}
+
+/// Whether a job runs, or how it ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum JobState {
+    Running,
+    Done,
+    Failed,
+    Cancelled,
+}
+
+/// A job and its progress.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct JobView {
+    /// The job's id: its owner and the log index at which the job began, such as `acme.8412`.
+    pub job_id: String,
+    kind: JobKind,
+    /// The organisation that owns the job; null for the cluster's own jobs.
+    org_id: Option<String>,
+    /// The sink whose dead letters are redriven; null for other kinds of job.
+    sink_id: Option<String>,
+    state: JobState,
+    /// The number of items to process: letters, secrets, entries or snapshots.
+    total: u64,
+    /// The number of items that succeeded, including letters that were discarded meanwhile.
+    done: u64,
+    /// The number of items that failed.
+    failed: u64,
+    /// Unix time in ms at which the job began.
+    began_at: u64,
+    /// The principal that asked for the job; null for a re-wrap.
+    began_by: Option<String>,
+    /// Unix time in ms at which the job's end was recorded; null until then.
+    finished_at: Option<u64>,
+    /// The result or the first failure, for people.
+    message: Option<String>,
+    /// Whether the job runs and is of a kind that can be cancelled.
+    cancellable: bool,
+}
+
+impl JobKind {
+    /// Returns the operation that shows such a job, and the operation that starts or cancels one.
+    fn operations(self, owner: Option<&str>) -> (Operation, Operation) {
+        match self {
+            JobKind::Redrive => (Operation::ReadSink, Operation::UpdateSink),
+            JobKind::Rewrap => (Operation::ReadKeys, Operation::RotateKeys),
+            JobKind::Verify if owner.is_some() => (Operation::ReadAudit, Operation::ReadAudit),
+            JobKind::Verify => (Operation::ReadClusterAudit, Operation::ReadClusterAudit),
+            JobKind::Backup => (Operation::ReadCluster, Operation::SaveSnapshot),
+        }
+    }
+}
+
+impl Service {
+    /// Returns the jobs of an organisation or of the cluster that the caller may see, the newest first.
+    pub async fn jobs(
+        &self,
+        call: &Call,
+        owner: Option<&str>,
+    ) -> Result<Reply<Vec<JobView>>, Error> {
+        authorize_owner(call, owner)?;
+        visible(call, self.read(call).await?, owner).await
+    }
+
+    /// Returns a job.
+    pub async fn job(&self, call: &Call, id: &str) -> Result<Reply<JobView>, Error> {
+        pick(self.jobs(call, parts(id).0).await?, id)
+    }
+
+    /// Starts a verification or a backup.
+    pub async fn start_job(
+        &self,
+        call: &Call,
+        kind: JobKind,
+        owner: Option<&str>,
+    ) -> Result<Reply<JobView>, Error> {
+        authorize(&call.caller, kind.operations(owner).1, resource(owner))?;
+        let command = match (kind, owner) {
+            (JobKind::Verify, _) => StartJob::Verify(owner.map(org_id).transpose()?),
+            (JobKind::Backup, None) => StartJob::Backup,
+            (JobKind::Backup, Some(_)) => {
+                return Err(Error::field(
+                    "invalid_job",
+                    "/org_id",
+                    "a backup holds the whole cluster; name no organization",
+                ));
+            }
+            (JobKind::Redrive | JobKind::Rewrap, _) => {
+                let detail = "start a redrive at a sink's dead-letters/redrive, and a re-wrap at /cluster/keys/rewrap";
+                return Err(Error::field("invalid_job", "/kind", detail));
+            }
+        };
+        let index = self.propose(call, Command::StartJob(command)).await?.index;
+        let id = job_id(owner.unwrap_or(CLUSTER_CHAIN), index);
+        pick(visible(call, self.read_since(index).await?, owner).await?, &id)
+    }
+
+    /// Cancels a job. A job that has ended is returned as it is.
+    pub async fn cancel_job(&self, call: &Call, id: &str) -> Result<Reply<JobView>, Error> {
+        let ((owner, index), job) = (parts(id), self.job(call, id).await?);
+        authorize(&call.caller, job.value.kind.operations(owner).1, resource(owner))?;
+        if job.value.state != JobState::Running {
+            return Ok(job);
+        }
+        if !job.value.cancellable {
+            let detail = "a re-wrap or a backup runs to its end; only redrives and verifications can be cancelled";
+            return Err(Error::new(Kind::Conflict, "job_not_cancellable", detail));
+        }
+        let command = CancelJob { org_id: owner.map(OrgId::from_trusted), index };
+        let cancelled = self.propose(call, Command::CancelJob(command)).await?;
+        pick(visible(call, self.read_since(cancelled.index).await?, owner).await?, id)
+    }
+
+    /// Returns the id of the job that a redrive began, if the redrive began one.
+    pub fn job_of_redrive(&self, org: &str, letters: &Reply<u64>) -> Option<String> {
+        let keeps_jobs =
+            self.cluster.cluster_version() >= peat_gateway_state::command::IDENTITY_FROM;
+        (keeps_jobs && letters.value > 0).then(|| job_id(org, letters.index))
+    }
+}
+
+fn job_id(owner: &str, index: u64) -> String {
+    format!("{owner}.{index}")
+}
+
+/// Splits an id. A malformed id gets the index 0, which no job has.
+fn parts(id: &str) -> (Option<&str>, u64) {
+    let (owner, index) = id.split_once('.').unwrap_or((CLUSTER_CHAIN, ""));
+    (Some(owner).filter(|owner| *owner != CLUSTER_CHAIN), index.parse().unwrap_or(0))
+}
+
+fn resource(owner: Option<&str>) -> Resource<'_> {
+    owner.map_or(Resource::Platform, Resource::Organization)
+}
+
+fn authorize_owner(call: &Call, owner: Option<&str>) -> Result<(), Error> {
+    let operation =
+        if owner.is_some() { Operation::ReadOrganization } else { Operation::ReadCluster };
+    authorize(&call.caller, operation, resource(owner))
+}
+
+async fn visible(
+    call: &Call,
+    snapshot: Snapshot,
+    owner: Option<&str>,
+) -> Result<Reply<Vec<JobView>>, Error> {
+    let org = owner.map(org_id).transpose()?;
+    org.iter().try_for_each(|org| existing_organization(&snapshot, org))?;
+    let mut jobs = snapshot.read_long(move |reader| all_of(reader, org.as_ref())).await?;
+    jobs.value.retain(|job| call.caller.may(job.kind.operations(owner).0, resource(owner)));
+    Ok(jobs)
+}
+
+fn all_of(reader: &dyn Reader, owner: Option<&OrgId>) -> Result<Vec<JobView>, Error> {
+    let mut jobs = Vec::new();
+    for job in query::jobs(reader, owner)? {
+        jobs.push(JobView::of(query::job_progress(reader, &job)?, job));
+    }
+    jobs.extend(query::key_rewrap(reader)?.filter(|_| owner.is_none()).map(JobView::of_rewrap));
+    jobs.sort_by_key(|job| Reverse(parts(&job.job_id).1));
+    Ok(jobs)
+}
+
+fn pick(Reply { value, index }: Reply<Vec<JobView>>, id: &str) -> Result<Reply<JobView>, Error> {
+    let value = value
+        .into_iter()
+        .find(|job| job.job_id == id)
+        .ok_or_else(|| Error::not_found("job", id))?;
+    Ok(Reply { value, index })
+}
+
+impl JobView {
+    fn of(progress: JobProgress, job: Job) -> Self {
+        let (kind, sink_id) = match job.task {
+            JobTask::Redrive { sink_id, .. } => (JobKind::Redrive, Some(sink_id.to_string())),
+            JobTask::Verify(_) => (JobKind::Verify, None),
+            JobTask::Backup => (JobKind::Backup, None),
+        };
+        let state = match progress.state {
+            record::JobState::Running => JobState::Running,
+            record::JobState::Done => JobState::Done,
+            record::JobState::Failed => JobState::Failed,
+            record::JobState::Cancelled => JobState::Cancelled,
+        };
+        Self {
+            job_id: job_id(chain_name(job.org_id.as_ref()), job.index),
+            kind,
+            org_id: job.org_id.map(|org| org.to_string()),
+            sink_id,
+            state,
+            total: job.total,
+            done: progress.done,
+            failed: progress.failed,
+            began_at: job.began_at,
+            began_by: Some(job.began_by),
+            finished_at: job.finished_at,
+            message: progress.message,
+            cancellable: state == JobState::Running && kind != JobKind::Backup,
+        }
+    }
+
+    /// A re-wrap has its own record. Its first pass does the work; later passes only look for late writes.
+    fn of_rewrap(rewrap: KeyRewrap) -> Self {
+        let looked_at =
+            if rewrap.pass > 1 { rewrap.total } else { rewrap.looked_at.min(rewrap.total) };
+        Self {
+            job_id: job_id(CLUSTER_CHAIN, rewrap.index),
+            kind: JobKind::Rewrap,
+            org_id: None,
+            sink_id: None,
+            state: match (rewrap.finished_at, rewrap.failed) {
+                (None, _) => JobState::Running,
+                (Some(_), 0) => JobState::Done,
+                (Some(_), _) => JobState::Failed,
+            },
+            total: rewrap.total,
+            done: looked_at.saturating_sub(rewrap.failed),
+            failed: rewrap.failed,
+            began_at: rewrap.began_at,
+            began_by: None,
+            finished_at: rewrap.finished_at,
+            message: rewrap.failure,
+            cancellable: false,
+        }
+    }
+}

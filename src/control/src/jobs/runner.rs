@@ -1,0 +1,114 @@
+//! Advances running jobs. Leader work. Each step begins from the replicated state, so a new leader needs no handover.
+
+use std::time::{Duration, Instant};
+
+use peat_gateway_leader::LeaderWork;
+use peat_gateway_state::command::ReportJob;
+use peat_gateway_state::query::{self, AuditFault};
+use peat_gateway_state::record::{AuditHead, Job, JobProgress, JobState, JobTask};
+use peat_gateway_state::{Command, ReadError, Reader};
+
+use crate::backup::BackupStatus;
+use crate::vitals::Question;
+use crate::{Error, Service};
+
+/// Shortest pause between two rounds. After a long round the pause is as long as the round was.
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+/// Audit entries that a verification recomputes between two reports.
+const VERIFIED_AT_ONCE: u64 = 100_000;
+
+impl Service {
+    /// Advances jobs for ever. Cancel-safe.
+    pub async fn run_jobs(&self, work: &LeaderWork) {
+        loop {
+            let began = Instant::now();
+            if let Err(error) = self.advance_jobs(work).await {
+                tracing::warn!(?error, "could not advance the running jobs, will try again");
+            }
+            tokio::time::sleep(ROUND_INTERVAL.max(began.elapsed())).await;
+        }
+    }
+
+    async fn advance_jobs(&self, work: &LeaderWork) -> Result<(), Error> {
+        for job in work.look(query::running_jobs).await? {
+            let (org_id, index, before) = (job.org_id.clone(), job.index, job.progress.clone());
+            let progress = match job.task {
+                JobTask::Redrive { .. } => {
+                    work.look(move |view| query::job_progress(view, &job)).await?
+                }
+                JobTask::Verify(head) => work.look(move |view| verify(view, &job, head)).await?,
+                JobTask::Backup => self.back_up(&job).await?,
+            };
+            if progress != before {
+                work.propose(Command::ReportJob(ReportJob {
+                    fence: work.fence,
+                    org_id,
+                    index,
+                    progress,
+                }))
+                .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Orders snapshots until a member has saved one that contains the job's own log entry.
+    async fn back_up(&self, job: &Job) -> Result<JobProgress, Error> {
+        let (mut is_saving, mut can_save) = (false, false);
+        let mut failure = "no node that answers saves backups: set PEAT_BACKUP_DIR".to_owned();
+        for member in self.ask_members::<Option<BackupStatus>>(Question::Backups).await?.value {
+            let Ok(Some(status)) = member.answer else { continue };
+            if let Some(saved) = status.snapshots.iter().find(|saved| saved.index >= job.index) {
+                return Ok(ended(1, Ok(format!("{} saved {}", member.name, saved.name))));
+            }
+            is_saving |= status.saving;
+            match status.failure.filter(|failure| failure.at >= job.began_at) {
+                Some(failed) => failure = format!("{}: {}", member.name, failed.reason),
+                None => can_save = true,
+            }
+        }
+        if !can_save {
+            return Ok(ended(0, Err(failure)));
+        }
+        if !is_saving {
+            self.ask_members::<Option<BackupStatus>>(Question::BackUpNow).await?;
+        }
+        Ok(JobProgress::default())
+    }
+}
+
+/// Recomputes the next part of a chain.
+fn verify(view: &dyn Reader, job: &Job, head: AuditHead) -> Result<JobProgress, ReadError> {
+    let (chain, done) = (job.org_id.as_ref(), job.progress.done);
+    let hash = query::audit_entry(view, chain, done)?.map(|entry| entry.hash).unwrap_or_default();
+    let (mut end, mut fault) = (AuditHead { number: done, hash }, None);
+    let last = head.number.min(done + VERIFIED_AT_ONCE);
+    query::scan_audit(view, chain, done + 1..last + 1, false, &mut |entry| {
+        fault = AuditFault::of(&entry, end);
+        if fault.is_none() {
+            end = AuditHead { number: entry.number, hash: entry.hash };
+        }
+        fault.is_none()
+    })?;
+    let result = if end.number < last {
+        Err(format!("entry {} is {}", end.number + 1, fault.unwrap_or(AuditFault::Missing).word()))
+    } else if last < head.number {
+        return Ok(JobProgress { done: last, ..JobProgress::default() });
+    } else if end != head {
+        Err(format!("entry {last} is not the entry that the chain's head names"))
+    } else {
+        Ok(format!("intact up to the hash {}", head.hash))
+    };
+    Ok(ended(end.number, result))
+}
+
+fn ended(done: u64, result: Result<String, String>) -> JobProgress {
+    match result {
+        Ok(message) => {
+            JobProgress { state: JobState::Done, done, failed: 0, message: Some(message) }
+        }
+        Err(message) => {
+            JobProgress { state: JobState::Failed, done, failed: 1, message: Some(message) }
+        }
+    }
+}

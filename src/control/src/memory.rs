@@ -1,0 +1,354 @@
+//! A cluster of one in memory for tests: the real `apply` over a map, without consensus.
+
+#![allow(clippy::unwrap_used, reason = "only tests use this module")]
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use peat_gateway_cluster::backup::SnapshotError;
+use peat_gateway_cluster::{
+    Changes, Committed, Consistency, MembershipChanged, MembershipError, MembershipOrder,
+    MembershipView, NodeStatus, NodeVersions, ProposeError, RaiseError, Raised, ReadIndexError,
+    Role, Upgrade,
+};
+use peat_gateway_state::apply::Overlay;
+use peat_gateway_state::command::{ClaimEpoch, Fence, InitializeCluster};
+use peat_gateway_state::hash::StateHash;
+use peat_gateway_state::ids::{Epoch, NodeId};
+use peat_gateway_state::record::ClusterSettings;
+use peat_gateway_state::{
+    Actor, Command, EntryPosition, Envelope, Outcome, ReadError, Reader, Refusal, RefusalKind,
+    Space, VERSION, apply, codec,
+};
+use tokio::sync::watch;
+
+use super::cluster::{Cluster, Snapshot, SnapshotSource, WriteSnapshot};
+
+const TERM: u64 = 1;
+const NODE: NodeId = NodeId(7);
+/// Placeholder bytes for a snapshot, since only the store writes real snapshots.
+pub static SNAPSHOT_BYTES: [u8; 3_000_000] = [7; 3_000_000];
+
+#[derive(Clone, Default)]
+struct Rows(BTreeMap<(Space, Vec<u8>), Vec<u8>>);
+
+impl Reader for Rows {
+    fn look(
+        &self,
+        space: Space,
+        key: &[u8],
+        see: &mut dyn FnMut(&[u8]),
+    ) -> Result<bool, ReadError> {
+        Ok(self.0.get(&(space, key.to_vec())).map(|value| see(value)).is_some())
+    }
+
+    fn scan(
+        &self,
+        space: Space,
+        start: &[u8],
+        end: &[u8],
+        reverse: bool,
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), ReadError> {
+        if start >= end {
+            return Ok(());
+        }
+        let mut rows = self.0.range((space, start.to_vec())..(space, end.to_vec()));
+        loop {
+            let row = if reverse { rows.next_back() } else { rows.next() };
+            match row {
+                Some(((_, key), value)) if visit(key, value) => {}
+                _ => return Ok(()),
+            }
+        }
+    }
+}
+
+struct State {
+    rows: Rows,
+    hash: StateHash,
+    index: u64,
+}
+
+/// A cluster that applies each proposal at once, and can be told to lose answers.
+pub struct Memory {
+    state: Mutex<State>,
+    changes: watch::Sender<Changes>,
+    fence: Fence,
+    /// While set, proposals are applied but answered as unknown.
+    pub loses_answers: AtomicBool,
+    /// While set, nothing is proposed or read.
+    pub has_no_leader: AtomicBool,
+    /// The reads so far for which a real node would have asked its leader.
+    pub(crate) linearizable_reads: AtomicU64,
+}
+
+/// Returns the real time for stamping entries, because certificates are signed by the same clock.
+fn now_ms() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+    now.as_millis().try_into().unwrap()
+}
+
+impl Memory {
+    /// Starts an initialised cluster.
+    pub fn start() -> Self {
+        Self::start_with(Vec::new())
+    }
+
+    /// Starts an initialised cluster with the given key check.
+    pub(crate) fn start_with(key_check: Vec<u8>) -> Self {
+        let mut memory = Self {
+            state: Mutex::new(State {
+                rows: Rows::default(),
+                hash: StateHash::default(),
+                index: 0,
+            }),
+            changes: watch::Sender::new(Changes::default()),
+            fence: Fence { term: TERM, epoch: None },
+            loses_answers: AtomicBool::new(false),
+            has_no_leader: AtomicBool::new(false),
+            linearizable_reads: AtomicU64::new(0),
+        };
+        let settings = ClusterSettings {
+            cluster_id: [1; 16],
+            seal_domain: [2; 16],
+            version: VERSION,
+            idempotency_retention_ms: 3_600_000,
+            journal_retention_ms: 0,
+            key_check,
+            upgrade: None,
+        };
+        memory.lead(Command::InitializeCluster(InitializeCluster { term: TERM, settings }));
+        let claimed = memory.lead(Command::ClaimEpoch(ClaimEpoch { term: TERM, node: NODE }));
+        let Outcome::EpochClaimed(epoch) = claimed else { panic!("{claimed:?}") };
+        memory.fence.epoch = Some(Epoch(epoch.0));
+        memory
+    }
+
+    /// Returns the fence that commands of leader work carry.
+    pub fn fence(&self) -> Fence {
+        self.fence
+    }
+
+    /// Applies leader work.
+    pub fn lead(&self, command: Command) -> Outcome {
+        let principal = format!("node:{NODE}");
+        let actor =
+            Actor { principal, source: String::new(), request_id: String::new(), method: None };
+        self.apply(&Envelope::new(actor, command)).outcome
+    }
+
+    /// Writes a row past `apply`, as somebody with access to the disk could.
+    pub fn put_back(&self, space: Space, key: Vec<u8>, value: Vec<u8>) {
+        self.state.lock().unwrap().rows.0.insert((space, key), value);
+    }
+
+    fn apply(&self, envelope: &Envelope) -> Committed {
+        let mut state = self.state.lock().unwrap();
+        let state = &mut *state;
+        state.index += 1;
+        let position = EntryPosition { index: state.index, term: TERM, time_ms: now_ms() };
+        let base = state.rows.clone();
+        let mut overlay = Overlay::new(&base);
+        let applied = apply(&mut overlay, &position, &codec::encode(envelope)).unwrap();
+        for (space, key, value) in overlay.finish(&mut state.hash) {
+            match value {
+                Some(value) => state.rows.0.insert((space, key), value),
+                None => state.rows.0.remove(&(space, key)),
+            };
+        }
+        let index = state.index;
+        self.changes.send_modify(|changes| {
+            changes.applied = index;
+            if applied.effects.journal {
+                changes.journal = index;
+            }
+        });
+        Committed { outcome: applied.outcome, index: applied.index, applied_index: index }
+    }
+}
+
+impl Cluster for Memory {
+    fn propose<'a>(
+        &'a self,
+        envelope: &'a Envelope,
+        _timeout: Duration,
+    ) -> BoxFuture<'a, Result<Committed, ProposeError>> {
+        async move {
+            if self.has_no_leader.load(Ordering::Relaxed) {
+                return Err(ProposeError::Unavailable("no leader is known".to_owned()));
+            }
+            let committed = self.apply(envelope);
+            if self.loses_answers.load(Ordering::Relaxed) {
+                return Err(ProposeError::Unknown("the connection was lost".to_owned()));
+            }
+            Ok(committed)
+        }
+        .boxed()
+    }
+
+    fn read(
+        &self,
+        consistency: Consistency,
+        _timeout: Duration,
+    ) -> BoxFuture<'_, Result<Snapshot, ReadIndexError>> {
+        async move {
+            if self.has_no_leader.load(Ordering::Relaxed) && !consistency.stale {
+                return Err(ReadIndexError::Unavailable("no leader is known".to_owned()));
+            }
+            self.linearizable_reads.fetch_add(u64::from(!consistency.stale), Ordering::Relaxed);
+            let state = self.state.lock().unwrap();
+            if state.index < consistency.min_index {
+                let (applied, demanded) = (state.index, consistency.min_index);
+                return Err(ReadIndexError::Behind { applied, demanded });
+            }
+            Ok(Snapshot::new(Box::new(state.rows.clone()), state.index))
+        }
+        .boxed()
+    }
+
+    fn snapshot(
+        &self,
+        consistency: Consistency,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<SnapshotSource, ReadIndexError>> {
+        async move {
+            let index = self.read(consistency, timeout).await?.index();
+            let fails = self.loses_answers.load(Ordering::Relaxed);
+            let write: WriteSnapshot = Box::new(move |to| {
+                let failed = |error: std::io::Error| SnapshotError::Failed(error.to_string());
+                to.write_all(&SNAPSHOT_BYTES).map_err(failed)?;
+                if fails {
+                    return Err(SnapshotError::Failed("the disk failed".to_owned()));
+                }
+                to.flush().map_err(failed)
+            });
+            Ok(SnapshotSource { index, write })
+        }
+        .boxed()
+    }
+
+    fn changes(&self) -> watch::Receiver<Changes> {
+        self.changes.subscribe()
+    }
+
+    fn node_id(&self) -> NodeId {
+        NODE
+    }
+
+    fn cluster_id(&self) -> Option<[u8; 16]> {
+        Some([1; 16])
+    }
+
+    fn local_status(&self) -> NodeStatus {
+        let state = self.state.lock().unwrap();
+        NodeStatus {
+            node_id: NODE,
+            name: "memory".to_owned(),
+            http_address: "http://127.0.0.1:8080".to_owned(),
+            peer_address: "127.0.0.1:7000".to_owned(),
+            role: Role::Leader,
+            voter: true,
+            reachable: true,
+            matched_index: Some(state.index),
+            lag: Some(0),
+            last_contact_ms: None,
+            problem: None,
+            term: TERM,
+            applied_index: state.index,
+            last_log_index: state.index,
+            state_hash: Some(state.hash.digest()),
+            build_version: "test".to_owned(),
+            versions: Some(NodeVersions { min: 1, max: VERSION, agrees_in: Duration::ZERO }),
+            alarms: Vec::new(),
+        }
+    }
+
+    fn members(&self, _timeout: Duration) -> BoxFuture<'_, Vec<NodeStatus>> {
+        async move { vec![self.local_status()] }.boxed()
+    }
+
+    fn cluster_version(&self) -> u16 {
+        VERSION
+    }
+
+    fn upgrade(&self, _members: &[NodeStatus]) -> Option<Upgrade> {
+        None
+    }
+
+    fn raise_version(
+        &self,
+        _actor: Actor,
+        _without: Vec<NodeId>,
+        _timeout: Duration,
+    ) -> BoxFuture<'_, Result<Raised, RaiseError>> {
+        let raised = match self.has_no_leader.load(Ordering::Relaxed) {
+            true => Err(RaiseError::Unavailable("no leader is known".to_owned())),
+            false => {
+                let applied_index = self.state.lock().unwrap().index;
+                Ok(Raised { from: VERSION, to: VERSION, applied_index })
+            }
+        };
+        async move { raised }.boxed()
+    }
+
+    /// Checks the precondition as a leader would, and changes no members.
+    fn change_members(
+        &self,
+        order: MembershipOrder,
+        _actor: Actor,
+        expected: Option<u64>,
+        _timeout: Duration,
+    ) -> BoxFuture<'_, Result<MembershipChanged, MembershipError>> {
+        async move {
+            let index = self.membership().index;
+            if expected.is_some_and(|expected| expected != index) {
+                return Err(MembershipError::Refused(Refusal::new(
+                    RefusalKind::PreconditionFailed,
+                    "precondition_failed",
+                    "the membership is another one",
+                )));
+            }
+            let node = match order {
+                MembershipOrder::Add { .. } => NodeId(8),
+                MembershipOrder::Promote { node, .. } | MembershipOrder::Remove { node, .. } => {
+                    node
+                }
+                MembershipOrder::Transfer { to } => to.unwrap_or(NODE),
+            };
+            Ok(MembershipChanged { membership: index + 1, node, index: index + 1 })
+        }
+        .boxed()
+    }
+
+    fn membership(&self) -> MembershipView {
+        MembershipView { index: 1, joint: false, removed: Vec::new() }
+    }
+
+    fn found(&self, _timeout: Duration) -> BoxFuture<'_, Result<(), MembershipError>> {
+        async { Ok(()) }.boxed()
+    }
+
+    fn join<'a>(
+        &'a self,
+        _addresses: &'a [String],
+        _timeout: Duration,
+    ) -> BoxFuture<'a, Result<(), MembershipError>> {
+        async { Ok(()) }.boxed()
+    }
+
+    fn leader(&self) -> Option<NodeId> {
+        (!self.has_no_leader.load(Ordering::Relaxed)).then_some(NODE)
+    }
+
+    fn ready(&self) -> Result<(), String> {
+        match self.has_no_leader.load(Ordering::Relaxed) {
+            false => Ok(()),
+            true => Err("no leader was heard of".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Where devices reach the gateway in each formation's mesh.
+
+use std::net::SocketAddr;
+
+use peat_gateway_config::addresses::split;
+
+/// This node's listening address for meshes, and the addresses advertised to devices.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MeshAddresses {
+    /// The address of `PEAT_MESH_BIND`, to whose port a formation's slot is added.
+    pub bind: SocketAddr,
+    /// `PEAT_MESH_ADVERTISE`, as checked by the configuration.
+    pub advertise: Vec<String>,
+}
+
+/// Listens on any address and port, and advertises nothing.
+impl Default for MeshAddresses {
+    fn default() -> Self {
+        Self { bind: SocketAddr::from(([0, 0, 0, 0], 0)), advertise: Vec::new() }
+    }
+}
+
+impl MeshAddresses {
+    /// Returns a formation's UDP port on every node: the configured one plus the formation's place among all. `None` where
+    /// the configured port is 0, or the formation has no place.
+    pub fn port(&self, slot: Option<u16>) -> Option<u16> {
+        match self.bind.port() {
+            0 => None,
+            first => first.checked_add(slot?),
+        }
+    }
+
+    /// Returns where devices reach a formation, as `host:port`; none where that isn't known.
+    pub fn of(&self, slot: Option<u16>) -> Vec<String> {
+        let Some(port) = self.port(slot) else { return Vec::new() };
+        if self.advertise.is_empty() {
+            let address = SocketAddr::new(self.bind.ip(), port);
+            return if address.ip().is_unspecified() { vec![] } else { vec![address.to_string()] };
+        }
+        let shown = |entry: &String| match split(entry) {
+            Some((host, Some(first))) => {
+                first.checked_add(slot?).map(|port| format!("{host}:{port}"))
+            }
+            Some((host, None)) => Some(format!("{host}:{port}")),
+            None => None,
+        };
+        self.advertise.iter().filter_map(shown).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn addresses(bind: &str, advertise: &[&str]) -> MeshAddresses {
+        let advertise = advertise.iter().map(ToString::to_string).collect();
+        MeshAddresses { bind: bind.parse().unwrap(), advertise }
+    }
+
+    #[test]
+    fn each_formation_has_its_port_after_the_first() {
+        let fixed = addresses("192.0.2.1:11204", &[]);
+        assert_eq!(fixed.of(Some(0)), ["192.0.2.1:11204"]);
+        assert_eq!(fixed.of(Some(7)), ["192.0.2.1:11211"]);
+        assert_eq!(fixed.of(None), [""; 0]);
+        assert_eq!(addresses("0.0.0.0:11204", &[]).of(Some(1)), [""; 0], "which of the addresses?");
+        assert_eq!(addresses("192.0.2.1:0", &["a.example"]).of(Some(1)), [""; 0]);
+        assert_eq!(addresses("192.0.2.1:65535", &[]).port(Some(1)), None);
+    }
+
+    #[test]
+    fn advertised_addresses_have_the_port_of_the_formation_there() {
+        let told = ["mesh.example.org", "198.51.100.7:30000", "[2001:db8::1]:30000", "2001:db8::2"];
+        let expected = [
+            "mesh.example.org:11206",
+            "198.51.100.7:30002",
+            "[2001:db8::1]:30002",
+            "[2001:db8::2]:11206",
+        ];
+        assert_eq!(addresses("[::]:11204", &told).of(Some(2)), expected);
+    }
+}

@@ -1,0 +1,199 @@
+//! Lists mesh nodes with their certificates, and certified devices with their connections.
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::codec::after_prefix;
+use peat_gateway_state::ids::{Epoch, MeshNodeId, PublicKey};
+use peat_gateway_state::record::{Certificate, Formation, FormationStatus, Peer};
+use peat_gateway_state::{Reader, Space, keys, query};
+
+use super::access::{Operation, Resource, authorize};
+use super::place::Place;
+use super::reach::{Bookmark, Reach};
+use super::{Call, Error, Page, Reply, Service};
+
+/// A mesh node that the gateway has met.
+#[derive(Debug)]
+pub struct MetPeer {
+    /// The leader's latest record of the node.
+    pub peer: Peer,
+    /// Unix time in ms since which the node is connected, if it is.
+    pub connected_since: Option<u64>,
+    /// The node id under which the node's key is certified.
+    pub node_id: Option<MeshNodeId>,
+}
+
+/// A certified device.
+#[derive(Debug)]
+pub struct Device {
+    /// The device's newest certificate.
+    pub certificate: Certificate,
+    /// Unix time in ms since which the device is connected, if it is.
+    pub connected_since: Option<u64>,
+    /// Unix time in ms at which the leader last reported the device connected.
+    pub last_seen: Option<u64>,
+}
+
+/// Selects the devices to list.
+#[derive(Debug)]
+pub struct DeviceFilter {
+    /// A prefix of the node id.
+    pub name: String,
+    /// Only valid certificates that expire within this time.
+    pub expiring_within_ms: Option<u64>,
+}
+
+/// Tells which of a formation's reported links are still up.
+pub(super) struct Links {
+    /// The epoch of the leader that observes the formation; `None` while it is suspended.
+    epoch: Option<Epoch>,
+    now: u64,
+}
+
+impl Links {
+    pub(super) fn of(reader: &dyn Reader, formation: &Formation) -> Result<Self, Error> {
+        let current = query::epoch(reader)?.filter(|_| formation.status == FormationStatus::Active);
+        Ok(Self { epoch: current.map(|current| current.epoch), now: unix_ms() })
+    }
+
+    pub(super) fn since(&self, peer: &Peer) -> Option<u64> {
+        peer.connected_since(self.epoch, self.now)
+    }
+}
+
+impl Service {
+    /// Returns the mesh nodes that the gateway has met in a formation by endpoint id, starting
+    /// behind `after`.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn peers(
+        &self,
+        call: &Call,
+        (org, app): (&str, &str),
+        after: Option<String>,
+        limit: usize,
+    ) -> Result<Reply<Page<MetPeer>>, Error> {
+        authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
+        let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
+        let Place { org, app } = Place::parse(org, app)?;
+        self.read_at_length(call, move |reader, _| {
+            let formation = query::formation(reader, &org, &app)?
+                .ok_or_else(|| Error::not_found("formation", app.as_str()))?;
+            let links = Links::of(reader, &formation)?;
+            let last = keys::peer(&org, &app, &after.unwrap_or_default());
+            let mut found = Vec::new();
+            query::scan_records(
+                reader,
+                Space::Peer,
+                &keys::after(keys::formation_range(&org, &app), &last),
+                false,
+                &mut |_, peer: Peer| {
+                    found.push(MetPeer {
+                        connected_since: links.since(&peer),
+                        peer,
+                        node_id: None,
+                    });
+                    found.len() <= limit
+                },
+            )?;
+            for met in &mut found {
+                if let Some(key) = PublicKey::from_hex(&met.peer.peer_id).filter(|_| sees_names) {
+                    met.node_id = query::node_of_key(reader, &org, &app, &key)?;
+                }
+            }
+            Ok(Page::cut(found, limit))
+        })
+        .await
+    }
+
+    /// Returns certified devices by organisation, formation and node id, starting behind `after`.
+    ///
+    /// # Errors
+    /// The caller may read no certificates within the reach.
+    pub async fn devices(
+        &self,
+        call: &Call,
+        reach: Reach,
+        filter: DeviceFilter,
+        after: Bookmark,
+        limit: usize,
+    ) -> Result<Reply<Page<Device>>, Error> {
+        reach.authorize(&call.caller, Operation::ReadCertificate)?;
+        self.read_at_length(call, move |reader, caller| {
+            let last =
+                keys::certificate(&after.org, &after.app, &MeshNodeId::from_trusted(after.id));
+            let mut found = Vec::new();
+            for formation in reach.formations(reader, caller, Operation::ReadCertificate)? {
+                let links = Links::of(reader, &formation)?;
+                for certificate in
+                    filter.find(reader, &formation, &last, limit + 1 - found.len())?
+                {
+                    let peer = query::peer(
+                        reader,
+                        &formation.org_id,
+                        &formation.app_id,
+                        &certificate.subject.to_string(),
+                    )?;
+                    let connected_since = peer.as_ref().and_then(|peer| links.since(peer));
+                    found.push(Device {
+                        certificate,
+                        connected_since,
+                        last_seen: peer.map(|peer| peer.last_seen),
+                    });
+                }
+                if found.len() > limit {
+                    break;
+                }
+            }
+            Ok(Page::cut(found, limit))
+        })
+        .await
+    }
+}
+
+impl DeviceFilter {
+    /// Returns at most `limit` matching certificates of a formation whose keys are above `last`.
+    fn find(
+        &self,
+        reader: &dyn Reader,
+        formation: &Formation,
+        last: &[u8],
+        limit: usize,
+    ) -> Result<Vec<Certificate>, Error> {
+        let Formation { org_id, app_id, .. } = formation;
+        let prefix = [keys::formation(org_id, app_id).as_slice(), self.name.as_bytes()].concat();
+        let end = after_prefix(&prefix);
+        let range = keys::after((prefix, end), last);
+        let mut found = Vec::new();
+        if range.0 >= range.1 {
+            return Ok(found);
+        }
+        if let Some(within_ms) = self.expiring_within_ms {
+            let now = unix_ms();
+            found = query::certificates_expiring(
+                reader,
+                org_id,
+                app_id,
+                now,
+                now.saturating_add(within_ms),
+                usize::MAX,
+            )?;
+            let range = range.0..range.1;
+            found.retain(|one| range.contains(&keys::certificate(org_id, app_id, &one.node_id)));
+            found.sort_by(|one, other| one.node_id.cmp(&other.node_id));
+            found.truncate(limit);
+        } else {
+            query::scan_records(
+                reader,
+                Space::Certificate,
+                &range,
+                false,
+                &mut |_, certificate| {
+                    found.push(certificate);
+                    found.len() < limit
+                },
+            )?;
+        }
+        Ok(found)
+    }
+}

@@ -1,0 +1,143 @@
+//! This node's checkers. Each request reads the provider's record, so a change counts at once; the cache saves opening
+//! the secret and fetching keys and revocation lists again.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use peat_gateway_keys::{Binding, SecretKind};
+use peat_gateway_state::ids::{OrgId, ScopedId};
+use peat_gateway_state::query;
+use peat_gateway_state::record::Provider;
+use tokio::sync::OnceCell;
+use zeroize::Zeroizing;
+
+use super::checker::Checker;
+use super::{Described, ProviderKind, UsedFor};
+use crate::{Error, Kind, Service, Snapshot, seal_domain};
+
+/// Most providers that a node keeps; then an arbitrary one makes room, and is built again when it is needed.
+const CACHED_MAX: usize = 4096;
+
+/// The providers that this node has used.
+#[derive(Default)]
+pub(crate) struct Cache(Mutex<HashMap<ScopedId, Arc<Cached>>>);
+
+/// One revision of a provider.
+pub(super) struct Cached {
+    pub(super) described: Described,
+    checker: OnceCell<Checker>,
+}
+
+impl Cached {
+    pub(super) fn name(&self) -> &ScopedId {
+        &self.described.record.name
+    }
+
+    pub(super) fn kind(&self) -> ProviderKind {
+        self.described.definition.protocol.kind()
+    }
+}
+
+impl Cache {
+    /// Returns the enabled providers of an organisation, or of the platform, that serve this use.
+    pub(super) fn serving(
+        &self,
+        snapshot: &Snapshot,
+        owner: Option<&OrgId>,
+        used_for: UsedFor,
+    ) -> Result<Vec<Arc<Cached>>, Error> {
+        let records = query::owned_by::<Provider>(snapshot.reader(), owner)?.into_iter();
+        let mut all = records.map(|record| self.of(record)).collect::<Result<Vec<_>, _>>()?;
+        all.retain(|provider| provider.described.serves(used_for));
+        Ok(all)
+    }
+
+    /// Returns the provider `ORG:ID` or `ID`, if people may come in through it.
+    pub(super) fn for_people(
+        &self,
+        snapshot: &Snapshot,
+        name: &str,
+    ) -> Result<Option<Arc<Cached>>, Error> {
+        Ok(self
+            .named(snapshot, name)?
+            .filter(|provider| provider.described.serves(UsedFor::People)))
+    }
+
+    /// Returns the provider `ORG:ID` or `ID`, enabled or not.
+    pub(super) fn named(
+        &self,
+        snapshot: &Snapshot,
+        name: &str,
+    ) -> Result<Option<Arc<Cached>>, Error> {
+        let Ok(name) = ScopedId::parse(name) else { return Ok(None) };
+        query::scoped(snapshot.reader(), &name)?.map(|record| self.of(record)).transpose()
+    }
+
+    pub(super) fn of(&self, record: Provider) -> Result<Arc<Cached>, Error> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = all.get(&record.name).filter(|known| known.described.record == record)
+        {
+            return Ok(known.clone());
+        }
+        if all.len() >= CACHED_MAX {
+            all.extract_if(|_, _| true).next();
+        }
+        let new =
+            Arc::new(Cached { described: Described::read(record)?, checker: OnceCell::new() });
+        all.insert(new.name().clone(), new.clone());
+        Ok(new)
+    }
+}
+
+impl Service {
+    /// Returns a provider's checker, which the first caller builds.
+    pub(super) async fn checker<'p>(&self, provider: &'p Cached) -> Result<&'p Checker, Error> {
+        let build = || {
+            Box::pin(async {
+                let secret = self.provider_secret(&provider.described).await?;
+                Checker::new(self, provider.name(), &provider.described.definition.protocol, secret)
+            })
+        };
+        provider.checker.get_or_try_init(build).await
+    }
+
+    /// Opens the secret of this revision of a provider.
+    pub(super) async fn provider_secret(
+        &self,
+        provider: &Described,
+    ) -> Result<Option<Zeroizing<String>>, Error> {
+        if !provider.definition.has_secret {
+            return Ok(None);
+        }
+        let (record, snapshot) = (&provider.record, self.read_here().await?);
+        // A newer secret may be meant for another issuer.
+        let is_current =
+            query::scoped::<Provider>(snapshot.reader(), &record.name)?.as_ref() == Some(record);
+        let Some(sealed) =
+            query::provider_secret(snapshot.reader(), &record.name)?.filter(|_| is_current)
+        else {
+            let detail = "the identity provider was changed meanwhile; try again";
+            return Err(Error::new(Kind::Unavailable, "provider_unavailable", detail));
+        };
+        let bound = secret_binding(&snapshot, &record.name, record.secret_version)?;
+        drop(snapshot);
+        let opened = self.keyring.open(&bound, &sealed.envelope).await?;
+        Ok(Some(str::from_utf8(&opened).map_err(Error::internal)?.to_owned().into()))
+    }
+}
+
+/// Returns the binding under which one version of a provider's secret is sealed.
+pub(super) fn secret_binding<'n>(
+    snapshot: &Snapshot,
+    name: &'n ScopedId,
+    version: u64,
+) -> Result<Binding<'n>, Error> {
+    let org = name.org.as_ref().map_or("", OrgId::as_str);
+    Ok(Binding {
+        seal_domain: seal_domain(snapshot)?,
+        org,
+        kind: SecretKind::ProviderSecret,
+        record: &name.id,
+        version,
+    })
+}

@@ -1,0 +1,212 @@
+//! A provider's stored definition, and an administrator's changes to the definition.
+
+use std::collections::BTreeMap;
+
+use peat_gateway_api_types::invisible_chars::is_hidden;
+use peat_gateway_config::Secret;
+use peat_gateway_identity::{certificate, oidc, saml};
+use peat_gateway_state::record::Provider;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::ToSchema;
+
+use crate::{Error, Kind};
+
+/// Most characters of the name on the sign-in page.
+const DISPLAY_NAME_CHARACTERS_MAX: usize = 100;
+
+/// The content of [`Provider::settings`]. The JSON is stored, so names must stay, and a new field needs a cluster version.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+pub struct Definition {
+    /// What the sign-in page calls the provider.
+    pub display_name: String,
+    /// Whom the provider vouches for; never empty.
+    pub used_for: Vec<UsedFor>,
+    /// Whether the sealed secret is in use.
+    pub has_secret: bool,
+    /// Whether the provider is defined in the nodes' configuration, so that the API can't change
+    /// it.
+    pub from_configuration: bool,
+    /// The kind and its settings.
+    pub protocol: Protocol,
+}
+
+/// Whom a provider vouches for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum UsedFor {
+    /// Callers of the API: sign-in and access tokens.
+    People,
+    /// Devices that enrol.
+    Devices,
+}
+
+/// The kinds of providers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ProviderKind {
+    /// An OpenID Connect provider, whose proofs are tokens.
+    #[default]
+    Oidc,
+    /// A SAML 2.0 provider, whose proofs are signed assertions.
+    Saml,
+    /// Client certificates, such as those of smart cards.
+    Certificate,
+}
+
+/// A kind of provider with its settings.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum Protocol {
+    /// The settings of an OpenID Connect provider.
+    Oidc(oidc::Settings),
+    /// The settings of a SAML 2.0 provider.
+    Saml(saml::Settings),
+    /// The settings by which client certificates are checked.
+    Certificate(certificate::Settings),
+}
+
+/// A stored provider with its definition read.
+#[derive(Clone, Debug)]
+pub struct Described {
+    /// The record in the replicated state.
+    pub record: Provider,
+    /// What the record's JSON says.
+    pub definition: Definition,
+}
+
+/// An administrator's changes to a provider. A field that is `None` keeps its value, or gets its
+/// default in a new provider.
+#[derive(Debug)]
+pub struct Changes {
+    /// What the sign-in page calls the provider.
+    pub display_name: Option<String>,
+    /// Whether the provider's proofs are accepted.
+    pub enabled: Option<bool>,
+    /// Whom the provider vouches for.
+    pub used_for: Option<Vec<UsedFor>>,
+    /// The OpenID client's secret.
+    pub client_secret: Option<Secret>,
+    /// Settings of the provider's kind by name; `null` resets one.
+    pub settings: BTreeMap<String, Value>,
+}
+
+impl ProviderKind {
+    /// Returns the name in the API and in the audit log.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Oidc => "oidc",
+            Self::Saml => "saml",
+            Self::Certificate => "certificate",
+        }
+    }
+}
+
+impl Described {
+    pub(super) fn read(record: Provider) -> Result<Self, Error> {
+        let definition = serde_json::from_str(&record.settings).map_err(Error::internal)?;
+        Ok(Self { record, definition })
+    }
+
+    pub(super) fn serves(&self, used_for: UsedFor) -> bool {
+        self.record.enabled && self.definition.used_for.contains(&used_for)
+    }
+}
+
+impl Definition {
+    /// Applies the changes. `protocol` already contains the changed settings of the provider's
+    /// kind.
+    pub(super) fn changed(&self, protocol: Protocol, changes: &Changes) -> Result<Self, Error> {
+        let display_name = changes.display_name.as_ref().unwrap_or(&self.display_name).trim();
+        if !(1..=DISPLAY_NAME_CHARACTERS_MAX).contains(&display_name.chars().count())
+            || display_name.contains(is_hidden)
+        {
+            return Err(invalid(
+                "display_name",
+                &format!("must have 1 to {DISPLAY_NAME_CHARACTERS_MAX} visible characters"),
+            ));
+        }
+        let mut used_for = vec![UsedFor::People, UsedFor::Devices];
+        used_for.retain(|one| changes.used_for.as_ref().unwrap_or(&self.used_for).contains(one));
+        if used_for.is_empty() {
+            return Err(invalid("used_for", "must name people, devices or both"));
+        }
+        let gives_secret = changes.client_secret.is_some();
+        if gives_secret && protocol.oidc().is_none() {
+            return Err(invalid("client_secret", "is for providers of the kind oidc only"));
+        }
+        // Else an administrator who doesn't know the secret could have it sent to a server of their own.
+        let [before, after] = [&self.protocol, &protocol]
+            .map(|one| one.oidc().map(|oidc| (&oidc.issuer_url, &oidc.ca_pem)));
+        if self.has_secret && !gives_secret && before != after {
+            return Err(invalid(
+                "client_secret",
+                "must be given again when issuer_url or ca_pem changes",
+            ));
+        }
+        let has_secret = self.has_secret || gives_secret;
+        Ok(Self {
+            display_name: display_name.to_owned(),
+            used_for,
+            has_secret,
+            from_configuration: false,
+            protocol,
+        })
+    }
+}
+
+impl Protocol {
+    /// Reads the settings of a kind; those that are `null` have their defaults.
+    pub(super) fn read(
+        kind: ProviderKind,
+        settings: BTreeMap<String, Value>,
+    ) -> Result<Self, Error> {
+        let given = settings.into_iter().filter(|(_, value)| !value.is_null()).collect();
+        Ok(match kind {
+            ProviderKind::Oidc => {
+                let mut settings: oidc::Settings = typed(given)?;
+                settings.tidy().map_err(|(field, why)| invalid(field, &why))?;
+                Self::Oidc(settings)
+            }
+            ProviderKind::Saml => Self::Saml(typed(given)?),
+            ProviderKind::Certificate => Self::Certificate(typed(given)?),
+        })
+    }
+
+    /// Returns the kind without its settings.
+    pub fn kind(&self) -> ProviderKind {
+        match self {
+            Self::Oidc(_) => ProviderKind::Oidc,
+            Self::Saml(_) => ProviderKind::Saml,
+            Self::Certificate(_) => ProviderKind::Certificate,
+        }
+    }
+
+    /// Returns the settings by name.
+    pub fn settings(&self) -> BTreeMap<String, Value> {
+        let fields = serde_json::to_value(self).and_then(serde_json::from_value);
+        let mut fields: BTreeMap<String, Value> = fields.expect("settings are a JSON object");
+        fields.remove("kind");
+        fields
+    }
+
+    pub(super) fn oidc(&self) -> Option<&oidc::Settings> {
+        match self {
+            Self::Oidc(settings) => Some(settings),
+            Self::Saml(_) | Self::Certificate(_) => None,
+        }
+    }
+}
+
+fn typed<T: DeserializeOwned>(settings: Value) -> Result<T, Error> {
+    serde_path_to_error::deserialize(settings).map_err(|error| Error {
+        pointer: error.path().iter().next().map(|field| format!("/{field}")),
+        ..Error::new(Kind::Unprocessable, "invalid_body", error.to_string())
+    })
+}
+
+/// Refuses one field; `why` continues a sentence that begins with the field's name.
+pub(super) fn invalid(field: &str, why: &str) -> Error {
+    Error::field("invalid_provider", &format!("/{field}"), format!("{field} {why}"))
+}

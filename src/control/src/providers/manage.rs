@@ -1,0 +1,232 @@
+//! Adding, reading, changing, checking and deleting providers. An `org` of `None` is the platform.
+
+use peat_gateway_config::Secret;
+use peat_gateway_identity::Finding;
+use peat_gateway_state::command::{ChangeAccess, PutProvider};
+use peat_gateway_state::ids::{OrgId, ScopedId};
+use peat_gateway_state::record::SealedSecret;
+use peat_gateway_state::{Outcome, query};
+
+use super::cache::secret_binding;
+use super::checker::Checker;
+use super::definition::invalid;
+use super::{Changes, Definition, Described, Protocol, ProviderKind, UsedFor, no_provider};
+use crate::access::{Operation, Resource, authorize};
+use crate::{Call, Error, Kind, Reply, Service, existing_organization, org_id, unexpected};
+
+impl Service {
+    /// Adds a provider, without asking its servers. Without an `id` one is made.
+    ///
+    /// # Errors
+    /// `invalid_provider`, `already_exists`, `quota_exceeded`.
+    pub async fn create_provider(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+        id: Option<String>,
+        kind: ProviderKind,
+        given: Changes,
+    ) -> Result<Reply<Described>, Error> {
+        let owner = owner(call, Operation::ChangeProvider, org)?;
+        let id = id.unwrap_or_else(|| ulid::Ulid::generate().to_string().to_lowercase());
+        let name = ScopedId::new(owner, &id)
+            .map_err(|why| invalid("idp_id", &format!("is wrong: {why}")))?;
+        let protocol = Protocol::read(kind, given.settings.clone())?;
+        let defaults = Definition {
+            display_name: id,
+            used_for: vec![UsedFor::People, UsedFor::Devices],
+            has_secret: false,
+            from_configuration: false,
+            protocol: protocol.clone(),
+        };
+        let definition = defaults.changed(protocol, &given)?;
+        Checker::new(self, &name, &definition.protocol, None)?;
+        let mut put =
+            self.prepare_put(name, None, &definition, given.client_secret.as_ref()).await?;
+        put.enabled = given.enabled.unwrap_or(true);
+        self.put_provider(call, put).await
+    }
+
+    /// Updates the given fields of a provider. Sessions end if the provider no longer vouches for
+    /// people, or has another issuer.
+    ///
+    /// # Errors
+    /// `not_found`, `invalid_provider`, `precondition_failed`, `from_configuration`.
+    pub async fn update_provider(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+        id: &str,
+        changes: Changes,
+        expected_revision: Option<u64>,
+    ) -> Result<Reply<Described>, Error> {
+        let name = provider_name(call, Operation::ChangeProvider, org, id)?;
+        let before = self.changeable_provider(call, &name).await?.ok_or_else(|| no_provider(id))?;
+        // `apply` refuses an older revision, unless the request is a retry. A newer one might exist by then.
+        if expected_revision > Some(before.record.stamp.revision) {
+            let detail = "the provider has no such revision; read it again";
+            return Err(Error::new(Kind::PreconditionFailed, "precondition_failed", detail));
+        }
+        let old = &before.definition.protocol;
+        let settings = old.settings().into_iter().chain(changes.settings.clone()).collect();
+        let definition =
+            before.definition.changed(Protocol::read(old.kind(), settings)?, &changes)?;
+        // A provider whose settings have stopped working can still be switched off.
+        if definition.protocol != *old {
+            Checker::new(self, &name, &definition.protocol, None)?;
+        }
+        let mut put = self
+            .prepare_put(name, Some(&before), &definition, changes.client_secret.as_ref())
+            .await?;
+        put.enabled = changes.enabled.unwrap_or(before.record.enabled);
+        put.replaces_revision = expected_revision.or(put.replaces_revision);
+        self.put_provider(call, put).await
+    }
+
+    /// Deletes a provider, with the roles and sessions of its people.
+    ///
+    /// # Errors
+    /// `not_found`, `precondition_failed`, `from_configuration`.
+    pub async fn delete_provider(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+        id: &str,
+        expected_revision: Option<u64>,
+    ) -> Result<Reply<()>, Error> {
+        let name = provider_name(call, Operation::ChangeProvider, org, id)?;
+        self.changeable_provider(call, &name).await?;
+        let change = ChangeAccess::DeleteProvider { name, expected_revision };
+        Ok(self.propose(call, change.into()).await?.map(drop))
+    }
+
+    /// Returns all providers of an owner, by id.
+    ///
+    /// # Errors
+    /// `not_found` for an unknown organisation.
+    pub async fn providers(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+    ) -> Result<Reply<Vec<Described>>, Error> {
+        let owner = owner(call, Operation::ReadProvider, org)?;
+        let snapshot = self.read(call).await?;
+        if let Some(org) = &owner {
+            existing_organization(&snapshot, org)?;
+        }
+        let records = query::owned_by(snapshot.reader(), owner.as_ref())?;
+        let value = records.into_iter().map(Described::read).collect::<Result<_, _>>()?;
+        Ok(Reply { value, index: snapshot.index() })
+    }
+
+    /// Returns one provider.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn provider(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+        id: &str,
+    ) -> Result<Reply<Described>, Error> {
+        let name = provider_name(call, Operation::ReadProvider, org, id)?;
+        let snapshot = self.read(call).await?;
+        let record = query::scoped(snapshot.reader(), &name)?.ok_or_else(|| no_provider(id))?;
+        Ok(Reply { value: Described::read(record)?, index: snapshot.index() })
+    }
+
+    /// Tries a provider from this node, and says what works and what doesn't.
+    ///
+    /// # Errors
+    /// `not_found`. The provider's own faults are findings.
+    pub async fn check_provider(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+        id: &str,
+    ) -> Result<Reply<Vec<Finding>>, Error> {
+        owner(call, Operation::ChangeProvider, org)?;
+        let Reply { value: Described { record, .. }, index } = self.provider(call, org, id).await?;
+        let provider = self.providers.of(record)?;
+        let mut findings = match self.checker(&provider).await {
+            Ok(checker) => checker.check(&self.provider_url("callback", provider.name())).await,
+            Err(error) if error.kind == Kind::Invalid => vec![Finding::bad(error.detail)],
+            Err(error) => return Err(error),
+        };
+        if provider.kind() == ProviderKind::Certificate
+            && provider.described.serves(UsedFor::People)
+            && !self.settings.providers.client_certificates
+        {
+            findings.push(Finding::bad(
+                "this node asks no browser for a certificate: set PEAT_TLS_CLIENT_CERTIFICATES, or use the provider for devices only",
+            ));
+        }
+        Ok(Reply { value: findings, index })
+    }
+
+    /// Returns the command that stores an enabled provider, with a new secret sealed.
+    pub(super) async fn prepare_put(
+        &self,
+        name: ScopedId,
+        before: Option<&Described>,
+        definition: &Definition,
+        secret: Option<&Secret>,
+    ) -> Result<PutProvider, Error> {
+        let mut sealed = None;
+        if let Some(secret) = secret {
+            let record_version = before.map_or(0, |before| before.record.secret_version) + 1;
+            let bound = secret_binding(&self.read_newest(0).await?, &name, record_version)?;
+            let envelope = self.keyring.seal(&bound, secret.expose().as_bytes()).await?;
+            sealed = Some(SealedSecret { envelope, record_version });
+        }
+        let issuer = |of: &Definition| of.protocol.oidc().map(|oidc| oidc.issuer_url.clone());
+        Ok(PutProvider {
+            name,
+            replaces_revision: before.map(|before| before.record.stamp.revision),
+            enabled: true,
+            settings: serde_json::to_string(definition).map_err(Error::internal)?,
+            secret: sealed,
+            ends_sessions: !definition.used_for.contains(&UsedFor::People)
+                || before.is_some_and(|before| issuer(&before.definition) != issuer(definition)),
+        })
+    }
+
+    async fn put_provider(&self, call: &Call, put: PutProvider) -> Result<Reply<Described>, Error> {
+        let Reply { value, index } =
+            self.propose(call, ChangeAccess::PutProvider(put).into()).await?;
+        match value {
+            Outcome::Provider(record) => Ok(Reply { value: Described::read(*record)?, index }),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Reads a provider for a change; refuses the one that the configuration decides about.
+    async fn changeable_provider(
+        &self,
+        call: &Call,
+        name: &ScopedId,
+    ) -> Result<Option<Described>, Error> {
+        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        let found = query::scoped(snapshot.reader(), name)?.map(Described::read).transpose()?;
+        if found.as_ref().is_some_and(|found| found.definition.from_configuration) {
+            let detail = "this provider comes from the nodes' configuration: change the PEAT_OIDC_ settings there";
+            return Err(Error::new(Kind::Conflict, "from_configuration", detail));
+        }
+        Ok(found)
+    }
+}
+
+/// Authorises an operation on an owner's providers, and returns the owner.
+fn owner(call: &Call, operation: Operation, org: Option<&str>) -> Result<Option<OrgId>, Error> {
+    authorize(&call.caller, operation, org.map_or(Resource::Platform, Resource::Organization))?;
+    org.map(org_id).transpose()
+}
+
+fn provider_name(
+    call: &Call,
+    operation: Operation,
+    org: Option<&str>,
+    id: &str,
+) -> Result<ScopedId, Error> {
+    ScopedId::new(owner(call, operation, org)?, id).map_err(|_| no_provider(id))
+}

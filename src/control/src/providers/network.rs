@@ -1,0 +1,56 @@
+//! How a provider's servers are reached. An organisation's provider must not lead into the gateway's own network.
+
+use peat_gateway_cluster::pem;
+use peat_gateway_identity::{Fetcher, Guard};
+use peat_gateway_net::{self as net, guard};
+use peat_gateway_state::ids::ScopedId;
+use reqwest::Url;
+
+use super::definition::invalid;
+use super::{Protocol, Settings};
+use crate::Error;
+
+const ALLOW_PRIVATE: &str = "PEAT_IDP_ALLOW_PRIVATE";
+
+impl Settings {
+    /// Builds the client of one provider.
+    pub(super) fn fetcher(&self, name: &ScopedId, protocol: &Protocol) -> Result<Fetcher, Error> {
+        let authorities = protocol.oidc().and_then(|oidc| oidc.ca_pem.as_ref());
+        let authorities = authorities.map(|text| pem::certificates(text.as_bytes())).transpose();
+        let authorities =
+            authorities.map_err(|why| invalid("ca_pem", &format!("can't be used: {why}")))?;
+        let mut client = net::builder(authorities)
+            .map_err(Error::internal)?
+            .user_agent(concat!("peat-gateway/", env!("CARGO_PKG_VERSION")))
+            .redirect(reqwest::redirect::Policy::none());
+        let mut check: Guard = |_| Ok(());
+        if name.org.is_some() && !self.allow_private {
+            let resolver = guard::GuardedResolver {
+                allow_private: false,
+                proxy: None,
+                setting: ALLOW_PRIVATE,
+            };
+            // A proxy would resolve the names itself, past the guard.
+            client = client.no_proxy().dns_resolver(resolver);
+            check = |url| guard::check_host(url, ALLOW_PRIVATE);
+        }
+        for (field, url) in entered_urls(protocol) {
+            let allowed =
+                Url::parse(url).map_err(|error| error.to_string()).and_then(|url| check(&url));
+            allowed.map_err(|why| invalid(field, &format!("can't be used: {why}")))?;
+        }
+        Ok(Fetcher::new(client.build().map_err(Error::internal)?, check))
+    }
+}
+
+/// Returns the URLs in the settings with their fields, so that a forbidden one is refused when it is entered.
+fn entered_urls(protocol: &Protocol) -> Vec<(&'static str, &String)> {
+    match protocol {
+        Protocol::Oidc(settings) => vec![("issuer_url", &settings.issuer_url)],
+        Protocol::Saml(_) => Vec::new(),
+        Protocol::Certificate(settings) => {
+            let lists = settings.crl_urls.iter().map(|url| ("crl_urls", url));
+            lists.chain(settings.ocsp_url.iter().map(|url| ("ocsp_url", url))).collect()
+        }
+    }
+}

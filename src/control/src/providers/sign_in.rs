@@ -1,0 +1,230 @@
+//! The ways in which a person gets a session through a provider, and the provider's way of ending one.
+//!
+//! Anybody may ask. `provider` is `ORG:ID`, or `ID` for the platform's. Each step fails with `not_found` where no such
+//! provider serves people, and else with `proof_refused`, `provider_unavailable` or `provider_misconfigured`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_identity::{DeviceCode, Polled};
+use peat_gateway_state::command::EndProviderSessions;
+use peat_gateway_state::ids::{Hash32, OrgId};
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::record::{SESSION_LIFE_MS, TimedHash};
+use rustls::pki_types::CertificateDer;
+
+use super::cache::Cached;
+use super::ticket::Ticket;
+use super::{Described, Destination, Proof, ProviderKind, UsedFor, Vouched, no_provider, refused};
+use crate::access::Secret;
+use crate::{Call, Error, Kind, Reply, Service};
+
+/// A started sign-in, which the person continues at the provider.
+pub struct Begun {
+    /// The address of the provider's sign-in page.
+    pub url: String,
+    /// The value that the provider echoes in its answer.
+    pub state: String,
+    /// The client's secret, which is needed with the provider's answer to open a session.
+    pub ticket: String,
+}
+
+/// A new session.
+pub struct Opened {
+    /// The cookie's value, or a bearer token.
+    pub secret: Secret,
+    /// The person's name.
+    pub name: String,
+    /// Unix time in ms at which the session ends at the latest.
+    pub expires_at: u64,
+}
+
+/// The fields that a provider sends, in a query or a form.
+pub struct Answer(BTreeMap<String, String>);
+
+impl Answer {
+    /// Reads URL-encoded fields.
+    pub fn read(encoded: &[u8]) -> Self {
+        Self(form_urlencoded::parse(encoded).into_owned().collect())
+    }
+
+    /// Returns the state of the sign-in that is answered; empty where there is none.
+    pub fn state(&self) -> &str {
+        self.get("state").or_else(|| self.get("RelayState")).unwrap_or_default()
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    pub(super) fn required(&self, name: &str) -> Result<&str, Error> {
+        self.get(name).ok_or_else(|| {
+            match self.get("error_description").or_else(|| self.get("error")) {
+                Some(said) => refused(format!("the provider refused the sign-in: {said:?}")),
+                None => refused(format!("the provider's answer lacks the field {name}")),
+            }
+        })
+    }
+}
+
+impl Service {
+    /// Returns the platform's providers for people, and those of `org`. An unknown organisation just has none.
+    ///
+    /// Reads the local state, because the sign-in page must appear even without a majority.
+    pub async fn sign_in_methods(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+    ) -> Result<Reply<Vec<Described>>, Error> {
+        let snapshot = self.read_since(call.consistency.min_index).await?;
+        let mut all = self.providers.serving(&snapshot, None, UsedFor::People)?;
+        if let Some(org) = org.and_then(|org| OrgId::parse(org.trim()).ok()) {
+            all.extend(self.providers.serving(&snapshot, Some(&org), UsedFor::People)?);
+        }
+        let value = all.iter().map(|provider| provider.described.clone()).collect();
+        Ok(Reply { value, index: snapshot.index() })
+    }
+
+    /// Returns a provider's kind, which decides the way of signing in.
+    pub async fn sign_in_kind(&self, provider: &str) -> Result<ProviderKind, Error> {
+        Ok(self.people_provider(provider).await?.kind())
+    }
+
+    /// Begins a sign-in on the provider's own page. Nothing is stored.
+    pub async fn begin_sign_in(
+        &self,
+        provider: &str,
+        destination: Destination,
+    ) -> Result<Begun, Error> {
+        let provider = self.people_provider(provider).await?;
+        let ticket = Ticket::new(destination, unix_ms())?;
+        let attempt = ticket.attempt(self.provider_url("callback", provider.name()));
+        let url = self.checker(&provider).await?.begin(&attempt).await?;
+        Ok(Begun { url, state: attempt.state, ticket: ticket.text })
+    }
+
+    /// Opens a session for the provider's answer and the ticket of the same sign-in.
+    pub async fn finish_sign_in(
+        &self,
+        call: &Call,
+        provider: &str,
+        ticket: &str,
+        answer: &Answer,
+    ) -> Result<(Reply<Opened>, Destination), Error> {
+        let provider = self.people_provider(provider).await?;
+        let foreign = || {
+            refused(
+                "this sign-in was begun in another browser, at another address, or more than ten minutes ago; sign in again",
+            )
+        };
+        let ticket = Ticket::read(ticket, unix_ms()).ok_or_else(foreign)?;
+        let attempt = ticket.attempt(self.provider_url("callback", provider.name()));
+        if attempt.state != answer.state() {
+            return Err(foreign());
+        }
+        let identity = self.checker(&provider).await?.finish(attempt, answer).await?;
+        let proof = TimedHash { hash: Hash32(identity.proof_hash), until: identity.valid_until_ms };
+        let opened = self.open_for(call, Vouched::by(&provider, identity), Some(proof)).await?;
+        Ok((opened, ticket.destination))
+    }
+
+    /// Opens a session for the certificate chain of a TLS connection, whose handshake has proved the key.
+    pub async fn sign_in_with_certificate(
+        &self,
+        call: &Call,
+        provider: &str,
+        chain: &[CertificateDer<'static>],
+    ) -> Result<Reply<Opened>, Error> {
+        let provider = self.people_provider(provider).await?;
+        if chain.is_empty() {
+            return Err(refused(match self.settings.providers.client_certificates {
+                true => {
+                    "the connection has no client certificate: insert the card, and start the browser again"
+                }
+                false => {
+                    "this node asks for no client certificate: an administrator must set PEAT_TLS_CLIENT_CERTIFICATES"
+                }
+            }));
+        }
+        let vouched = self.verified_by(&provider, &Proof::Certificate(chain.to_vec())).await?;
+        self.open_for(call, vouched, None).await
+    }
+
+    /// Asks the provider for a code that the person approves in a browser elsewhere.
+    pub async fn begin_sign_in_by_code(&self, provider: &str) -> Result<DeviceCode, Error> {
+        let provider = self.people_provider(provider).await?;
+        self.checker(&provider).await?.begin_device_code().await
+    }
+
+    /// Opens a session if the person has approved that code by now.
+    pub async fn poll_sign_in(
+        &self,
+        call: &Call,
+        provider: &str,
+        device_code: &str,
+    ) -> Result<Polled<Reply<Opened>>, Error> {
+        let provider = self.people_provider(provider).await?;
+        Ok(match self.checker(&provider).await?.poll_device_code(device_code).await? {
+            Polled::Pending => Polled::Pending,
+            Polled::SlowDown => Polled::SlowDown,
+            Polled::Done(identity) => {
+                Polled::Done(self.open_for(call, Vouched::by(&provider, identity), None).await?)
+            }
+        })
+    }
+
+    /// Ends the sessions that a provider's logout token names.
+    pub async fn back_channel_logout(
+        &self,
+        call: &Call,
+        provider: &str,
+        form: &Answer,
+    ) -> Result<Reply<()>, Error> {
+        let provider = self.people_provider(provider).await?;
+        let logout =
+            self.checker(&provider).await?.verify_logout(form.required("logout_token")?).await?;
+        let which = EndProviderSessions {
+            provider: provider.name().clone(),
+            subject: logout.subject,
+            provider_session: logout.session,
+            proof: Some(TimedHash {
+                hash: Hash32(logout.proof_hash),
+                until: logout.valid_until_ms,
+            }),
+        };
+        self.end_provider_sessions(call, which).await
+    }
+
+    /// Returns the gateway's SAML metadata. Also works for a disabled provider, which can so be set up before use.
+    pub async fn service_provider_metadata(&self, name: &str) -> Result<String, Error> {
+        let provider = self.providers.named(&self.read_newest(0).await?, name)?;
+        let provider = provider
+            .filter(|found| found.kind() == ProviderKind::Saml)
+            .ok_or_else(|| no_provider(name))?;
+        self.checker(&provider).await?.metadata()
+    }
+
+    async fn people_provider(&self, name: &str) -> Result<Arc<Cached>, Error> {
+        self.providers
+            .for_people(&self.read_newest(0).await?, name)?
+            .ok_or_else(|| no_provider(name))
+    }
+
+    async fn open_for(
+        &self,
+        call: &Call,
+        vouched: Vouched,
+        proof: Option<TimedHash>,
+    ) -> Result<Reply<Opened>, Error> {
+        let provider_session =
+            vouched.identity.claims.get("sid").and_then(|id| id.as_str()).map(str::to_owned);
+        let (name, expires_at) = (vouched.identity.name.clone(), unix_ms() + SESSION_LIFE_MS);
+        match self.open_session(call, vouched.into_person(), proof, provider_session).await {
+            Err(error) if error.code == code::PROOF_USED => {
+                Err(Error { kind: Kind::Unauthenticated, ..error })
+            }
+            opened => Ok(opened?.map(|secret| Opened { secret, name, expires_at })),
+        }
+    }
+}

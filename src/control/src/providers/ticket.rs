@@ -1,0 +1,103 @@
+//! A sign-in that is under way. Only its client keeps the ticket: a browser in a cookie, `login` in memory.
+//!
+//! ```text
+//!   ticket = 256 random bits . end . destination        SHA-256(purpose, callback URL, ticket) = state, nonce, verifier
+//! ```
+//!
+//! The provider's answer is tied to those hashes, so it fits no altered ticket, no other provider, and no ticket that a
+//! thief of the answer makes up. That needs no key: strangers can't fill the state or keep a key provider busy.
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use peat_gateway_identity::oidc::Attempt;
+use sha2::{Digest, Sha256};
+
+use crate::{Error, Kind};
+
+/// How long a person may take at the provider.
+pub const TICKET_LIFE_S: u64 = 600;
+/// Most bytes of the address to return to, which must fit into a cookie.
+const PAGE_BYTES_MAX: usize = 1024;
+
+/// Where a person goes on after signing in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Destination {
+    /// The path of a page of the UI.
+    Page(String),
+    /// The loopback port on which `peat-gateway login` waits.
+    Terminal(u16),
+}
+
+impl Destination {
+    /// Accepts only pages of the gateway's own UI, so that a link to the sign-in can't lead to another site.
+    ///
+    /// # Errors
+    /// `invalid_query`.
+    pub fn page(address: &str) -> Result<Self, Error> {
+        // Resolves `..` and `\` as a browser would, and encodes what no header can carry.
+        const BASE: &str = "http://gateway";
+        let resolved = reqwest::Url::parse(&format!("{BASE}{address}")).ok();
+        let page = resolved.as_ref().and_then(|url| url.as_str().strip_prefix(BASE));
+        let page = page.filter(|page| page.starts_with("/_/") && page.len() <= PAGE_BYTES_MAX);
+        page.map(|page| Self::Page(page.to_owned())).ok_or_else(|| {
+            let detail =
+                format!("return_to must begin with /_/ and have at most {PAGE_BYTES_MAX} bytes");
+            Error::new(Kind::Invalid, "invalid_query", detail)
+        })
+    }
+
+    /// Returns the address to which the browser is sent.
+    pub fn location(&self) -> String {
+        match self {
+            Self::Page(page) => page.clone(),
+            Self::Terminal(port) => format!("http://127.0.0.1:{port}/"),
+        }
+    }
+
+    /// Returns the terminal that a `state` names. The browser of such a sign-in has no ticket to tell it by.
+    pub fn in_state(state: &str) -> Option<Self> {
+        state.split_once('-')?.1.parse().ok().map(Self::Terminal)
+    }
+}
+
+pub(super) struct Ticket {
+    pub(super) text: String,
+    pub(super) destination: Destination,
+}
+
+impl Ticket {
+    pub(super) fn new(destination: Destination, now_ms: u64) -> Result<Self, Error> {
+        let mut bits = [0; 32];
+        getrandom::fill(&mut bits).map_err(|error| Error::internal(error.to_string()))?;
+        let place = match &destination {
+            Destination::Page(page) => URL_SAFE_NO_PAD.encode(page),
+            Destination::Terminal(port) => port.to_string(),
+        };
+        let text = format!("{}.{}.{place}", hex::encode(bits), now_ms + TICKET_LIFE_S * 1000);
+        Ok(Self { text, destination })
+    }
+
+    /// Reads a ticket; `None` where it is malformed or has ended.
+    pub(super) fn read(text: &str, now_ms: u64) -> Option<Self> {
+        let (end_ms, place) = text.split_once('.')?.1.split_once('.')?;
+        let destination = match place.parse() {
+            Ok(port) => Destination::Terminal(port),
+            Err(_) => Destination::page(str::from_utf8(&URL_SAFE_NO_PAD.decode(place).ok()?).ok()?)
+                .ok()?,
+        };
+        (now_ms < end_ms.parse::<u64>().ok()?).then(|| Self { text: text.to_owned(), destination })
+    }
+
+    pub(super) fn attempt(&self, redirect_uri: String) -> Attempt {
+        let [state, nonce, verifier]: [[u8; 32]; 3] =
+            ["state", "nonce", "verifier"].map(|purpose| {
+                Sha256::digest(format!("{purpose} {redirect_uri} {}", self.text)).into()
+            });
+        // SAML allows 80 bytes of state, and takes the nonce as a request's id, which must not begin with a digit.
+        let state = match self.destination {
+            Destination::Page(_) => hex::encode(state),
+            Destination::Terminal(port) => format!("{}-{port}", hex::encode(state)),
+        };
+        Attempt { redirect_uri, state, nonce: format!("_{}", hex::encode(nonce)), verifier }
+    }
+}

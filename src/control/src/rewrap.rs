@@ -1,0 +1,372 @@
+//! Moves all sealed secrets to the current sealing key. Leader work.
+//!
+//! ```text
+//!   keys rotate ─► key check under the new key (all nodes seal with it from here on)
+//!                      │
+//!                      ▼   a few secrets at a time, at a bounded rate
+//!        read ─► unwrap with the old key ─► wrap with the new one ─► unwrap again, compare ─► command
+//!                                                                                               │
+//!        replaced only if nobody has changed it since it was read; how far it is stands beside it ◄┘
+//! ```
+//!
+//! A new leader goes on where the last one's newest command ended. Nothing is unreadable at any moment: a secret is
+//! under the old key or under the new one, and every node has both.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use peat_gateway_cluster::ProposeError;
+use peat_gateway_keys::{Binding, KeyError, Keyring, SecretKind};
+use peat_gateway_leader::LeaderWork;
+use peat_gateway_state::command::{Fence, REWRAP_LATE_WRITES_MS, RewrapSecrets, RewrappedRow};
+use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::query::{self, SealedRow};
+use peat_gateway_state::record::{ClusterSettings, KeyRewrap};
+use peat_gateway_state::{Command, Outcome, ReadError, Reader, keys};
+use sha2::{Digest, Sha256};
+use tracing::{info, warn};
+
+/// Most secrets that one command is about.
+const STEP_SECRETS_MAX: usize = 32;
+/// Bytes of envelopes after which a command takes no more.
+const STEP_BYTES: usize = 512 << 10;
+/// Pause before a step that failed is tried again: a provider that doesn't answer, a proposal that was lost.
+const RETRY_DELAY: Duration = Duration::from_secs(2);
+
+/// The leader's operations that a re-wrap needs. Tests use an implementation in memory.
+trait Leader {
+    /// Returns the fence that every command of this leader carries.
+    fn fence(&self) -> Fence;
+
+    /// Returns the keyring that opens and re-wraps the secrets.
+    fn keyring(&self) -> &Keyring;
+
+    /// Reads from what this node has applied.
+    fn look<T>(
+        &self,
+        read: impl FnOnce(&dyn Reader) -> Result<T, ReadError>,
+    ) -> Result<T, ReadError>;
+
+    /// Proposes a command of leader work.
+    fn commit(
+        &self,
+        command: Command,
+    ) -> impl Future<Output = Result<Outcome, ProposeError>> + Send;
+}
+
+impl Leader for LeaderWork {
+    fn fence(&self) -> Fence {
+        self.fence
+    }
+
+    fn keyring(&self) -> &Keyring {
+        &self.keyring
+    }
+
+    fn look<T>(
+        &self,
+        read: impl FnOnce(&dyn Reader) -> Result<T, ReadError>,
+    ) -> Result<T, ReadError> {
+        read(&self.handle.local_view())
+    }
+
+    async fn commit(&self, command: Command) -> Result<Outcome, ProposeError> {
+        self.propose(command).await.map(|committed| committed.outcome)
+    }
+}
+
+/// Re-wraps while there is something to re-wrap, until this node leads no more.
+pub async fn run(work: LeaderWork) {
+    let shutdown = work.shutdown.clone();
+    tokio::select! {
+        () = shutdown.cancelled() => {}
+        () = follow(work) => {}
+    }
+}
+
+async fn follow(work: LeaderWork) {
+    let mut changes = work.handle.changes();
+    let mut configuration = None;
+    loop {
+        let newest = Some(changes.borrow_and_update().configuration);
+        if newest != configuration {
+            match step(&work).await {
+                Ok(true) => continue,
+                Ok(false) => configuration = newest,
+                Err(Stop::Deposed) => return std::future::pending().await,
+                Err(Stop::Retry(reason)) => {
+                    warn!(reason, "re-wrapping secrets waits");
+                    tokio::time::sleep(RETRY_DELAY).await;
+                    continue;
+                }
+            }
+        }
+        if changes.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Why a step failed.
+#[derive(Debug)]
+enum Stop {
+    /// This node leads no more; the next leader goes on.
+    Deposed,
+    /// The step may succeed when tried again.
+    Retry(String),
+}
+
+impl From<ReadError> for Stop {
+    fn from(error: ReadError) -> Self {
+        Stop::Retry(error.to_string())
+    }
+}
+
+/// The secrets and settings that one step works on.
+struct Part {
+    rewrap: KeyRewrap,
+    settings: ClusterSettings,
+    rows: Vec<SealedRow>,
+    /// Whether these secrets are the last of the pass.
+    last: bool,
+}
+
+/// Re-wraps the next few secrets; returns `false` if there is nothing to do.
+async fn step(leader: &impl Leader) -> Result<bool, Stop> {
+    let Some(Part { rewrap, settings, rows, last }) = leader.look(next_part)? else {
+        return Ok(false);
+    };
+    // Each node activates the new key on its own, and the leader must have done so before
+    // re-wrapping.
+    if !leader.keyring().activate(&settings.key_check) {
+        return Err(Stop::Retry(format!("this node doesn't have the key {}", rewrap.key)));
+    }
+    let began = tokio::time::Instant::now();
+    let mut done = RewrapSecrets {
+        fence: leader.fence(),
+        rewrap: rewrap.index,
+        rows: Vec::new(),
+        after: rewrap.after.clone(),
+        looked_at: 0,
+        failed: 0,
+        failure: None,
+    };
+    let mut waits_for = None;
+    for row in &rows {
+        match rewrapped(leader.keyring(), settings.seal_domain, row).await {
+            Ok(envelope) => done.rows.extend(envelope.map(|envelope| replacement(row, envelope))),
+            Err(KeyError::Unavailable(reason)) => {
+                waits_for = Some(reason);
+                break;
+            }
+            // The secret isn't damaged, and another node may have its key.
+            Err(error @ KeyError::WrongKey { .. }) => {
+                waits_for = Some(error.to_string());
+                break;
+            }
+            Err(error) => {
+                done.failed += 1;
+                done.failure.get_or_insert_with(|| error.to_string());
+            }
+        }
+        done.looked_at += 1;
+        done.after = row.position();
+    }
+    if last && waits_for.is_none() {
+        done.after = Vec::new();
+        // The next pass may be the last, so it must begin after all late writes.
+        tokio::time::sleep(late_writes_left(&rewrap)).await;
+    }
+    let looked_at = done.looked_at;
+    if looked_at > 0 || waits_for.is_none() {
+        commit(leader, done).await?;
+    }
+    if let Some(reason) = waits_for {
+        return Err(Stop::Retry(reason));
+    }
+    let pace = Duration::from_secs(1) * looked_at / rewrap.rows_per_second.max(1);
+    tokio::time::sleep_until(began + pace).await;
+    Ok(true)
+}
+
+/// Reads the secrets of the next step; `None` if no re-wrap is under way.
+fn next_part(view: &dyn Reader) -> Result<Option<Part>, ReadError> {
+    let under_way = query::key_rewrap(view)?.filter(|rewrap| rewrap.finished_at.is_none());
+    let (Some(rewrap), Some(settings)) = (under_way, query::settings(view)?) else {
+        return Ok(None);
+    };
+    let (mut rows, mut bytes) = (Vec::new(), 0);
+    let mut last = true;
+    query::scan_sealed(view, &rewrap.after, &mut |row| {
+        if rows.len() == STEP_SECRETS_MAX || bytes >= STEP_BYTES {
+            last = false;
+            return false;
+        }
+        bytes += row.secret.envelope.len();
+        rows.push(row);
+        true
+    })?;
+    Ok(Some(Part { rewrap, settings, rows, last }))
+}
+
+/// Returns a secret's envelope under the new key; `None` where the secret already uses that key.
+async fn rewrapped(
+    keyring: &Keyring,
+    seal_domain: [u8; 16],
+    row: &SealedRow,
+) -> Result<Option<Vec<u8>>, KeyError> {
+    let (Some(kind), Some((org, record))) =
+        (SecretKind::of(row.space), keys::sealed_record(&row.key))
+    else {
+        return Err(KeyError::Refused {
+            kind: row.space.name(),
+            record: row.key.escape_ascii().to_string(),
+            reason: "its key names no record".to_owned(),
+        });
+    };
+    let version = row.secret.record_version;
+    let binding = Binding { seal_domain, org: &org, kind, record: &record, version };
+    keyring.rewrap(&binding, &row.secret.envelope).await
+}
+
+fn replacement(row: &SealedRow, envelope: Vec<u8>) -> RewrappedRow {
+    RewrappedRow {
+        space: row.space.byte(),
+        key: row.key.clone(),
+        before: Hash32(Sha256::digest(&row.secret.envelope).into()),
+        envelope,
+    }
+}
+
+async fn commit(leader: &impl Leader, step: RewrapSecrets) -> Result<(), Stop> {
+    let (ended, key_found) = (step.after.is_empty(), step.rows.len());
+    match leader.commit(Command::RewrapSecrets(step)).await {
+        // Another re-wrap has begun, which the next read finds.
+        Ok(Outcome::Refused(refusal)) => Err(Stop::Retry(refusal.detail)),
+        Ok(_) => {
+            if ended {
+                info!(rewrapped = key_found, "a pass over all sealed secrets has ended");
+            }
+            Ok(())
+        }
+        Err(ProposeError::NotLeader) => Err(Stop::Deposed),
+        // The next read shows whether the step was applied, and repeating a step changes nothing.
+        Err(error) => Err(Stop::Retry(error.to_string())),
+    }
+}
+
+/// Returns how much longer writes sealed with the old key may still arrive.
+fn late_writes_left(rewrap: &KeyRewrap) -> Duration {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let over_at = Duration::from_millis(rewrap.began_at + REWRAP_LATE_WRITES_MS);
+    // The bound limits the wait if the clock was set back.
+    over_at.saturating_sub(now).min(Duration::from_millis(REWRAP_LATE_WRITES_MS))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+
+    use futures_util::FutureExt;
+    use peat_gateway_cluster::Consistency;
+    use peat_gateway_keys::check::{KEY_CHECK_TEXT, key_check_binding};
+    use peat_gateway_keys::{Kek, KeySource};
+    use peat_gateway_state::command::{QuotaChanges, ReportKeys};
+    use peat_gateway_state::record::EnrollmentPolicy;
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::cluster::Cluster;
+    use crate::formations::NewFormation;
+    use crate::memory::Memory;
+    use crate::{Call, Caller, Service, Settings};
+
+    const SECRETS: u32 = 2 * STEP_SECRETS_MAX as u32 + 6;
+    const SECRETS_PER_SECOND: u32 = 10;
+
+    /// Leads a cluster in memory, and notes when it has looked at how many secrets.
+    struct Watched {
+        cluster: Arc<Memory>,
+        keyring: Keyring,
+        commits: Mutex<Vec<(Instant, u32)>>,
+    }
+
+    impl Leader for Watched {
+        fn fence(&self) -> Fence {
+            self.cluster.fence()
+        }
+
+        fn keyring(&self) -> &Keyring {
+            &self.keyring
+        }
+
+        fn look<T>(
+            &self,
+            read: impl FnOnce(&dyn Reader) -> Result<T, ReadError>,
+        ) -> Result<T, ReadError> {
+            let snapshot = self.cluster.read(Consistency::default(), Duration::ZERO);
+            read(snapshot.now_or_never().unwrap().unwrap().reader())
+        }
+
+        async fn commit(&self, command: Command) -> Result<Outcome, ProposeError> {
+            let Command::RewrapSecrets(step) = &command else { panic!("{command:?}") };
+            self.commits.lock().unwrap().push((Instant::now(), step.looked_at));
+            Ok(self.cluster.lead(command))
+        }
+    }
+
+    fn call() -> Call {
+        Call {
+            caller: Caller::Admin,
+            source: String::new(),
+            request_id: String::new(),
+            idempotency: None,
+            reason: None,
+            consistency: Consistency::default(),
+        }
+    }
+
+    /// Has a cluster that seals with one of two keys begin to move its secrets to the other.
+    async fn moving() -> Watched {
+        let key = |byte| KeySource::Local(Kek::from_bytes(&[byte; 32]));
+        let keyring = Keyring::new(vec![key(2), key(1)]);
+        let keys = keyring.key_names();
+        let (domain, old) = (key_check_binding([2; 16]), keys.last().unwrap());
+        let key_check = keyring.seal_with(old, &domain, KEY_CHECK_TEXT).await.unwrap();
+        keyring.activate(&key_check);
+        let cluster = Arc::new(Memory::start_with(key_check));
+        let node = cluster.node_id();
+        cluster.lead(Command::ReportKeys(ReportKeys { node, keys }));
+        let service = Service::over(cluster.clone(), keyring.clone(), Settings::default());
+        let quotas = QuotaChanges { max_formations: Some(SECRETS), ..QuotaChanges::default() };
+        service.create_organization(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
+        for number in 0..SECRETS {
+            let new = NewFormation {
+                app_id: format!("f{number}"),
+                enrollment_policy: EnrollmentPolicy::Open,
+                static_peers: Vec::new(),
+                enrollment: None,
+            };
+            service.create_formation(&call(), "acme", new).await.unwrap();
+        }
+        service.rotate_keys(&call(), SECRETS_PER_SECOND).await.unwrap();
+        Watched { cluster, keyring, commits: Mutex::default() }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_more_secrets_are_looked_at_in_a_second_than_was_asked_for() {
+        let leader = moving().await;
+        let began = Instant::now();
+        let looked_at =
+            || leader.commits.lock().unwrap().iter().map(|(_, count)| count).sum::<u32>();
+        while looked_at() < SECRETS {
+            assert!(step(&leader).await.unwrap(), "there is more to do");
+        }
+        let mut before = 0;
+        for (at, count) in leader.commits.lock().unwrap().iter() {
+            let least = Duration::from_secs(1) * before / SECRETS_PER_SECOND;
+            assert!(*at - began >= least, "{before} secrets within {:?}", *at - began);
+            before += count;
+        }
+        assert_eq!(before, SECRETS);
+    }
+}

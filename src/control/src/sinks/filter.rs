@@ -1,0 +1,44 @@
+//! Checks the names in a sink's filter.
+
+use peat_gateway_state::ids::{OrgId, SinkId};
+use peat_gateway_state::query;
+use peat_gateway_state::record::SinkFilter;
+
+use crate::{Call, Error, Service};
+
+impl Service {
+    /// Refuses a filter with a name that can never match. A formation already in the sink's filter
+    /// is accepted even if it has been deleted since.
+    pub(super) async fn check_filter(
+        &self,
+        call: &Call,
+        org: &OrgId,
+        sink: Option<&SinkId>,
+        filter: &SinkFilter,
+    ) -> Result<(), Error> {
+        let invalid = |list: &str, at: usize, why: String| {
+            Err(Error::field("invalid_filter", &format!("/filter/{list}/{at}"), why))
+        };
+        if let Some(at) = filter.collections.iter().position(|name| name.contains(':')) {
+            let why = "a collection is what stands before the first ':' of a document's key";
+            return invalid("collections", at, why.to_owned());
+        }
+        if filter.app_ids.is_empty() {
+            return Ok(());
+        }
+        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        let reader = snapshot.reader();
+        if query::organization(reader, org)?.is_none() {
+            // `apply` refuses the request, or repeats its earlier answer to a retry.
+            return Ok(());
+        }
+        let stored = sink.map(|sink| query::sink(reader, org, sink)).transpose()?.flatten();
+        let named = stored.map(|sink| sink.filter.app_ids).unwrap_or_default();
+        for (at, app) in filter.app_ids.iter().enumerate() {
+            if !named.contains(app) && query::formation(reader, org, app)?.is_none() {
+                return invalid("app_ids", at, format!("there is no formation '{app}'"));
+            }
+        }
+        Ok(())
+    }
+}

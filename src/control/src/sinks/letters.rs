@@ -1,0 +1,133 @@
+//! Use cases that list, redrive and discard dead letters: events that a sink's destination refused.
+
+use peat_gateway_state::command::{DiscardLetters, RedriveLetters};
+use peat_gateway_state::record::{AuditAction, DeadLetter, LetterChoice, LetterState};
+use peat_gateway_state::{Command, Outcome, query};
+
+use super::{existing_sink, sink_id};
+use crate::access::{Operation, Resource, authorize};
+use crate::journal::{Event, shown};
+use crate::{Call, Error, Page, Reply, Service, org_id, unexpected};
+
+/// A dead letter together with its event.
+#[derive(Clone, Debug, PartialEq)]
+pub struct OpenedLetter {
+    /// The letter's record, with its state and attempts.
+    pub letter: DeadLetter,
+    /// The event that a redrive would deliver.
+    pub event: Event,
+}
+
+impl Service {
+    /// Returns the dead letters of a sink that match `choice`, by sequence, starting behind
+    /// `after`.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn letters(
+        &self,
+        call: &Call,
+        (org, sink): (&str, &str),
+        choice: &LetterChoice,
+        after: Option<u64>,
+        limit: usize,
+    ) -> Result<Reply<Page<DeadLetter>>, Error> {
+        authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
+        let (org, sink) = (org_id(org)?, sink_id(sink)?);
+        let snapshot = self.read(call).await?;
+        existing_sink(&snapshot, &org, &sink)?;
+        // Reading all letters is safe, because their number per sink is bounded.
+        let mut letters = query::letters(snapshot.reader(), &org, &sink, after, usize::MAX)?;
+        letters.retain(|letter| choice.matches(letter));
+        Ok(Reply { value: Page::cut(letters, limit), index: snapshot.index() })
+    }
+
+    /// Returns a dead letter with its event.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn letter(
+        &self,
+        call: &Call,
+        (org, sink): (&str, &str),
+        sequence: u64,
+    ) -> Result<Reply<OpenedLetter>, Error> {
+        authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
+        // A letter shows a document's content, so the caller must also be allowed to read the
+        // journal.
+        authorize(&call.caller, Operation::ReadJournal, Resource::Organization(org))?;
+        let (org, sink) = (org_id(org)?, sink_id(sink)?);
+        let snapshot = self.read(call).await?;
+        existing_sink(&snapshot, &org, &sink)?;
+        let letter = query::letter(snapshot.reader(), &org, &sink, sequence)?;
+        let event = query::letter_event(snapshot.reader(), &org, &sink, sequence)?;
+        let Some((letter, event)) = letter.zip(event) else {
+            return Err(Error::not_found("dead letter", &sequence.to_string()));
+        };
+        let target = format!("sink/{org}/{sink}/{sequence}: {}/{}", letter.app_id, letter.document);
+        self.note_access(call, snapshot.reader(), Some(&org), AuditAction::ReadLetter, target)?;
+        let value = OpenedLetter { letter, event: shown(&org, event)? };
+        Ok(Reply { value, index: snapshot.index() })
+    }
+
+    /// Redrives refused letters and returns their number. `dry_run` only counts.
+    ///
+    /// # Errors
+    /// `not_found`, `version_not_enabled`.
+    pub async fn redrive_letters(
+        &self,
+        call: &Call,
+        of: (&str, &str),
+        choice: LetterChoice,
+        dry_run: bool,
+    ) -> Result<Reply<u64>, Error> {
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(of.0))?;
+        if dry_run {
+            return self
+                .count(call, of, &choice, |letter| letter.state == LetterState::Refused)
+                .await;
+        }
+        let (org_id, sink_id) = (org_id(of.0)?, sink_id(of.1)?);
+        let command = RedriveLetters { org_id, sink_id, choice };
+        counted(self.propose(call, Command::RedriveLetters(command)).await?)
+    }
+
+    /// Discards letters for good and returns their number. `dry_run` only counts.
+    ///
+    /// # Errors
+    /// `not_found`, `invalid_reason`, `version_not_enabled`.
+    pub async fn discard_letters(
+        &self,
+        call: &Call,
+        of: (&str, &str),
+        choice: LetterChoice,
+        reason: String,
+        dry_run: bool,
+    ) -> Result<Reply<u64>, Error> {
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(of.0))?;
+        if dry_run {
+            return self.count(call, of, &choice, |_| true).await;
+        }
+        let (org_id, sink_id) = (org_id(of.0)?, sink_id(of.1)?);
+        let command = DiscardLetters { org_id, sink_id, choice, reason };
+        counted(self.propose(call, Command::DiscardLetters(command)).await?)
+    }
+
+    async fn count(
+        &self,
+        call: &Call,
+        of: (&str, &str),
+        choice: &LetterChoice,
+        is_meant: impl Fn(&DeadLetter) -> bool,
+    ) -> Result<Reply<u64>, Error> {
+        let found = self.letters(call, of, choice, None, usize::MAX).await?;
+        Ok(found.map(|page| page.items.iter().filter(|letter| is_meant(letter)).count() as u64))
+    }
+}
+
+fn counted(reply: Reply<Outcome>) -> Result<Reply<u64>, Error> {
+    match reply.value {
+        Outcome::Letters(value) => Ok(Reply { value, index: reply.index }),
+        other => Err(unexpected(&other)),
+    }
+}

@@ -1,0 +1,279 @@
+//! Sinks: destinations whose credentials are sealed before they are proposed and never shown again.
+
+mod filter;
+pub mod letters;
+pub(super) mod sealing;
+pub mod status;
+mod trial;
+
+use peat_gateway_api_types::invisible_chars::is_hidden;
+use peat_gateway_cdc::sinks::SinkType;
+use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
+use peat_gateway_state::command::{
+    CreateSink, DeleteSink, PEAT_NODE_FROM, SeekSink, SeekTarget, UpdateSink,
+};
+use peat_gateway_state::ids::{NAME_BYTES_MAX, OrgId, SinkId};
+use peat_gateway_state::record::{DeliveryOrder, Sink, SinkFilter, SinkKind, SinkStart};
+use peat_gateway_state::{Command, Outcome, query};
+
+use crate::access::{Operation, Resource, authorize};
+use crate::{Call, Error, Page, Reply, Service, Snapshot, org_id, unexpected};
+use sealing::complete;
+
+/// The request to create a sink.
+#[derive(Clone, Debug)]
+pub struct NewSink {
+    /// The kind of destination, with its settings.
+    pub sink_type: SinkKind,
+    /// Selects the events that the sink gets.
+    pub filter: SinkFilter,
+    /// Decides which event the sink gets first.
+    pub start: SinkStart,
+    /// The secrets with which the sink authenticates and signs.
+    pub credentials: Option<SinkCredentials>,
+    /// Whether a document's later events wait behind a refused event; `None` is strict.
+    pub order: Option<DeliveryOrder>,
+    /// After how many failed tries an event becomes a dead letter.
+    pub attempts_max: Option<u32>,
+    /// The sink's display name.
+    pub name: Option<String>,
+    /// Whether events show the JSON inside peat-node's wrapper; `None` is yes, if the cluster version allows it.
+    pub unwrap_value: Option<bool>,
+}
+
+/// Changes to a sink. A field that is `None` keeps its value.
+#[derive(Clone, Debug, Default)]
+pub struct SinkChanges {
+    /// Starts or stops delivery.
+    pub enabled: Option<bool>,
+    /// Another destination of the same kind.
+    pub sink_type: Option<SinkKind>,
+    /// The filter for events from now on.
+    pub filter: Option<SinkFilter>,
+    /// Replaces all credentials, except that an omitted signing secret is kept.
+    pub credentials: Option<SinkCredentials>,
+    /// Whether a document's later events wait behind a refused event.
+    pub order: Option<DeliveryOrder>,
+    /// After how many failed tries an event becomes a dead letter; 0 takes the limit away.
+    pub attempts_max: Option<u32>,
+    /// A new name; an empty one removes the name.
+    pub name: Option<String>,
+    /// Whether events show the JSON inside peat-node's wrapper.
+    pub unwrap_value: Option<bool>,
+}
+
+/// The position from which a sink resumes after a seek.
+#[derive(Clone, Copy, Debug)]
+pub enum Seek {
+    /// A position that `apply` resolves.
+    To(SeekTarget),
+    /// The journal's first event that was observed at this Unix time in ms or later.
+    Time(u64),
+}
+
+/// A written sink. A signing secret that the gateway generated is shown only here.
+#[derive(Clone, Debug)]
+pub struct WrittenSink {
+    /// The sink's record as it was committed.
+    pub sink: Sink,
+    /// The secret that a webhook's receiver verifies with.
+    pub signing_secret: Option<SecretText>,
+}
+
+impl Service {
+    /// Creates a sink; a webhook without a signing secret gets one, shown in this answer only. A
+    /// retry with the same idempotency key shows it again.
+    ///
+    /// # Errors
+    /// `invalid_sink_type`, `invalid_filter`, `invalid_credentials`, `organization_not_found`,
+    /// `quota_exceeded`, `key_provider_unavailable`.
+    pub async fn create_sink(
+        &self,
+        call: &Call,
+        org: &str,
+        mut new: NewSink,
+    ) -> Result<Reply<WrittenSink>, Error> {
+        authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
+        let org_id = org_id(org)?;
+        let settings = self.checked_type(call, org, &new.sink_type, &mut new.credentials)?;
+        self.check_filter(call, &org_id, None, &new.filter).await?;
+        let (credentials, made) = complete(new.credentials, Vec::new(), &settings)?;
+        let sink_id = SinkId::from_trusted(ulid::Ulid::generate().to_string());
+        let sealed = match &credentials {
+            Some(credentials) => Some(self.seal(call, &org_id, &sink_id, 1, credentials).await?),
+            None => None,
+        };
+        let command = Command::CreateSink(CreateSink {
+            org_id: org_id.clone(),
+            sink_id: sink_id.clone(),
+            sink_type: settings.stored(),
+            filter: new.filter,
+            start: new.start,
+            credentials: sealed,
+            order: new.order,
+            attempts_max: new.attempts_max,
+            name: checked_name(new.name)?.filter(|name| !name.is_empty()),
+            unwrap_value: match self.cluster.cluster_version() >= PEAT_NODE_FROM {
+                true => new.unwrap_value.or(Some(true)),
+                false => new.unwrap_value.filter(|unwraps| *unwraps),
+            },
+        });
+        let Reply { value: sink, index } = sink(self.propose(call, command).await?)?;
+        let signing_secret = match made {
+            // The answer to a retry: the sink, and so the secret, are those of the first attempt.
+            Some(_) if sink.sink_id != sink_id => self.first_secret(&sink, index).await?,
+            made => made,
+        };
+        Ok(Reply { value: WrittenSink { sink, signing_secret }, index })
+    }
+
+    /// Returns an organisation's sinks by id, starting behind `after`.
+    ///
+    /// # Errors
+    /// `not_found` where there is no such organisation.
+    pub async fn sinks(
+        &self,
+        call: &Call,
+        org: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Reply<Page<Sink>>, Error> {
+        let asked = (call, Operation::ReadSink);
+        let page = (after.map(SinkId::from_trusted), limit);
+        self.page_of_organization(asked, org, page, query::sinks).await
+    }
+
+    /// Returns a sink.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn sink(&self, call: &Call, org: &str, sink: &str) -> Result<Reply<Sink>, Error> {
+        authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
+        let (org, sink) = (org_id(org)?, sink_id(sink)?);
+        let snapshot = self.read(call).await?;
+        let value = existing_sink(&snapshot, &org, &sink)?;
+        Ok(Reply { value, index: snapshot.index() })
+    }
+
+    /// Changes, pauses or resumes a sink.
+    ///
+    /// # Errors
+    /// `not_found`, `precondition_failed`, `invalid_sink_type`, `invalid_filter`,
+    /// `invalid_credentials`; `record_version_conflict` where another request changed the credentials
+    /// at the same time; `credentials_required` where it moves to another server.
+    pub async fn update_sink(
+        &self,
+        call: &Call,
+        org: &str,
+        sink_text: &str,
+        expected_revision: Option<u64>,
+        mut changes: SinkChanges,
+    ) -> Result<Reply<WrittenSink>, Error> {
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
+        let (org_id, sink_id) = (org_id(org)?, sink_id(sink_text)?);
+        let settings = changes
+            .sink_type
+            .map(|given| self.checked_type(call, org, &given, &mut changes.credentials))
+            .transpose()?;
+        let mut command = UpdateSink {
+            org_id: org_id.clone(),
+            sink_id: sink_id.clone(),
+            expected_revision,
+            enabled: changes.enabled,
+            sink_type: settings.as_ref().map(SinkType::stored),
+            filter: changes.filter,
+            credentials: None,
+            order: changes.order,
+            attempts_max: changes.attempts_max,
+            name: checked_name(changes.name)?,
+            unwrap_value: changes.unwrap_value,
+        };
+        let mut made = None;
+        if let Some(filter) = &command.filter {
+            self.check_filter(call, &org_id, Some(&sink_id), filter).await?;
+        }
+        if command.sink_type.is_some() || changes.credentials.is_some() {
+            // If the sink is gone, `apply` refuses the request or repeats its earlier answer to a
+            // retry.
+            let stored = self.stored(call, &org_id, &sink_id).await?;
+            if let Some(stored) = stored {
+                let (sealed, secret) = self
+                    .new_credentials(call, &stored, settings.as_ref(), changes.credentials)
+                    .await?;
+                (command.credentials, made) = (sealed, secret);
+            }
+        }
+        let Reply { value: sink, index } =
+            sink(self.propose(call, Command::UpdateSink(command)).await?)?;
+        Ok(Reply { value: WrittenSink { sink, signing_secret: made }, index })
+    }
+
+    /// Sets a sink's cursor.
+    ///
+    /// # Errors
+    /// `not_found`, `precondition_failed`, `invalid_position`, `version_not_enabled`.
+    pub async fn seek_sink(
+        &self,
+        call: &Call,
+        of: (&str, &str),
+        expected_revision: Option<u64>,
+        seek: Seek,
+    ) -> Result<Reply<Sink>, Error> {
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(of.0))?;
+        let (org_id, sink_id) = (org_id(of.0)?, sink_id(of.1)?);
+        let to = match seek {
+            Seek::To(target) => target,
+            Seek::Time(time_ms) => {
+                let snapshot = self.read_newest(call.consistency.min_index).await?;
+                SeekTarget::Sequence(query::sequence_at(snapshot.reader(), &org_id, time_ms)?)
+            }
+        };
+        let command = SeekSink { org_id, sink_id, expected_revision, to };
+        sink(self.propose(call, Command::SeekSink(command)).await?)
+    }
+
+    /// Deletes a sink with its credentials and cursor.
+    ///
+    /// # Errors
+    /// `not_found`, `precondition_failed`.
+    pub async fn delete_sink(
+        &self,
+        call: &Call,
+        org: &str,
+        sink: &str,
+        expected_revision: Option<u64>,
+    ) -> Result<Reply<()>, Error> {
+        authorize(&call.caller, Operation::DeleteSink, Resource::Organization(org))?;
+        let command =
+            DeleteSink { org_id: org_id(org)?, sink_id: sink_id(sink)?, expected_revision };
+        let reply = self.propose(call, Command::DeleteSink(command)).await?;
+        Ok(reply.map(|_| ()))
+    }
+}
+
+/// Returns a sink's name without the spaces around it.
+fn checked_name(given: Option<String>) -> Result<Option<String>, Error> {
+    let Some(name) = given.as_deref().map(str::trim) else { return Ok(None) };
+    if name.len() > NAME_BYTES_MAX || name.chars().any(|one| one.is_control() || is_hidden(one)) {
+        let detail =
+            format!("a sink's name may have {NAME_BYTES_MAX} bytes and no invisible characters");
+        return Err(Error::field("invalid_name", "/name", detail));
+    }
+    Ok(Some(name.to_owned()))
+}
+
+fn sink_id(text: &str) -> Result<SinkId, Error> {
+    SinkId::parse(text).map_err(|_| Error::not_found("sink", text))
+}
+
+fn existing_sink(snapshot: &Snapshot, org: &OrgId, sink: &SinkId) -> Result<Sink, Error> {
+    query::sink(snapshot.reader(), org, sink)?
+        .ok_or_else(|| Error::not_found("sink", sink.as_str()))
+}
+
+fn sink(reply: Reply<Outcome>) -> Result<Reply<Sink>, Error> {
+    match reply.value {
+        Outcome::Sink(sink) => Ok(Reply { value: *sink, index: reply.index }),
+        other => Err(unexpected(&other)),
+    }
+}

@@ -1,0 +1,185 @@
+//! How far a sink has got, and why no further. Any node answers, from the replicated state.
+
+use std::collections::BTreeSet;
+
+use peat_gateway_cdc::SinkState;
+use peat_gateway_cdc::logbook::FAILING_MS_MAX;
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::record::{Attempt, Cursor, HaltCause, LetterState, Sink};
+use peat_gateway_state::{ReadError, Reader, query};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::{existing_sink, sink_id};
+use crate::access::{Operation, Resource, authorize};
+use crate::{Call, Error, Reply, Service, org_id};
+
+/// How far a sink has got.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// What is acknowledged.
+    pub cursor: Cursor,
+    /// Sequence of the newest event in the organisation's journal.
+    pub head: u64,
+    /// Events up to the head that aren't acknowledged; not all of them need match the filter.
+    pub lag: u64,
+}
+
+/// A sink's delivery state and backlog. The leader reports every two seconds.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct SinkStatus {
+    /// The id of the sink that this status describes.
+    pub sink_id: String,
+    /// Whether the sink is delivering, or why it isn't.
+    pub state: SinkState,
+    /// Unix time in ms since which the sink is in this state; null for a pause from before cluster version 6.
+    pub since: Option<u64>,
+    /// The last answer of a failing or refusing destination.
+    pub reason: Option<String>,
+    /// The HTTP status of the last failure, where there was one.
+    pub status: Option<u16>,
+    /// Why the gateway stopped the sink or keeps events aside, and what to do.
+    pub advice: Option<&'static str>,
+    /// Unix time in ms of the next attempt, while the sink is waiting.
+    pub next_try_at: Option<u64>,
+    /// Unix time in ms at which a waiting sink is switched off.
+    pub off_at: Option<u64>,
+    /// Whether the sink is getting current documents before returning to the journal.
+    pub catching_up: bool,
+    /// The number of events that the sink hasn't acknowledged, which may include events outside its
+    /// filter.
+    pub behind_events: u64,
+    /// The age in seconds of the oldest unacknowledged event that the journal holds.
+    pub behind_seconds: u64,
+    /// The number of refused events and events that wait behind them. A successful redrive brings
+    /// the number to 0, even if the leader changes.
+    pub dead_letters: u64,
+    /// The number of dead letters that wait for an operator's decision.
+    pub refused_letters: u64,
+    /// The number of documents that have dead letters.
+    pub documents_waiting: u64,
+}
+
+impl Service {
+    /// Returns how far a sink has got.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn sink_progress(
+        &self,
+        call: &Call,
+        org: &str,
+        sink: &str,
+    ) -> Result<Reply<Progress>, Error> {
+        self.read_of_sink(call, (org, sink), progress).await
+    }
+
+    /// Returns how delivery to a sink goes.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn sink_status(
+        &self,
+        call: &Call,
+        of: (&str, &str),
+    ) -> Result<Reply<SinkStatus>, Error> {
+        self.read_of_sink(call, of, status).await
+    }
+
+    /// Returns a sink's last attempts, the oldest first.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn sink_attempts(
+        &self,
+        call: &Call,
+        of: (&str, &str),
+    ) -> Result<Reply<Vec<Attempt>>, Error> {
+        self.read_of_sink(call, of, |reader, sink| {
+            Ok(query::sink_history(reader, &sink.org_id, &sink.sink_id)?.attempts)
+        })
+        .await
+    }
+
+    async fn read_of_sink<T>(
+        &self,
+        call: &Call,
+        (org, sink): (&str, &str),
+        read: fn(&dyn Reader, &Sink) -> Result<T, ReadError>,
+    ) -> Result<Reply<T>, Error> {
+        authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
+        let (org, sink) = (org_id(org)?, sink_id(sink)?);
+        let snapshot = self.read(call).await?;
+        let sink = existing_sink(&snapshot, &org, &sink)?;
+        Ok(Reply { value: read(snapshot.reader(), &sink)?, index: snapshot.index() })
+    }
+}
+
+fn progress(reader: &dyn Reader, sink: &Sink) -> Result<Progress, ReadError> {
+    let cursor = query::cursor(reader, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
+    let head = query::journal_bounds(reader, &sink.org_id)?.last;
+    Ok(Progress { lag: cursor.lag(head), cursor, head })
+}
+
+fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {
+    let Sink { org_id, sink_id, .. } = sink;
+    let Progress { cursor, lag, .. } = progress(reader, sink)?;
+    let state = SinkState::of(sink, &cursor);
+    // A sink has a limited number of letters.
+    let letters = query::letters(reader, org_id, sink_id, None, usize::MAX)?;
+    let refused = letters.iter().filter(|letter| letter.state == LetterState::Refused);
+    let last_refusal =
+        refused.clone().max_by_key(|letter| letter.refused_at).map(|letter| &letter.answer);
+    let documents: BTreeSet<_> =
+        letters.iter().map(|letter| (&letter.app_id, &letter.document)).collect();
+    let trouble = cursor.trouble.as_ref();
+    let waiting = trouble.filter(|_| state == SinkState::Waiting);
+    let since = match state {
+        SinkState::Running => {
+            query::sink_history(reader, org_id, sink_id)?.recovered_at.or(Some(sink.created_at))
+        }
+        SinkState::Refusing => letters.iter().map(|letter| letter.set_aside_at).min(),
+        SinkState::Waiting => trouble.map(|trouble| trouble.since),
+        SinkState::Paused | SinkState::Suspended | SinkState::Off => {
+            sink.halt.map(|halt| halt.since)
+        }
+    };
+    let oldest = query::observed_after(reader, org_id, cursor.acknowledged)?;
+    let mend =
+        last_refusal.map(|_| "mend the destination and redrive the dead letters, or discard them");
+    Ok(SinkStatus {
+        sink_id: sink_id.to_string(),
+        state,
+        since,
+        reason: trouble.map(|trouble| &trouble.reason).or(last_refusal).cloned(),
+        status: trouble.and_then(|trouble| trouble.status),
+        advice: sink.halt.map(|halt| advice(halt.cause)).or(mend),
+        next_try_at: waiting.map(|trouble| trouble.next_try_at),
+        off_at: waiting.map(|trouble| trouble.since + FAILING_MS_MAX),
+        catching_up: cursor.is_catching_up(),
+        behind_events: lag,
+        behind_seconds: oldest
+            .map_or(0, |observed_at| unix_ms().saturating_sub(observed_at) / 1000),
+        dead_letters: letters.len() as u64,
+        refused_letters: refused.count() as u64,
+        documents_waiting: documents.len() as u64,
+    })
+}
+
+fn advice(cause: HaltCause) -> &'static str {
+    match cause {
+        HaltCause::Paused => "an operator paused the sink; resume it to go on",
+        HaltCause::Behind => {
+            "the sink was about to fill its organisation's journal; mend the destination or make it faster, then resume the sink"
+        }
+        HaltCause::LettersFull => {
+            "the sink has no room for more dead letters; it goes on when some are redriven or discarded"
+        }
+        HaltCause::Gone => {
+            "the endpoint said that it is gone; give the sink another URL and resume it, or delete it"
+        }
+        HaltCause::Failing => {
+            "the destination took nothing for five days; mend it, then resume the sink"
+        }
+    }
+}

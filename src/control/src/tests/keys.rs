@@ -1,0 +1,76 @@
+use peat_gateway_keys::KeySource;
+use peat_gateway_keys::check::{KEY_CHECK_TEXT, key_check_binding};
+use peat_gateway_state::command::ReportKeys;
+
+use super::*;
+
+fn kek(byte: u8) -> KeySource {
+    KeySource::Local(Kek::from_bytes(&[byte; 32]))
+}
+
+/// A cluster whose only node has these keys, and that seals with the last of them.
+async fn cluster(keys: Vec<KeySource>) -> (Service, Arc<Memory>) {
+    let ring = Keyring::new(keys);
+    let names = ring.key_names();
+    let old = names.last().unwrap();
+    let key_check = ring.seal_with(old, &key_check_binding([2; 16]), KEY_CHECK_TEXT).await.unwrap();
+    ring.activate(&key_check);
+    let cluster = Arc::new(Memory::start_with(key_check));
+    let service = Service::over(cluster.clone(), ring, Settings::default());
+    let report = ReportKeys { node: cluster.node_id(), keys: names };
+    service.propose(&call(), Command::ReportKeys(report)).await.unwrap();
+    (service, cluster)
+}
+
+#[tokio::test]
+async fn rotating_moves_to_the_configured_key_and_says_so() {
+    let (service, _) = cluster(vec![kek(2), kek(1)]).await;
+    let before = service.keys(&call()).await.unwrap().value;
+    assert_ne!(before.sealing, before.configured);
+    let begun = service.rotate_keys(&call(), 50).await.unwrap().value;
+    assert_eq!((&begun.key, begun.rows_per_second), (&before.configured, 50));
+    let after = service.keys(&call()).await.unwrap().value;
+    assert_eq!(after.sealing, before.configured);
+    assert!(after.rewrap.is_some_and(|rewrap| rewrap.finished_at.is_none()));
+    // A second request returns the running rotation, and begins no other.
+    assert_eq!(service.rotate_keys(&call(), 70).await.unwrap().value, begun);
+}
+
+#[tokio::test]
+async fn a_key_that_seals_already_and_has_one_version_is_not_rotated() {
+    let (service, _) = cluster(vec![kek(1)]).await;
+    let refused = service.rotate_keys(&call(), 50).await.unwrap_err();
+    assert_eq!((refused.kind, refused.code.as_ref()), (Kind::Conflict, "key_has_no_versions"));
+    assert!(refused.detail.contains("PEAT_KEK_PREVIOUS"), "{}", refused.detail);
+    assert!(service.rewrap_keys(&call(), 50).await.is_ok());
+}
+
+#[tokio::test]
+async fn nobody_begins_to_seal_with_a_key_that_a_member_lacks() {
+    let (service, cluster) = cluster(vec![kek(2), kek(1)]).await;
+    let old = service.keys(&call()).await.unwrap().value.sealing;
+    let report = ReportKeys { node: cluster.node_id(), keys: vec![old.clone()] };
+    service.propose(&call(), Command::ReportKeys(report)).await.unwrap();
+    let refused = service.rotate_keys(&call(), 50).await.unwrap_err();
+    assert_eq!(refused.code, "key_missing");
+    assert_eq!(service.keys(&call()).await.unwrap().value.sealing, old);
+}
+
+#[tokio::test]
+async fn keys_in_use_are_counted() {
+    let (service, _) = cluster(vec![kek(2), kek(1)]).await;
+    let sealing = service.keys(&call()).await.unwrap().value.sealing;
+    let quotas = QuotaChanges::default();
+    service.create_organization(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
+    for app_id in ["a", "b"] {
+        let new = super::super::formations::NewFormation {
+            app_id: app_id.to_owned(),
+            enrollment_policy: peat_gateway_state::record::EnrollmentPolicy::Open,
+            static_peers: Vec::new(),
+            enrollment: None,
+        };
+        service.create_formation(&call(), "acme", new).await.unwrap();
+    }
+    let counted = service.keys_in_use(&call()).await.unwrap().value;
+    assert_eq!(counted.into_iter().collect::<Vec<_>>(), [(sealing, 2)]);
+}

@@ -1,0 +1,163 @@
+//! What an organisation uses of its quotas.
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::record::{Due, Formation, OrganizationQuotas, Peer};
+use peat_gateway_state::{Reader, Space, keys, query};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::access::{Operation, Resource, authorize};
+use super::presence::Links;
+use super::{Call, Error, Reply, Service, org_id};
+
+/// A quota and how much of it is used.
+#[derive(Debug, Serialize, ToSchema)]
+struct QuotaUse {
+    /// What counts against the quota now.
+    used: u64,
+    /// The limit that the quota sets.
+    allowed: u64,
+}
+
+/// An organisation's usage of its quotas.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Usage {
+    /// Existing formations, against the quota `max_formations`.
+    formations: QuotaUse,
+    /// Existing sinks, against the quota `max_cdc_sinks`.
+    sinks: QuotaUse,
+    /// Enrolments of the last hour, against the quota `max_enrollments_per_hour`.
+    enrollments_last_hour: QuotaUse,
+    /// The journal's size, against the quota `max_journal_bytes`.
+    journal_bytes: QuotaUse,
+    /// The formations that the caller may read.
+    by_formation: Vec<FormationUsage>,
+}
+
+/// A formation's usage of quotas, and its numbers of devices and tokens.
+#[derive(Debug, Serialize, ToSchema)]
+struct FormationUsage {
+    /// The formation's id.
+    app_id: String,
+    /// Valid certificates, against `max_peers_per_formation`.
+    certificates: QuotaUse,
+    /// Documents, deleted ones included, against `max_documents_per_formation`.
+    documents: QuotaUse,
+    /// The number of mesh nodes that are connected to the gateway.
+    connected: u64,
+    /// The number of devices that wait for approval.
+    waiting: u64,
+    /// The number of enrolment tokens, usable or not.
+    tokens: u32,
+}
+
+impl Service {
+    /// Returns what an organisation uses of each quota.
+    ///
+    /// # Errors
+    /// `not_found`.
+    pub async fn usage(&self, call: &Call, org: &str) -> Result<Reply<Usage>, Error> {
+        authorize(&call.caller, Operation::ReadOrganization, Resource::Organization(org))?;
+        let org = org_id(org)?;
+        self.read_at_length(call, move |reader, caller| {
+            let found = query::organization(reader, &org)?;
+            let quotas =
+                found.ok_or_else(|| Error::not_found("organization", org.as_str()))?.quotas;
+            let counters = query::counters(reader, &org)?;
+            let first_minute = (unix_ms() / 60_000).saturating_sub(60);
+            let minutes = query::enrollment_window(reader, &org)?.minutes.into_iter();
+            let enrollments = minutes
+                .filter(|past| past.minute >= first_minute)
+                .map(|past| u64::from(past.enrollments));
+            let mut formations = query::formations(reader, &org, None, usize::MAX)?;
+            formations.retain(|one| {
+                caller.may(
+                    Operation::ReadFormation,
+                    Resource::Formation(org.as_str(), one.app_id.as_str()),
+                )
+            });
+            Ok(Usage {
+                formations: quota(counters.formations, quotas.max_formations),
+                sinks: quota(counters.sinks, quotas.max_cdc_sinks),
+                enrollments_last_hour: quota(
+                    enrollments.sum::<u64>(),
+                    quotas.max_enrollments_per_hour,
+                ),
+                journal_bytes: quota(counters.journal_bytes, quotas.max_journal_bytes),
+                by_formation: formations
+                    .iter()
+                    .map(|one| of_formation(reader, one, &quotas))
+                    .collect::<Result<_, _>>()?,
+            })
+        })
+        .await
+    }
+}
+
+fn quota(used: impl Into<u64>, allowed: impl Into<u64>) -> QuotaUse {
+    QuotaUse { used: used.into(), allowed: allowed.into() }
+}
+
+fn of_formation(
+    reader: &dyn Reader,
+    formation: &Formation,
+    quotas: &OrganizationQuotas,
+) -> Result<FormationUsage, Error> {
+    let Formation { org_id, app_id, .. } = formation;
+    let links = Links::of(reader, formation)?;
+    let mut connected = 0;
+    query::scan_records(
+        reader,
+        Space::Peer,
+        &keys::formation_range(org_id, app_id),
+        false,
+        &mut |_, peer: Peer| {
+            connected += u64::from(links.since(&peer).is_some());
+            true
+        },
+    )?;
+    let Enrolled { certificates, waiting, tokens } = Enrolled::in_formation(reader, formation)?;
+    Ok(FormationUsage {
+        app_id: app_id.to_string(),
+        certificates: quota(certificates, quotas.max_peers_per_formation),
+        documents: quota(formation.documents, quotas.max_documents_per_formation),
+        connected,
+        waiting,
+        tokens,
+    })
+}
+
+/// A formation's enrolment counters as of now. The stored ones still count what has expired since the last enrolment.
+pub(super) struct Enrolled {
+    pub(super) certificates: u64,
+    pub(super) waiting: u64,
+    pub(super) tokens: u32,
+}
+
+impl Enrolled {
+    pub(super) fn in_formation(reader: &dyn Reader, formation: &Formation) -> Result<Self, Error> {
+        let Formation { org_id, app_id, .. } = formation;
+        let counters = query::enrollment_counters(reader, org_id, app_id)?;
+        let left = |counted: u32, due, settled_until| {
+            let mut left = u64::from(counted);
+            let (start, end) =
+                keys::enrollment_due_range(org_id, app_id, due, settled_until, unix_ms());
+            if start < end {
+                reader.scan(Space::EnrollmentDue, &start, &end, false, &mut |_, _| {
+                    left = left.saturating_sub(1);
+                    true
+                })?;
+            }
+            Ok::<_, Error>(left)
+        };
+        Ok(Self {
+            certificates: left(counters.certificates, Due::Expiry, counters.expired_until)?,
+            waiting: left(
+                counters.requests,
+                Due::ForgetRequest,
+                counters.requests_forgotten_until,
+            )?,
+            tokens: counters.tokens,
+        })
+    }
+}

@@ -1,0 +1,164 @@
+//! Maps written rows to the API paths that show them, and to the permission that each path needs.
+
+use peat_gateway_cluster::Touched;
+use peat_gateway_state::codec::take_text;
+use peat_gateway_state::{ReadError, Reader, Space};
+
+use super::changed::ChangedPath;
+use super::records;
+use crate::access::{Operation, Resource};
+
+/// A change, with the permission that a watcher needs to be notified.
+pub(super) struct Notice {
+    pub(super) change: ChangedPath,
+    pub(super) operation: Operation,
+    owner: Owner,
+    org: String,
+    /// The formation's or the sink's id.
+    id: String,
+}
+
+impl Notice {
+    pub(super) fn resource(&self) -> Resource<'_> {
+        match self.owner {
+            _ if self.org.is_empty() || self.change.path.starts_with("/cluster") => {
+                Resource::Platform
+            }
+            Owner::Formation => Resource::Formation(&self.org, &self.id),
+            _ => Resource::Organization(&self.org),
+        }
+    }
+}
+
+/// The kind of object whose id begins the keys of a space.
+#[derive(Clone, Copy)]
+enum Owner {
+    Cluster,
+    /// An empty id stands for the cluster.
+    Organization,
+    Formation,
+    Sink,
+}
+
+/// A path and the right to read it. `~` is the owner's path, `^` its organisation's, and a last `*` includes all below.
+type Shown = (&'static str, Operation);
+
+/// Returns the API paths that show the rows of a space.
+fn shown_at(space: Space) -> Option<(Owner, &'static [Shown])> {
+    use Operation::*;
+    const USAGE: Shown = ("^/usage", ReadFormation);
+    const DEVICES: Shown = ("/certificates", ReadCertificate);
+    const INBOX: Shown = ("/enrollments*", ReadEnrollment);
+    const KEYS: Shown = ("/cluster/keys*", ReadKeys);
+    const STATUS: Shown = ("~/status", ReadSink);
+    Some(match space {
+        Space::Organization => {
+            (Owner::Organization, &[("~", ReadOrganization), ("/orgs", ReadOrganization), USAGE])
+        }
+        Space::OrganizationCounters => (Owner::Organization, &[USAGE]),
+        Space::Journal => (Owner::Organization, &[("~/journal", ReadJournal)]),
+        Space::Audit | Space::Forwarding => (Owner::Organization, &[("~/audit*", ReadAudit)]),
+        Space::Job => (Owner::Organization, &[("/jobs*", ReadOrganization)]),
+        Space::EnrollmentToken => (Owner::Organization, &[("~/tokens*", ReadToken)]),
+        Space::Formation => (
+            Owner::Formation,
+            &[
+                ("~", ReadFormation),
+                ("^/formations", ReadFormation),
+                ("~/peers", ReadFormation),
+                INBOX,
+                USAGE,
+            ],
+        ),
+        Space::Peer => (Owner::Formation, &[("~/peers", ReadFormation), DEVICES, USAGE]),
+        Space::Certificate => (
+            Owner::Formation,
+            &[("~/certificates*", ReadCertificate), ("~/peers", ReadCertificate), DEVICES],
+        ),
+        Space::Revocation => (Owner::Formation, &[("~/revocations", ReadCertificate)]),
+        Space::EnrollmentRequest => (Owner::Formation, &[("~/enrollments", ReadEnrollment), INBOX]),
+        Space::EnrollmentCounters => (Owner::Formation, &[USAGE]),
+        Space::FormationToken => (Owner::Formation, &[("~/tokens", ReadToken)]),
+        Space::Document => {
+            (Owner::Formation, &[("~/documents*", ReadDocument), ("~/collections", ReadDocument)])
+        }
+        Space::Sink => (Owner::Sink, &[("~", ReadSink), ("^/sinks", ReadSink), STATUS]),
+        Space::SinkCredentials => (Owner::Sink, &[("~/credentials", ReadSink), KEYS]),
+        Space::Cursor => (Owner::Sink, &[("~/cursor", ReadSink), STATUS]),
+        Space::Letter => (Owner::Sink, &[("~/dead-letters*", ReadSink), STATUS]),
+        Space::SinkHistory => (Owner::Sink, &[("~/attempts", ReadSink)]),
+        Space::AdmissionRule => (Owner::Organization, &[("~/policy-rules*", ReadRule)]),
+        Space::Provider => (Owner::Organization, &[("~/idps*", ReadProvider)]),
+        Space::RoleBinding => (Owner::Organization, &[("/access/bindings*", ReadAccess)]),
+        Space::ApiToken => (Owner::Organization, &[("/access/tokens*", ReadAccess)]),
+        Space::Session => (Owner::Organization, &[("/access/sessions*", ReadAccess)]),
+        Space::TwoPersonRule => (Owner::Organization, &[("~/two-person-rule", ReadOrganization)]),
+        Space::Approval => (Owner::Organization, &[("~/approvals*", ReadOrganization)]),
+        Space::NodeKeys | Space::Genesis => (Owner::Cluster, &[KEYS]),
+        _ => return None,
+    })
+}
+
+/// The paths that may have changed when the cluster's audit chain grows. The cluster's own rows are
+/// no signal, because they include the clock.
+const OF_CLUSTER_AUDIT: &[Shown] = &[
+    ("/cluster/audit*", Operation::ReadClusterAudit),
+    ("/jobs*", Operation::ReadCluster),
+    ("/cluster/settings", Operation::ReadSettings),
+    ("/cluster/keys*", Operation::ReadKeys),
+];
+
+/// Returns how many components of a space's keys name the owner.
+pub(super) fn key_depth(space: Space) -> Option<usize> {
+    shown_at(space).map(|(owner, _)| match owner {
+        // A token's key doesn't name its formation, so the token itself is looked up.
+        _ if space == Space::EnrollmentToken => 2,
+        Owner::Cluster => 0,
+        Owner::Organization => 1,
+        Owner::Formation | Owner::Sink => 2,
+    })
+}
+
+/// Turns the rows written between two views into notices for clients.
+pub(super) fn notices(
+    touched: &Touched,
+    before: &dyn Reader,
+    now: &dyn Reader,
+) -> Result<Vec<Notice>, ReadError> {
+    let mut notices = Vec::new();
+    for (&space, keys) in touched {
+        for key in keys {
+            let Some(details) = records::compare(space, key, before, now)? else { continue };
+            let (org, rest) = take_text(key).unwrap_or_default();
+            let (id, _) = take_text(rest).unwrap_or_default();
+            add(&mut notices, space, (&org, &id), &details);
+            if let Some(app) = records::formation_of_token(space, key, now)? {
+                add(&mut notices, Space::FormationToken, (&org, app.as_str()), &details);
+            }
+        }
+    }
+    Ok(notices)
+}
+
+fn add(notices: &mut Vec<Notice>, space: Space, (org, id): (&str, &str), details: &ChangedPath) {
+    let Some((owner, mut shown)) = shown_at(space) else { return };
+    if matches!(space, Space::Audit | Space::Forwarding | Space::Job) && org.is_empty() {
+        shown = OF_CLUSTER_AUDIT;
+    }
+    // The platform's counterparts of an organisation's paths, such as providers, lie below
+    // `/access`.
+    let organization = if org.is_empty() { "/access".to_owned() } else { format!("/orgs/{org}") };
+    let own = match owner {
+        Owner::Cluster | Owner::Organization => organization.clone(),
+        Owner::Formation => format!("{organization}/formations/{id}"),
+        Owner::Sink => format!("{organization}/sinks/{id}"),
+    };
+    for &(pattern, operation) in shown {
+        let path = pattern.trim_end_matches('*').replace('~', &own).replace('^', &organization);
+        let change = match pattern {
+            "~" => ChangedPath { path, ..details.clone() },
+            _ => ChangedPath { path, below: pattern.ends_with('*'), ..ChangedPath::default() },
+        };
+        notices.push(Notice { change, operation, owner, org: org.to_owned(), id: id.to_owned() });
+    }
+}

@@ -1,0 +1,176 @@
+//! One client's watch: its topics at their pace, filtered by the rights that the client has now.
+
+use std::collections::HashSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use peat_gateway_cluster::NodeStatus;
+use tokio::sync::mpsc;
+use tokio::time::sleep;
+
+use super::feed::{Feed, Round};
+use super::{CHANGES_INTERVAL, ChangedPath, News, Topic};
+use crate::access::{Operation, Resource};
+use crate::flow::Flow;
+use crate::reach::Reach;
+use crate::{Call, Error, Kind, Service};
+
+/// Time between two messages about the flow.
+const FLOW_INTERVAL: Duration = Duration::from_secs(1);
+/// Time between two looks at the members.
+const CLUSTER_INTERVAL: Duration = Duration::from_millis(500);
+/// Time between two messages about a cluster whose members, roles and alarms stay the same.
+const QUIET_CLUSTER_INTERVAL: Duration = Duration::from_secs(2);
+/// How often a watcher's rights are read again, which bounds how long a withdrawn role still
+/// counts.
+const RIGHTS_INTERVAL: Duration = Duration::from_secs(1);
+/// A client that reads nothing for this long loses its stream: the feed's view holds old rows on the disk.
+const SEND_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the feed outlives a watcher, so that a client that comes back misses nothing.
+const LINGER: Duration = Duration::from_secs(10);
+
+/// The channel to a client. Each message carries the log index up to which all changes have been
+/// sent.
+type Outlet = mpsc::Sender<(u64, News)>;
+
+/// One client's subscription to changes.
+pub struct Watcher {
+    pub(super) service: Service,
+    pub(super) call: Mutex<Call>,
+    pub(super) reach: Reach,
+    pub(super) topics: Vec<Topic>,
+    pub(super) feed: Arc<Mutex<Feed>>,
+    pub(super) position: AtomicU64,
+}
+
+impl Watcher {
+    /// Returns the log index up to which all changes have been sent.
+    pub fn position(&self) -> u64 {
+        self.position.load(Ordering::Relaxed)
+    }
+
+    /// Sends news until the client leaves, stops reading, or is signed in no more.
+    pub async fn run(self, outlet: Outlet) {
+        let ended = tokio::select! {
+            () = outlet.closed() => Ok(()),
+            ended = self.follow_rights(&outlet) => ended,
+            ended = self.tell_changes(&outlet) => ended,
+            ended = self.tell_flow(&outlet), if self.topics.contains(&Topic::Flow) => ended,
+            ended = self.tell_cluster(&outlet), if self.topics.contains(&Topic::Cluster) => ended,
+        };
+        if let Err(error) = ended {
+            tracing::debug!(%error, "a watch ended");
+        }
+        drop(outlet);
+        sleep(LINGER).await;
+    }
+
+    fn call(&self) -> Call {
+        self.call.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    async fn follow_rights(&self, outlet: &Outlet) -> Result<(), Error> {
+        loop {
+            sleep(RIGHTS_INTERVAL).await;
+            let before = self.call().caller;
+            let now = self.service.refreshed(&before).await?;
+            let differs = now.grants().ne(before.grants());
+            self.call.lock().unwrap_or_else(PoisonError::into_inner).caller = now;
+            if differs {
+                send(outlet, self.position(), News::Reset("your rights have changed")).await?;
+            }
+        }
+    }
+
+    /// Sends changed paths. Runs even without that topic, to advance the position and refresh the
+    /// feed's view.
+    async fn tell_changes(&self, outlet: &Outlet) -> Result<(), Error> {
+        loop {
+            let (feed, after) = (self.feed.clone(), self.position());
+            if self.service.applied_index() > after {
+                let read = move || feed.lock().unwrap_or_else(PoisonError::into_inner).since(after);
+                let (index, rounds) =
+                    tokio::task::spawn_blocking(read).await.map_err(Error::internal)??;
+                let news = match rounds {
+                    _ if !self.topics.contains(&Topic::Changed) => None,
+                    Some(rounds) => Some(self.visible(&rounds))
+                        .filter(|paths| !paths.is_empty())
+                        .map(News::Changed),
+                    None => Some(News::Reset("this node doesn't remember so far back")),
+                };
+                if let Some(news) = news {
+                    send(outlet, index, news).await?;
+                }
+                self.position.store(index, Ordering::Relaxed);
+            }
+            sleep(CHANGES_INTERVAL).await;
+        }
+    }
+
+    /// Returns the changes that the caller may see, in order. A path without details is named once.
+    fn visible(&self, rounds: &[Round]) -> Vec<ChangedPath> {
+        let caller = self.call().caller;
+        let mut named = HashSet::new();
+        let notices = rounds.iter().flat_map(|round| round.iter());
+        notices
+            .filter(|notice| self.reach.shows(&caller, notice.operation, notice.resource()))
+            .map(|notice| &notice.change)
+            .filter(|&change| {
+                change.deleted || named.insert((&change.path, change.revision, change.below))
+            })
+            .cloned()
+            .collect()
+    }
+
+    async fn tell_flow(&self, outlet: &Outlet) -> Result<(), Error> {
+        loop {
+            let flows = self.service.watchers.flows.or_read(self.service.flows(0)).await?;
+            let caller = self.call().caller;
+            let shown = flows
+                .iter()
+                .filter(|(org, _)| {
+                    self.reach.shows(
+                        &caller,
+                        Operation::ReadSink,
+                        Resource::Organization(org.as_str()),
+                    )
+                })
+                .map(|(org, (_, flow))| (format!("/orgs/{org}"), Flow::clone(flow)))
+                .collect();
+            send(outlet, self.position(), News::Flow(shown)).await?;
+            sleep(FLOW_INTERVAL).await;
+        }
+    }
+
+    async fn tell_cluster(&self, outlet: &Outlet) -> Result<(), Error> {
+        let (mut told, mut due) = (Vec::new(), Instant::now());
+        loop {
+            let call = self.call();
+            if call.caller.may(Operation::ReadCluster, Resource::Platform) {
+                let read = async {
+                    let status = self.service.cluster_status(&call).await?.value;
+                    Ok(Arc::new((status, self.service.restored(&call).await?)))
+                };
+                let cluster = self.service.watchers.cluster.or_read(read).await?;
+                let outline: Vec<_> = cluster.0.nodes.iter().map(outline).collect();
+                if outline != told || due <= Instant::now() {
+                    (told, due) = (outline, Instant::now() + QUIET_CLUSTER_INTERVAL);
+                    send(outlet, self.position(), News::Cluster(cluster)).await?;
+                }
+            }
+            sleep(CLUSTER_INTERVAL).await;
+        }
+    }
+}
+
+/// Returns the part of a member's status whose change is told at once.
+fn outline(node: &NodeStatus) -> impl PartialEq + use<> {
+    let alarms: Vec<_> = node.alarms.iter().map(|alarm| alarm.code.clone()).collect();
+    (node.node_id, node.role, node.voter, alarms)
+}
+
+async fn send(outlet: &Outlet, index: u64, news: News) -> Result<(), Error> {
+    let sent = outlet.send_timeout((index, news), SEND_TIMEOUT).await;
+    sent.map_err(|_| Error::new(Kind::Unavailable, "timeout", "the client doesn't read"))
+}

@@ -1,0 +1,156 @@
+//! The command line of the binary.
+//!
+//! ```text
+//!   main ──► Cli (arguments) ─┬─► serve, mesh-node          run until a signal
+//!                             ├─► dev, bench                exec a separate program
+//!                             ├─► org, formation, sink, …   client commands, in `peat_gateway_cli`
+//!                             └─► config check, completions
+//! ```
+
+#[cfg(test)]
+mod tests;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::{CommandFactory, Parser, Subcommand};
+use clap_complete::Shell;
+use peat_gateway_cli::output;
+use peat_gateway_cli::runtime::{
+    TASKS_END_LIMIT, consensus_runtime, node_threads, on_all_cores, on_threads,
+};
+use peat_gateway_cluster::StartError;
+use peat_gateway_config::{Config, Flags, Problems, Process, telemetry};
+use peat_gateway_leader::LeaderWork;
+use tracing::error;
+
+#[doc(hidden)]
+pub use crate::compat::cli_exports::*;
+use crate::measure;
+use crate::serve::{self, ServeError};
+
+/// The office of peer-to-peer Peat meshes. Without a command: `serve` with what the environment says.
+#[derive(Parser, Debug)]
+#[command(name = "peat-gateway", version, propagate_version = true)]
+pub struct Cli {
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+#[derive(Subcommand, Debug)]
+enum Command {
+    /// Run a gateway node; with nothing set, a cluster of one on ./data
+    Serve(Box<Flags>),
+    /// Run three nodes, a mesh node that writes documents, and a file sink, in this terminal (source builds only)
+    Dev(tool::Arguments),
+    /// Run a mesh node that writes documents into a formation
+    MeshNode(peat_gateway_mesh_node::Arguments),
+    #[command(flatten)]
+    Client(peat_gateway_cli::Command),
+    /// Measure this gateway, beside etcd where it is installed (source builds only)
+    Bench(tool::Arguments),
+    /// A node that `bench` makes append to the journal
+    #[command(hide = true)]
+    BenchJournalNode {
+        /// Directory of orders and results
+        #[arg(long)]
+        orders: PathBuf,
+    },
+    /// Check a node's configuration without starting the node
+    #[command(subcommand)]
+    Config(ConfigCommand),
+    /// Print a completion script
+    Completions {
+        /// The shell that the script is for
+        shell: Shell,
+    },
+}
+
+#[derive(Subcommand, Debug)]
+enum ConfigCommand {
+    /// Check everything that `serve` would read, and start nothing
+    Check(Box<Flags>),
+}
+
+impl From<ServeError> for Failure {
+    fn from(error: ServeError) -> Self {
+        let exit = match &error {
+            ServeError::Node(StartError::Removed { .. }) => Exit::Configuration,
+            ServeError::Start { .. } | ServeError::Certificate(_) | ServeError::Node(_) => {
+                Exit::Failed
+            }
+            ServeError::StatefulSet(_)
+            | ServeError::KeyFile(_)
+            | ServeError::KeyProvider(_)
+            | ServeError::WrongKey(_) => Exit::Configuration,
+            ServeError::Failed(_) => Exit::NodeFailed,
+            ServeError::LeaderWorkStuck => Exit::LeaderWorkStuck,
+        };
+        Self::new(exit, chain(&error))
+    }
+}
+
+/// Parses the command line, runs the command and returns its exit code.
+pub fn main() -> ExitCode {
+    parse_and_run(tool::redirect_help(std::env::args_os().collect()), run)
+}
+
+fn run(cli: Cli) -> Result<(), Failure> {
+    match cli.command {
+        None => run_node(&Flags::default(), |_| std::future::ready(())),
+        Some(Command::Serve(flags)) => run_node(&flags, |_| std::future::ready(())),
+        Some(Command::Dev(arguments)) => Err(tool::exec("dev", &arguments)),
+        Some(Command::MeshNode(arguments)) => on_all_cores(peat_gateway_mesh_node::run(arguments))?,
+        Some(Command::Client(command)) => peat_gateway_cli::run(command),
+        Some(Command::Bench(arguments)) => Err(tool::exec("bench", &arguments)),
+        Some(Command::BenchJournalNode { orders }) => {
+            run_node(&Flags::default(), move |work| measure::drive_journal(work, orders.clone()))
+        }
+        Some(Command::Config(ConfigCommand::Check(flags))) => {
+            let config = load(&flags)?;
+            // The log shows the warnings that a start would give.
+            start_log(&config)?;
+            serve::check(&config).map_err(refused)?;
+            Ok(output::write("the configuration is valid\n")?)
+        }
+        Some(Command::Completions { shell }) => {
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut Cli::command(), "peat-gateway", &mut script);
+            Ok(output::write(&String::from_utf8_lossy(&script))?)
+        }
+    }
+}
+
+fn load(flags: &Flags) -> Result<Config, Failure> {
+    Config::load(flags, &Process).map_err(refused)
+}
+
+fn refused(problems: Problems) -> Failure {
+    Failure::new(Exit::Configuration, problems.to_string())
+}
+
+fn start_log(config: &Config) -> Result<(), Failure> {
+    telemetry::start(&config.log).map_err(|error| Failure::new(Exit::Failed, error.to_string()))
+}
+
+/// Runs a node; a leading one does `more` beside its own work.
+fn run_node<W, F>(flags: &Flags, more: W) -> Result<(), Failure>
+where
+    W: Fn(LeaderWork) -> F + Send + Sync + 'static,
+    F: Future<Output = ()> + Send + 'static,
+{
+    let config = load(flags)?;
+    start_log(&config)?;
+    let consensus = consensus_runtime()?;
+    let handle = consensus.handle().clone();
+    let ended = on_threads(node_threads(), async move {
+        let shutdown = serve::shutdown_on_signals()?;
+        serve::run(config, handle, shutdown, more).await.map_err(|end| {
+            let failure = Failure::from(end);
+            error!(reason = %failure.message(), code = failure.exit() as u8, "the process ends");
+            failure
+        })
+    });
+    consensus.shutdown_timeout(TASKS_END_LIMIT);
+    ended?
+}

@@ -1,0 +1,105 @@
+//! Reads and patches single objects of this pod's namespace, as the pod's service account.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use peat_gateway_cluster::causes::chain;
+use peat_gateway_cluster::pem;
+use peat_gateway_net::trust;
+use reqwest::{RequestBuilder, StatusCode, header, redirect};
+use serde_json::Value;
+use zeroize::Zeroizing;
+
+/// How long one request may take; then the duty that asked fails and is repeated.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A kind of object, as the API's paths name it.
+#[derive(Clone, Copy)]
+pub(super) struct Kind {
+    group: &'static str,
+    plural: &'static str,
+}
+
+pub(super) const STATEFUL_SET: Kind = Kind { group: "apis/apps/v1", plural: "statefulsets" };
+pub(super) const POD: Kind = Kind { group: "api/v1", plural: "pods" };
+pub(super) const CONFIG_MAP: Kind = Kind { group: "api/v1", plural: "configmaps" };
+
+/// A client of the API server.
+pub(super) struct Client {
+    http: reqwest::Client,
+    url: String,
+    namespace: String,
+    token_file: PathBuf,
+}
+
+impl Client {
+    /// Builds a client from the files `namespace`, `ca.crt` and `token` in `account`.
+    pub(super) fn new(url: &str, account: &Path) -> Result<Self, String> {
+        let file = account.join("namespace");
+        let namespace = std::fs::read_to_string(&file).map_err(|error| unreadable(&file, error))?;
+        let file = account.join("ca.crt");
+        let authorities =
+            pem::certificates(&pem::read(&file)?).map_err(|why| unreadable(&file, why))?;
+        let http = reqwest::Client::builder()
+            .tls_backend_preconfigured(trust::settings(Some(authorities)))
+            // A proxy for the way out of the cluster doesn't lead to the API server.
+            .no_proxy()
+            .redirect(redirect::Policy::none())
+            .timeout(REQUEST_TIMEOUT)
+            .build()
+            .map_err(|error| chain(&error))?;
+        Ok(Self {
+            http,
+            url: url.trim_end_matches('/').to_owned(),
+            namespace: namespace.trim().to_owned(),
+            token_file: account.join("token"),
+        })
+    }
+
+    /// Returns an object, or `None` where there is no such object.
+    pub(super) async fn find(&self, kind: Kind, name: &str) -> Result<Option<Value>, String> {
+        let answer = self.send(self.http.get(self.url_of(kind, name))).await;
+        answer.map_err(|why| format!("could not get {}/{name}: {why}", kind.plural))
+    }
+
+    /// Returns an object that must exist.
+    pub(super) async fn get(&self, kind: Kind, name: &str) -> Result<Value, String> {
+        let missing = || format!("the namespace {} has no {}/{name}", self.namespace, kind.plural);
+        self.find(kind, name).await?.ok_or_else(missing)
+    }
+
+    /// Applies a JSON merge patch (RFC 7386). An object that is gone needs no patch.
+    pub(super) async fn patch(&self, kind: Kind, name: &str, patch: Value) -> Result<(), String> {
+        let request = self.http.patch(self.url_of(kind, name));
+        let request = request.header(header::CONTENT_TYPE, "application/merge-patch+json");
+        let answer = self.send(request.body(patch.to_string())).await;
+        answer.map(drop).map_err(|why| format!("could not patch {}/{name}: {why}", kind.plural))
+    }
+
+    fn url_of(&self, Kind { group, plural }: Kind, name: &str) -> String {
+        format!("{}/{group}/namespaces/{}/{plural}/{name}", self.url, self.namespace)
+    }
+
+    async fn send(&self, request: RequestBuilder) -> Result<Option<Value>, String> {
+        // The kubelet replaces the token before it expires, so the file is read for each request.
+        let token = tokio::fs::read_to_string(&self.token_file).await.map(Zeroizing::new);
+        let token = token.map_err(|error| unreadable(&self.token_file, error))?;
+        let request = request.bearer_auth(token.trim()).header(header::USER_AGENT, "peat-gateway");
+        let answer = request.send().await.map_err(|error| chain(&error))?;
+        let status = answer.status();
+        let body = answer.json::<Value>().await;
+        match status {
+            StatusCode::OK => body.map(Some).map_err(|error| chain(&error)),
+            StatusCode::NOT_FOUND => Ok(None),
+            _ => {
+                let body = body.unwrap_or_default();
+                let message = body["message"].as_str().unwrap_or("no reason is given");
+                Err(format!("the Kubernetes API answers {status}: {message}"))
+            }
+        }
+    }
+}
+
+fn unreadable(file: &Path, why: impl std::fmt::Display) -> String {
+    format!("could not read {}: {why}; mount the pod's service account there", file.display())
+}

@@ -1,0 +1,24 @@
+//! peat-gateway: the control plane for Peat meshes.
+//!
+//! This package assembles the other crates into one binary. `docs/ARCHITECTURE.md` maps them.
+//!
+//! ```text
+//!   api ──► control ──► cluster::Handle ──► Raft ──► state
+//!                            │ (leader only)
+//!                            ├── observer: journals the changes in each formation
+//!                            └── cdc:      delivers the journal to sinks, commits cursors
+//! ```
+//!
+//! * [`cli`]: the command line.
+//! * [`serve`]: starts and drains one gateway node.
+//! * `kubernetes`: keeps the cluster's membership in line with a StatefulSet.
+//! * [`measure`]: the parts of the benchmarks that need the gateway's internals.
+
+pub mod cli;
+mod compat;
+mod kubernetes;
+pub mod measure;
+pub mod serve;
+
+#[doc(hidden)]
+pub use compat::*;

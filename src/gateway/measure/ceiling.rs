@@ -1,0 +1,81 @@
+//! The ceiling of a sink: its client, with the same settings and server, fed from memory. No journal, cursor or document is read.
+
+use std::path::Path;
+use std::time::Instant;
+
+use futures_util::future::try_join_all;
+use peat_gateway_cdc::sinks::credentials::SinkCredentials;
+use peat_gateway_cdc::sinks::{
+    Delivery, Failure, NodeSettings, Opening, SinkType, fresh_signing_secret,
+};
+use peat_gateway_cdc::test_event;
+use peat_gateway_state::ids::{AppId, DocumentKey};
+use serde_json::Value;
+
+use super::Error;
+use super::names::{FORMATION, producer};
+
+/// Events in memory, with which the ceiling of any sink is measured.
+pub struct Ceiling {
+    events: Vec<Delivery>,
+}
+
+impl Ceiling {
+    /// Reads the events that a file sink wrote.
+    ///
+    /// # Errors
+    /// The file can't be read, or a line is no event.
+    pub fn read(file: &Path) -> Result<Self, Error> {
+        let event = |line: &str| {
+            let fields: Value = serde_json::from_str(line)?;
+            Ok(Delivery {
+                sequence: fields["sequence"].as_u64().ok_or("an event has no sequence")?,
+                document: DocumentKey::from_trusted(
+                    fields["document_id"].as_str().unwrap_or_default(),
+                ),
+                body: line.to_owned().into(),
+                is_letter: false,
+                ..test_event(&producer(0), AppId::from_trusted(FORMATION))
+            })
+        };
+        let events =
+            std::fs::read_to_string(file)?.lines().map(event).collect::<Result<_, Error>>()?;
+        Ok(Self { events })
+    }
+
+    /// Returns events per second, with every batch full and as many under way as the sink allows.
+    ///
+    /// # Errors
+    /// The settings are invalid, or a delivery fails.
+    pub async fn measure(&self, sink_type: Value, directory: &Path) -> Result<f64, Error> {
+        let mut settings: SinkType = serde_json::from_value(sink_type)?;
+        let mut credentials = Some(SinkCredentials {
+            signing_secrets: vec![fresh_signing_secret()?],
+            ..SinkCredentials::default()
+        });
+        settings.kind_mut().tidy(&mut credentials);
+        let node = NodeSettings {
+            file_sink_root: directory.join("sinks"),
+            webhook_allow_private: true,
+            ..NodeSettings::default()
+        };
+        let destination = settings.open(&Opening::for_trial(
+            &producer(0),
+            &credentials.unwrap_or_default(),
+            &node,
+        ))?;
+        let shape = destination.shape();
+        // As a worker does: the first attempt connects, alone.
+        let (first, rest) = self.events.split_at(1);
+        destination.deliver(first).await?;
+        let began = Instant::now();
+        try_join_all(rest.chunks(rest.len().div_ceil(shape.attempts_max)).map(async |lane| {
+            for batch in lane.chunks(shape.batch_events) {
+                destination.deliver(batch).await?;
+            }
+            Ok::<(), Failure>(())
+        }))
+        .await?;
+        Ok(self.events.len() as f64 / began.elapsed().as_secs_f64())
+    }
+}

@@ -1,0 +1,101 @@
+//! Real Automerge changes of 512 bytes, journalled from inside the leading node. The Postgres sink loads their documents.
+
+use std::time::Duration;
+
+use automerge::transaction::Transactable;
+use automerge::{AutoCommit, ROOT};
+use peat_gateway_leader::LeaderWork;
+use peat_gateway_state::command::{
+    AppendChanges, DocumentBatch, EventBody, NewEvent, RowForm, SequencedEvent,
+};
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
+use peat_gateway_state::{Command, Outcome};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep_until};
+
+use super::Error;
+use super::names::{FORMATION, producer};
+
+/// Documents that the changes are about, in turn.
+const DOCUMENTS: usize = 1000;
+/// Changes of one document that follow one another.
+const RUN_CHANGES: usize = 10;
+/// Runs in one command, of a backlog and of live changes.
+const BACKLOG_RUNS: usize = 50;
+const LIVE_RUNS: usize = 5;
+/// Random bytes that a change writes, in hexadecimal; with Automerge's own that makes 512.
+const NOISE_BYTES: usize = 204;
+
+/// What the leader is to journal.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Changes {
+    /// Number of the organisation.
+    pub producer: usize,
+    /// How many changes; a multiple of ten, the length of a run.
+    pub count: usize,
+    /// Changes a second; `None` for as fast as possible.
+    pub per_second: Option<u32>,
+}
+
+impl Changes {
+    /// Makes all changes, and then journals them. `order` keeps the documents of different orders
+    /// apart.
+    pub(super) async fn journal(self, work: &LeaderWork, order: u64) -> Result<(), Error> {
+        let runs = tokio::task::spawn_blocking(move || self.runs(order)).await??;
+        let runs_at_once = self.per_second.map_or(BACKLOG_RUNS, |_| LIVE_RUNS);
+        let pause = self.per_second.map_or(Duration::ZERO, |rate| {
+            Duration::from_secs((runs_at_once * RUN_CHANGES) as u64) / rate
+        });
+        let began = Instant::now();
+        for (number, batches) in (0..).zip(runs.chunks(runs_at_once).map(<[_]>::to_vec)) {
+            sleep_until(began + pause * number).await;
+            let append = AppendChanges {
+                fence: work.fence,
+                org_id: producer(self.producer),
+                batches,
+                rows: RowForm::Shared,
+            };
+            let outcome = work.propose(Command::AppendChanges(append)).await?.outcome;
+            if !matches!(outcome, Outcome::Appended { .. }) {
+                return Err(format!("the state answered a batch with {outcome:?}").into());
+            }
+        }
+        Ok(())
+    }
+
+    fn runs(self, order: u64) -> Result<Vec<DocumentBatch>, Error> {
+        let mut documents: Vec<_> = (0..DOCUMENTS).map(|_| AutoCommit::new()).collect();
+        let run = |number: usize| {
+            let document = &mut documents[number % DOCUMENTS];
+            Ok(DocumentBatch {
+                app_id: AppId::from_trusted(FORMATION),
+                document: DocumentKey::from_trusted(format!(
+                    "messages:{order}-{}",
+                    number % DOCUMENTS
+                )),
+                events: (0..RUN_CHANGES).map(|_| change(document)).collect::<Result<_, Error>>()?,
+                sender: None,
+            })
+        };
+        (0..self.count / RUN_CHANGES).map(run).collect()
+    }
+}
+
+fn change(document: &mut AutoCommit) -> Result<SequencedEvent, Error> {
+    let mut noise = [0; NOISE_BYTES];
+    getrandom::fill(&mut noise)?;
+    let text = hex::encode(noise);
+    document.put(ROOT, "text", &text)?;
+    let change = document.get_last_local_change().ok_or("a write made no change")?;
+    Ok(SequencedEvent::Inline(NewEvent {
+        change_hash: Hash32(change.hash().0),
+        actor: change.actor_id().to_hex_string(),
+        patches: format!(r#"[{{"action":"put","path":["text"],"value":"{text}"}}]"#).into_bytes(),
+        body: EventBody::Change {
+            deps: change.deps().iter().map(|dep| Hash32(dep.0)).collect(),
+            bytes: change.raw_bytes().to_vec(),
+        },
+        wrapping: None,
+        too_deep: None,
+    }))
+}

@@ -1,0 +1,29 @@
+//! Checks the files that the configuration names, for `config check`.
+
+use peat_gateway_cluster::causes::chain;
+use peat_gateway_cluster::check_peer_tls;
+use peat_gateway_config::{Config, Problems};
+
+use super::{ServeError, http, keyring, peer_tls};
+use crate::kubernetes::StatefulSet;
+
+/// Reads the files of certificates as a start does, and starts nothing. Blocks on the disk.
+///
+/// # Errors
+/// Everything for which a node would refuse to start.
+pub fn check(config: &Config) -> Result<(), Problems> {
+    let peers = peer_tls(config).map_or(Ok(()), |files| {
+        let own_address = config.cluster.peer_address.as_deref().unwrap_or_default();
+        check_peer_tls(&files, own_address)
+    });
+    let problems: Vec<String> = [
+        http::certificate(config).map(drop).map_err(|error: ServeError| chain(&error)),
+        peers.map_err(|reason| format!("could not use the certificates between nodes: {reason}")),
+        keyring::check(config).map_err(|error| chain(&error)),
+        StatefulSet::of(&config.cluster).map(drop),
+    ]
+    .into_iter()
+    .filter_map(Result::err)
+    .collect();
+    if problems.is_empty() { Ok(()) } else { Err(Problems(problems)) }
+}

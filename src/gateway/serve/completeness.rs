@@ -1,0 +1,136 @@
+//! Publishes the formations' completeness in every node's metrics and `/health`. `/health` is
+//! public, so it gets only counts and limits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use peat_gateway_control::Service;
+use peat_gateway_control::completeness::{CompletenessStatus, FormationCompleteness, GapReason};
+use peat_gateway_control::notices::Notices;
+use prometheus::{IntGaugeVec, Opts, Registry};
+
+/// The pause between two polls of the leader.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// How long a status may be unknown before `/health` is degraded. Every election and every new
+/// formation makes it unknown briefly.
+const UNKNOWN_GRACE: Duration = Duration::from_secs(10);
+
+/// Keeps the service's cache, the metrics and the notice up to date for as long as it is polled.
+pub(super) async fn watch(service: Service, registry: Registry, notices: Notices) {
+    let mut totals = Series::register(
+        &registry,
+        "peat_mesh_completeness",
+        "Active formations by completeness status.",
+        ["status"],
+    );
+    let mut statuses = Series::register(
+        &registry,
+        "peat_formation_completeness",
+        "1 for the completeness status that a formation has.",
+        ["org", "formation", "status"],
+    );
+    let mut gaps = Series::register(
+        &registry,
+        "peat_formation_gaps",
+        "Documents and devices whose content is missing from a formation, by reason.",
+        ["org", "formation", "reason"],
+    );
+    let mut last_known = Instant::now();
+    loop {
+        match service.refresh_completeness().await {
+            Ok(all) => {
+                let labels = |one: &FormationCompleteness, last: &str| {
+                    [one.org_id.clone(), one.app_id.clone(), last.to_owned()]
+                };
+                let total = |status: CompletenessStatus| {
+                    ([status.name().to_owned()], count(&all, status) as u64)
+                };
+                totals.replace(CompletenessStatus::ALL.into_iter().map(total));
+                statuses.replace(all.iter().map(|one| (labels(one, one.status.name()), 1)));
+                gaps.replace(all.iter().flat_map(|one| {
+                    let counts = one.gaps_by_reason.iter();
+                    counts.map(move |(reason, count)| (labels(one, reason.name()), *count))
+                }));
+                if count(&all, CompletenessStatus::Unknown) == 0 {
+                    last_known = Instant::now();
+                }
+                notices.note("completeness", problem(&all, last_known.elapsed() >= UNKNOWN_GRACE));
+            }
+            Err(error) => tracing::debug!(%error, "failed to read active formations; retrying"),
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// A gauge whose set of series is replaced as a whole.
+struct Series<const LABELS: usize> {
+    gauge: IntGaugeVec,
+    current: BTreeSet<[String; LABELS]>,
+}
+
+impl<const LABELS: usize> Series<LABELS> {
+    fn register(registry: &Registry, name: &str, help: &str, labels: [&str; LABELS]) -> Self {
+        let gauge = IntGaugeVec::new(Opts::new(name, help), &labels).expect("the names are valid");
+        if let Err(error) = registry.register(Box::new(gauge.clone())) {
+            tracing::error!(%error, name, "failed to register metric");
+        }
+        Self { gauge, current: BTreeSet::new() }
+    }
+
+    /// Sets the new series before removing stale ones, so that no scrape finds the gauge empty.
+    fn replace(&mut self, series: impl Iterator<Item = ([String; LABELS], u64)>) {
+        let mut stale = std::mem::take(&mut self.current);
+        for (labels, value) in series {
+            self.gauge.with_label_values(&labels).set(value.cast_signed());
+            stale.remove(&labels);
+            self.current.insert(labels);
+        }
+        for labels in stale {
+            self.gauge.remove_label_values(&labels).ok();
+        }
+    }
+}
+
+fn count(all: &[FormationCompleteness], status: CompletenessStatus) -> usize {
+    all.iter().filter(|one| one.status == status).count()
+}
+
+/// Summarizes what needs an operator; `None` if nothing does.
+fn problem(all: &[FormationCompleteness], includes_unknown: bool) -> Option<String> {
+    let mut by_reason = BTreeMap::<GapReason, u64>::new();
+    for (reason, count) in all.iter().flat_map(|one| &one.gaps_by_reason) {
+        *by_reason.entry(*reason).or_default() += count;
+    }
+    let of_all = |status| format!("{} of {} formations", count(all, status), all.len());
+    let mut parts = Vec::new();
+    if !by_reason.is_empty() {
+        let reasons: Vec<_> = by_reason
+            .iter()
+            .map(|(reason, count)| format!("{}: {count}", label(*reason)))
+            .collect();
+        let incomplete = of_all(CompletenessStatus::Incomplete);
+        parts.push(format!("{incomplete} incomplete ({})", reasons.join("; ")));
+    }
+    if includes_unknown {
+        let unknown = of_all(CompletenessStatus::Unknown);
+        parts.push(format!("{unknown} unknown (no report from the leader)"));
+    }
+    (!parts.is_empty())
+        .then(|| format!("{}; see `peat-gateway formation completeness`", parts.join(", ")))
+}
+
+fn label(reason: GapReason) -> &'static str {
+    match reason {
+        GapReason::FormationUnavailable => "failed to open",
+        GapReason::JournalFull => "blocked by a full journal or disk",
+        GapReason::HandshakeFailed => "devices that failed the handshake",
+        GapReason::DeviceRejected => "devices without a valid certificate",
+        GapReason::DeviceNotPushing => "connected devices that stopped sending their writes",
+        GapReason::MalformedFrame => "devices that sent malformed or oversized frames",
+        GapReason::DocumentTooLarge => "documents over 16 MiB or too large to decode",
+        GapReason::KeyTooLong => "document keys over 1,024 bytes",
+        GapReason::NestingTooDeep => "documents nested over 100 levels",
+        GapReason::DocumentRejected => "documents that are invalid, withheld or can't be stored",
+        GapReason::DocumentQuota => "documents over the quota",
+    }
+}

@@ -1,0 +1,103 @@
+//! Sets up this node's HTTP API: authentication, TLS and the service behind the routes.
+
+use peat_gateway_api::{Access, ApiSettings, ServerCertificate, Tokens, Ui};
+use peat_gateway_cluster::Handle;
+use peat_gateway_config::{self as config, Config};
+use peat_gateway_control::mesh_address::MeshAddresses;
+use peat_gateway_control::notices::Notices;
+use peat_gateway_control::{Service, Settings, providers};
+use peat_gateway_keys::Keyring;
+use prometheus::Registry;
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use super::ServeError;
+
+/// Builds the use cases over a running node.
+pub(super) fn service(config: &Config, handle: &Handle, keyring: &Keyring) -> Service {
+    let settings = Settings {
+        sinks: super::sink_settings(config),
+        providers: provider_settings(config),
+        mesh_node_name: config.mesh.node_name.clone(),
+        mesh: MeshAddresses { bind: config.mesh.bind, advertise: config.mesh.advertise.clone() },
+    };
+    Service::new(handle.clone(), keyring.clone(), settings)
+}
+
+fn provider_settings(config: &Config) -> providers::Settings {
+    let identity = &config.identity;
+    let public_url = identity.public_url.as_ref().or(config.gateway.http_advertise.as_ref());
+    providers::Settings {
+        public_url: public_url.map_or("", |url| url.trim().trim_end_matches('/')).to_owned(),
+        allow_private: identity.allow_private,
+        client_certificates: identity.client_certificates,
+        configured: config.oidc.clone().map(|settings| providers::Configured {
+            settings,
+            secret: identity.oidc_client_secret.clone(),
+            admin_group: identity.oidc_admin_group.clone(),
+        }),
+    }
+}
+
+/// Reads the API's certificate, if configured. Blocks shortly; for start only.
+///
+/// # Errors
+/// The certificate's or the key's file can't be used.
+pub(super) fn certificate(config: &Config) -> Result<Option<ServerCertificate>, ServeError> {
+    let config::Gateway { tls_cert, tls_key, .. } = &config.gateway;
+    let (Some(cert), Some(key)) = (tls_cert, tls_key) else {
+        return Ok(None);
+    };
+    ServerCertificate::load(cert.clone(), key.clone(), config.identity.client_certificates)
+        .map(Some)
+        .map_err(ServeError::Certificate)
+}
+
+/// Warns at the start that plain HTTP from other machines is either refused or open to
+/// eavesdropping.
+fn warn_of_plain_http(gateway: &config::Gateway, allowed: bool) {
+    if allowed {
+        warn!(
+            "PEAT_ALLOW_PLAIN_HTTP or --insecure-open lets plain HTTP of other machines pass: whoever can listen \
+             there reads their tokens and secrets"
+        );
+    } else if gateway.tls_cert.is_none()
+        && gateway.trusted_proxies.is_empty()
+        && gateway.trusted_proxy_names.is_empty()
+    {
+        warn!(
+            "the HTTP API has no certificate, so other machines are refused; set PEAT_TLS_CERT and PEAT_TLS_KEY, \
+             or PEAT_TRUSTED_PROXIES where a proxy speaks TLS for it"
+        );
+    }
+}
+
+/// Builds the API's settings. `registry` holds this node's metrics, and `draining` signals a
+/// planned stop.
+pub(super) fn settings(
+    config: &Config,
+    certificate: Option<ServerCertificate>,
+    registry: &Registry,
+    draining: &CancellationToken,
+) -> ApiSettings {
+    let gateway = &config.gateway;
+    let access = match &gateway.admin_token {
+        Some(token) => Access::Tokens(Tokens::new(token.expose().lines())),
+        None if gateway.insecure_open => Access::Open,
+        None => Access::Loopback,
+    };
+    let allow_plain_http = gateway.allow_plain_http || gateway.insecure_open;
+    if !gateway.bind.ip().is_loopback() {
+        warn_of_plain_http(gateway, allow_plain_http);
+    }
+    ApiSettings {
+        access,
+        registry: registry.clone(),
+        draining: draining.clone(),
+        notices: Notices::default(),
+        ui: Ui { folder: gateway.ui_dir.clone() },
+        certificate,
+        trusted_proxies: gateway.trusted_proxies.iter().copied().collect(),
+        allow_plain_http,
+    }
+}

@@ -1,0 +1,234 @@
+//! The cluster's first settings, and the check that this node has the cluster's key.
+
+use std::future::Future;
+use std::time::{Duration, Instant};
+
+use peat_gateway_cluster::{Handle, ProposeError};
+use peat_gateway_control::notices::Notices;
+use peat_gateway_keys::check::{self, KEY_CHECK_TEXT, Lacking, key_check_binding};
+use peat_gateway_keys::{KeyError, Keyring};
+use peat_gateway_leader::LeaderWork;
+use peat_gateway_state::command::{FIRST_VERSION, Fence, InitializeCluster};
+use peat_gateway_state::query::settings;
+use peat_gateway_state::record::ClusterSettings;
+use peat_gateway_state::{Command, Outcome};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use super::leadership_error::LeadershipError;
+
+/// How long answers are kept for retries: longer than any client should go on trying.
+const IDEMPOTENCY_RETENTION: Duration = Duration::from_secs(24 * 3600);
+/// How long delivered journal rows are kept, and so how far `journal tail` can look back.
+const JOURNAL_RETENTION: Duration = Duration::from_secs(3600);
+/// How long the members of a new cluster may take to say which versions they support.
+const VERSIONS_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause before the members are asked again for their versions.
+const VERSIONS_PAUSE: Duration = Duration::from_millis(100);
+/// Pause before a key provider that doesn't answer is asked again.
+const PROVIDER_RETRY_DELAY: Duration = Duration::from_secs(2);
+
+/// Writes the first settings where there are none. Called by a leader before its work.
+///
+/// # Errors
+/// The proposal was not committed; the leader tries again or is none any more.
+pub(super) async fn initialize(
+    handle: &Handle,
+    keyring: &Keyring,
+    term: u64,
+) -> Result<(), String> {
+    if settings(&handle.local_view()).map_err(|error| error.to_string())?.is_some() {
+        return Ok(());
+    }
+    let cluster_id = handle.cluster_id().ok_or("the cluster has no id yet")?;
+    let mut seal_domain = [0; 16];
+    getrandom::fill(&mut seal_domain).map_err(|error| error.to_string())?;
+    let key_check = keyring
+        .seal(&key_check_binding(seal_domain), KEY_CHECK_TEXT)
+        .await
+        .map_err(|error| error.to_string())?;
+    let settings = ClusterSettings {
+        cluster_id,
+        seal_domain,
+        version: first_version(handle).await,
+        idempotency_retention_ms: milliseconds(IDEMPOTENCY_RETENTION),
+        journal_retention_ms: milliseconds(JOURNAL_RETENTION),
+        key_check,
+        upgrade: None,
+    };
+    let work = LeaderWork {
+        handle: handle.clone(),
+        fence: Fence { term, epoch: None },
+        keyring: keyring.clone(),
+        shutdown: CancellationToken::new(),
+    };
+    let command = Command::InitializeCluster(InitializeCluster { term, settings });
+    match work.propose(command).await {
+        Ok(committed) => match committed.outcome {
+            Outcome::Refused(refusal) => Err(refusal.detail),
+            _ => {
+                info!("the cluster is initialised");
+                Ok(())
+            }
+        },
+        Err(ProposeError::NotLeader) => Err("this node leads no more".into()),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// Returns the version for a new cluster: the newest that all members support.
+///
+/// A member that doesn't answer in time counts as supporting only the oldest version: the version
+/// can be raised any time, and never lowered.
+async fn first_version(handle: &Handle) -> u16 {
+    let asked = Instant::now();
+    loop {
+        match handle.common_version(VERSIONS_TIMEOUT).await {
+            Ok(version) => return version,
+            Err(reason) if asked.elapsed() >= VERSIONS_TIMEOUT => {
+                warn!(reason, "the cluster begins with version {FIRST_VERSION}");
+                return FIRST_VERSION;
+            }
+            Err(_) => tokio::time::sleep(VERSIONS_PAUSE).await,
+        }
+    }
+}
+
+fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).expect("retentions are days, not ages")
+}
+
+/// Checks the key against the settings from an earlier run, if any, so that nothing is sealed with
+/// a wrong key. An unreachable provider doesn't hold up the start.
+///
+/// # Errors
+/// The key is not the cluster's, or the state can't be read.
+pub(super) async fn check_key_at_start(
+    handle: &Handle,
+    keyring: &Keyring,
+) -> Result<(), LeadershipError> {
+    match settings(&handle.local_view()) {
+        Ok(Some(settings)) => {
+            try_key(keyring, &settings).await.map(drop)?;
+            check_secrets(handle, keyring).map(drop)
+        }
+        Ok(None) => Ok(()),
+        Err(error) => Err(LeadershipError::Failed(error.to_string())),
+    }
+}
+
+/// Checks that this node has the keys of all secrets, and describes any unreadable secrets.
+///
+/// # Errors
+/// A re-wrap is under way, and this node lacks the old key that still seals some secrets.
+fn check_secrets(handle: &Handle, keyring: &Keyring) -> Result<Option<String>, LeadershipError> {
+    match check::lacking(&handle.local_view(), keyring) {
+        Ok(None) => Ok(None),
+        Ok(Some(lacking)) if lacking.is_moving => Err(LeadershipError::WrongKey(lacking.first)),
+        Ok(Some(Lacking { first, secrets, .. })) => Ok(Some(format!(
+            "{secrets} secrets can't be read: {first}; give this node that key too"
+        ))),
+        Err(error) => Err(LeadershipError::Failed(error.to_string())),
+    }
+}
+
+/// Opens the key check; a provider that doesn't answer is asked until it does.
+///
+/// # Errors
+/// The key is not the cluster's.
+pub(super) async fn check_key(
+    keyring: &Keyring,
+    settings: &ClusterSettings,
+) -> Result<(), LeadershipError> {
+    while let Err(reason) = try_key(keyring, settings).await? {
+        warn!(reason, "the key provider doesn't answer; trying again");
+        tokio::time::sleep(PROVIDER_RETRY_DELAY).await;
+    }
+    Ok(())
+}
+
+/// Opens the key check; the inner error says that the provider doesn't answer.
+async fn try_key(
+    keyring: &Keyring,
+    settings: &ClusterSettings,
+) -> Result<Result<(), String>, LeadershipError> {
+    match check::pass(keyring, settings.seal_domain, &settings.key_check).await {
+        Ok(()) => Ok(Ok(())),
+        Err(KeyError::Unavailable(reason)) => Ok(Err(reason)),
+        Err(error) => Err(LeadershipError::WrongKey(error)),
+    }
+}
+
+/// Checks the key as soon as this node has the settings, and whenever the cluster seals with
+/// another key. Resolves only when a check fails.
+pub(super) fn watch_key_check(
+    handle: &Handle,
+    keyring: &Keyring,
+    notices: &Notices,
+) -> impl Future<Output = LeadershipError> + use<> {
+    let (handle, keyring, notices) = (handle.clone(), keyring.clone(), notices.clone());
+    async move {
+        let mut changes = handle.changes();
+        let (mut checked, mut configuration) = (None, None);
+        loop {
+            // Marked as seen before the state is read, so that no change falls between.
+            let newest = Some(changes.borrow_and_update().configuration);
+            if newest != configuration {
+                configuration = newest;
+                match settings(&handle.local_view()) {
+                    Ok(Some(settings)) if checked.as_ref() != Some(&settings.key_check) => {
+                        if let Err(error) = check_key(&keyring, &settings).await {
+                            return error;
+                        }
+                        info!(
+                            key = keyring.sealing_key(),
+                            "secrets are sealed with the cluster's key"
+                        );
+                        match check_secrets(&handle, &keyring) {
+                            Ok(problem) => drop(notices.note("keys", problem)),
+                            Err(error) => return error,
+                        }
+                        checked = Some(settings.key_check);
+                    }
+                    Ok(_) => {}
+                    Err(error) => return LeadershipError::Failed(error.to_string()),
+                }
+            }
+            if changes.changed().await.is_err() {
+                // The node has ended, and reports the reason itself.
+                std::future::pending().await
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use peat_gateway_keys::Kek;
+    use peat_gateway_state::VERSION;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_clusters_own_key_passes_the_check() {
+        let ring = |byte| Keyring::local(Kek::from_bytes(&[byte; 32]));
+        let seal_domain = [7; 16];
+        let binding = key_check_binding(seal_domain);
+        let settings = ClusterSettings {
+            cluster_id: [1; 16],
+            seal_domain,
+            version: VERSION,
+            idempotency_retention_ms: 0,
+            journal_retention_ms: 0,
+            key_check: ring(1).seal(&binding, KEY_CHECK_TEXT).await.unwrap(),
+            upgrade: None,
+        };
+        assert!(check_key(&ring(1), &settings).await.is_ok());
+        assert!(matches!(
+            check_key(&ring(2), &settings).await,
+            Err(LeadershipError::WrongKey(KeyError::WrongKey { .. }))
+        ));
+        let restored_elsewhere = ClusterSettings { seal_domain: [8; 16], ..settings };
+        assert!(check_key(&ring(1), &restored_elsewhere).await.is_err());
+    }
+}

@@ -1,0 +1,386 @@
+//! One gateway node: starts everything in order, and drains everything in order.
+//!
+//! ```text
+//!   start:  HTTP port ─► Node::start ─► keyring ─┬─► HTTP API
+//!                                                ├─► key check   (as soon as this node has the settings)
+//!                                                └─► leadership  (observer and delivery while it leads)
+//!   end:    signal ─► stop: announced ─► leader work ─► leadership ─► HTTP drained ─► Node::stop
+//!           node failed · wrong key · leader work stuck ─► the process ends with a code of its own
+//! ```
+
+mod check;
+mod chores;
+mod completeness;
+mod expiry;
+mod held;
+mod http;
+mod initialize;
+mod keyring;
+mod leadership;
+mod leadership_error;
+mod metrics;
+mod open_files;
+mod reload;
+mod respondent;
+mod sink_watch;
+mod stop;
+
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use peat_gateway_api as api;
+use peat_gateway_cdc as cdc;
+use peat_gateway_cluster::config::Timing;
+use peat_gateway_cluster::{
+    ClusterConfig, MembershipConfig, Node, PeerTls, StartError, StorageLimits, WriteLimits,
+};
+use peat_gateway_config::{self as config, Config, Secret};
+use peat_gateway_control::Service;
+use peat_gateway_control::backup;
+use peat_gateway_control::notices::Notices;
+use peat_gateway_keys::{self as keys, KekFileError, KeyError, Keyring};
+use peat_gateway_leader::LeaderWork;
+use peat_gateway_observer as observer;
+use prometheus::Registry;
+use thiserror::Error;
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+use tracing::{error, info};
+
+use crate::kubernetes::StatefulSet;
+pub use check::check;
+use leadership::Leadership;
+use leadership_error::LeadershipError;
+pub use peat_gateway_host::signals::shutdown_on_signals;
+use reload::Reload;
+
+/// Why a node ended otherwise than by a signal.
+#[derive(Debug, Error)]
+pub enum ServeError {
+    /// The data directory or the HTTP port can't be used.
+    #[error("could not {action} {target}")]
+    Start {
+        /// The operation that failed, worded to fit into the error's message.
+        action: &'static str,
+        /// The directory or address that could not be used.
+        target: String,
+        /// The operating system's error.
+        #[source]
+        source: std::io::Error,
+    },
+    /// The files of the HTTP API's certificate can't be used.
+    #[error("could not use the HTTP API's certificate: {0}")]
+    Certificate(String),
+    /// The StatefulSet can't be followed with these settings.
+    #[error("could not follow the StatefulSet: {0}")]
+    StatefulSet(String),
+    /// The key file can't be used.
+    #[error(transparent)]
+    KeyFile(#[from] KekFileError),
+    /// A key provider can't be asked with these settings.
+    #[error("could not prepare the key provider")]
+    KeyProvider(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// The node could not start.
+    #[error(transparent)]
+    Node(#[from] StartError),
+    /// This node's keys don't open what the cluster sealed.
+    #[error(
+        "this node doesn't have the key with which the cluster seals; give it the keys that the other nodes \
+         have: PEAT_KEK or PEAT_KEK_FILE, PEAT_VAULT_ADDR, PEAT_KMS_KEY_ARN"
+    )]
+    WrongKey(#[source] KeyError),
+    /// The node can't go on.
+    #[error("this node can't go on: {0}")]
+    Failed(String),
+    /// The leader's work did not end; only the end of the process is sure to end it.
+    #[error("leader work didn't end within {} s after leadership was lost", leadership::STOP_TIMEOUT.as_secs())]
+    LeaderWorkStuck,
+}
+
+impl From<LeadershipError> for ServeError {
+    fn from(error: LeadershipError) -> Self {
+        match error {
+            LeadershipError::WrongKey(source) => ServeError::WrongKey(source),
+            LeadershipError::Stuck => ServeError::LeaderWorkStuck,
+            LeadershipError::Failed(reason) => ServeError::Failed(reason),
+        }
+    }
+}
+
+/// Runs a node until `shutdown` is cancelled, then drains the node. Consensus runs on a runtime of
+/// its own. While the node leads, `more` runs beside the leader's own work; `more` ends soon after
+/// its token is cancelled.
+///
+/// # Errors
+/// See [`ServeError`]; the process should end, with the code that `docs/reference/cli.md` gives.
+pub async fn run<W, F>(
+    config: Config,
+    consensus: Handle,
+    shutdown: CancellationToken,
+    more: W,
+) -> Result<(), ServeError>
+where
+    W: Fn(LeaderWork) -> F + Send + Sync + 'static,
+    F: Future<Output = ()> + Send + 'static,
+{
+    open_files::raise_limit();
+    let data_dir = &config.gateway.data_dir;
+    std::fs::create_dir_all(data_dir).map_err(|source| ServeError::Start {
+        action: "create the data directory",
+        target: data_dir.display().to_string(),
+        source,
+    })?;
+    // Bind the port first, so that a port in use is reported at once.
+    let listener = tokio::net::TcpListener::bind(config.gateway.bind).await.map_err(|source| {
+        ServeError::Start { action: "listen on", target: config.gateway.bind.to_string(), source }
+    })?;
+    let certificate = http::certificate(&config)?;
+    let stateful_set = StatefulSet::of(&config.cluster).map_err(ServeError::StatefulSet)?;
+    let starting = Node::start(cluster_config(&config, stateful_set.as_deref()));
+    let starting = AbortOnDropHandle::new(consensus.spawn(starting));
+    let mut node = tokio::select! {
+        node = starting => node.map_err(start_panicked)??,
+        () = shutdown.cancelled() => return Ok(()),
+    };
+    let handle = node.handle();
+    info!(node_id = %handle.node_id(), bind = %config.gateway.bind, "the node runs");
+    let keyring = match open_keyring(&config, &node).await {
+        Ok(keyring) => keyring,
+        Err(refused) => {
+            node.abandon().await;
+            return Err(refused);
+        }
+    };
+
+    let registry = Registry::new();
+    keyring.register(&registry);
+    let _prefetch =
+        AbortOnDropHandle::new(tokio::spawn(keys::prefetch::run(handle.clone(), keyring.clone())));
+    let report = keys::report::run(handle.clone(), keyring.clone());
+    let _report = AbortOnDropHandle::new(tokio::spawn(report));
+    let (draining, http_shutdown) = (CancellationToken::new(), CancellationToken::new());
+    let service = http::service(&config, &handle, &keyring);
+    let api_settings = http::settings(&config, certificate, &registry, &draining);
+    metrics::register(&registry, &handle);
+    let (expiry_registry, expiry_handle) = (registry.clone(), handle.clone());
+    let _expiry = AbortOnDropHandle::new(tokio::spawn(async move {
+        expiry::watch(&expiry_registry, expiry_handle).await;
+    }));
+    let notices = api_settings.notices.clone();
+    let proxy_names = config.gateway.trusted_proxy_names.clone();
+    let proxies = api_settings.trusted_proxies.clone().follow(proxy_names, notices.clone());
+    let _proxies = AbortOnDropHandle::new(tokio::spawn(proxies));
+    let _following = stateful_set.clone().map(|set| {
+        let following = set.follow(handle.clone(), notices.clone(), registry.clone());
+        AbortOnDropHandle::new(tokio::spawn(following))
+    });
+    let backups = backup::start(&config, &handle, &registry);
+    let observer = observer(&config, &registry, &service, notices.clone())?;
+    let _respondent = respondent::start(&handle, &api_settings, &backups, &observer);
+    let completeness = completeness::watch(service.clone(), registry.clone(), notices.clone());
+    let _completeness = AbortOnDropHandle::new(tokio::spawn(completeness));
+    let _flow = AbortOnDropHandle::new(tokio::spawn(service.clone().record_flow()));
+    let reload = Reload::new(&config, &handle, &api_settings);
+    let reload = reload.run(Duration::from_millis(config.gateway.reload_check_ms));
+    let _reload = AbortOnDropHandle::new(tokio::spawn(reload));
+    let mut http =
+        tokio::spawn(api::serve(listener, service.clone(), api_settings, http_shutdown.clone()));
+    let key_check = initialize::watch_key_check(&handle, &keyring, &notices);
+    let held_notices = notices.clone();
+    let sink_watch = sink_watch::watch(registry.clone(), notices.clone(), handle.clone());
+    let _sink_watch = AbortOnDropHandle::new(tokio::spawn(sink_watch));
+    let (sink_settings, sink_registry) = (sink_settings(&config), registry.clone());
+    let chores = chores::Chores::new(&config, &service, &notices);
+    let providers = service.clone();
+    let leadership = Leadership {
+        handle: handle.clone(),
+        keyring: keyring.clone(),
+        work: move |work: LeaderWork| {
+            // If the observer or delivery gives up, the other ends too, and both are restarted.
+            let stop = work.shutdown.clone();
+            let held = (work.handle.clone(), held_notices.clone(), work.shutdown.clone());
+            let observer = observer::run(work.clone(), observer.clone());
+            let delivery = cdc::run(work.clone(), sink_settings.clone(), sink_registry.clone());
+            let outside = async move {
+                let (handle, notices, shutdown) = held;
+                if held::released(&handle, &notices, &shutdown).await {
+                    tokio::join!(
+                        observer.inspect(|()| stop.cancel()),
+                        delivery.inspect(|()| stop.cancel()),
+                    );
+                }
+            };
+            let rewrap = peat_gateway_control::rewrap::run(work.clone());
+            let chores = chores.clone().run(work.clone());
+            let configured = Box::pin(providers.clone().store_configured_provider());
+            let configured = work.shutdown.clone().run_until_cancelled_owned(configured);
+            let more = more(work);
+            async move {
+                tokio::join!(outside, rewrap, chores, configured, more);
+            }
+        },
+    };
+    let leadership_shutdown = CancellationToken::new();
+    let mut leadership = tokio::spawn(leadership.run(leadership_shutdown.clone()));
+
+    let removed = node.removed();
+    let ended = tokio::select! {
+        () = shutdown.cancelled() => tokio::select! {
+            () = stop::announce(&draining, drain_lead(&config)) => Ok(()),
+            reason = node.failed() => Err(ServeError::Failed(reason)),
+            ended = &mut leadership => return Err(unexpected_end(ended)),
+            ended = &mut http => return Err(http_ended(ended)),
+        },
+        reason = node.failed() => Err(ServeError::Failed(reason)),
+        () = removed => {
+            info!("this node was removed from its cluster; it ends and is not to be started again");
+            Ok(())
+        }
+        wrong = key_check => Err(wrong.into()),
+        // Nothing is drained here: the other nodes take over faster than this one could hand over.
+        ended = &mut leadership => return Err(unexpected_end(ended)),
+        ended = &mut http => return Err(http_ended(ended)),
+    };
+    if let Err(failure) = &ended {
+        // Log the failure now, because the shutdown may hang on the same fault.
+        error!(reason = %failure, "the node ends");
+    }
+    backups.stop().await;
+    let running =
+        stop::Running { leadership, leadership_shutdown, http, http_shutdown, stateful_set };
+    let stopped = stop::end(node, running, ended.is_ok()).await;
+    ended.and(stopped)
+}
+
+/// Opens this node's keys. The node has locked and checked the data directory, so a key file may be
+/// created there.
+async fn open_keyring(config: &Config, node: &Node) -> Result<Keyring, ServeError> {
+    let keyring = keyring::open(config)?;
+    initialize::check_key_at_start(&node.handle(), &keyring).await?;
+    Ok(keyring)
+}
+
+/// Without peers there is nowhere to send requests to, so such a node doesn't wait.
+fn drain_lead(config: &Config) -> Duration {
+    match config.cluster.has_peers() {
+        true => Duration::from_millis(config.gateway.drain_lead_ms),
+        false => Duration::ZERO,
+    }
+}
+
+fn unexpected_end(
+    ended: Result<Result<(), LeadershipError>, tokio::task::JoinError>,
+) -> ServeError {
+    match ended {
+        Ok(Err(error)) => error.into(),
+        Ok(Ok(())) => ServeError::Failed("the leadership loop ended by itself".into()),
+        Err(panic) => ServeError::Failed(format!("leader work panicked: {panic}")),
+    }
+}
+
+fn start_panicked(panic: tokio::task::JoinError) -> ServeError {
+    ServeError::Failed(format!("starting the node panicked: {panic}"))
+}
+
+fn http_ended(ended: Result<(), tokio::task::JoinError>) -> ServeError {
+    ServeError::Failed(match ended {
+        Ok(()) => "the HTTP server ended by itself".into(),
+        Err(panic) => format!("the HTTP server panicked: {panic}"),
+    })
+}
+
+/// Returns the files for TLS between nodes, if configured.
+fn peer_tls(config: &Config) -> Option<PeerTls> {
+    let config::Cluster { peer_ca, peer_cert, peer_key, .. } = &config.cluster;
+    Some(PeerTls { ca: peer_ca.clone()?, cert: peer_cert.clone()?, key: peer_key.clone()? })
+}
+
+/// Builds the cluster crate's configuration from the node's.
+fn cluster_config(config: &Config, stateful_set: Option<&StatefulSet>) -> ClusterConfig {
+    let cluster = &config.cluster;
+    ClusterConfig {
+        data_dir: config.gateway.data_dir.clone(),
+        name: cluster.node_name.clone().unwrap_or_default(),
+        peer_bind: cluster.peer_bind.map(|bind| bind.to_string()),
+        peer_address: cluster.peer_address.clone().unwrap_or_default(),
+        http_address: config.gateway.http_advertise.clone().unwrap_or_default(),
+        initial_peers: cluster.initial_peers.clone(),
+        cluster_token: cluster.token.as_ref().map(Secret::expose).unwrap_or_default().to_owned(),
+        peer_tls: peer_tls(config),
+        timing: Timing {
+            heartbeat_interval: Duration::from_millis(cluster.heartbeat_ms),
+            election_timeout_min: Duration::from_millis(cluster.election_timeout_ms_min),
+            election_timeout_max: Duration::from_millis(cluster.election_timeout_ms_max),
+            snapshot_entries: cluster.snapshot_entries,
+            upgrade_delay: Duration::from_millis(cluster.upgrade_delay_ms),
+            entries_kept: cluster.log_entries_kept,
+            storage: storage_limits(&config.storage),
+        },
+        membership: MembershipConfig {
+            join: cluster.join.clone(),
+            learner_only: cluster.join_learner_only,
+            discover: cluster.discover.clone(),
+            expect: usize::try_from(cluster.expect).unwrap_or(usize::MAX),
+            wait: cluster.bootstrap == "wait",
+            auto_promote: !cluster.manual_promotion,
+            promote_after: Duration::from_millis(cluster.promote_after_ms),
+            orchestrator: stateful_set.map(StatefulSet::founders),
+        },
+        writes: WriteLimits {
+            under_way_max: places(cluster.writes_under_way_max),
+            waiting_per_organization_max: places(cluster.writes_waiting_per_org_max),
+            waiting_max: places(cluster.writes_waiting_max),
+            apply_lag_max: cluster.apply_lag_entries_max,
+        },
+    }
+}
+
+fn storage_limits(storage: &config::Storage) -> StorageLimits {
+    let mib = |mib: u64| mib.saturating_mul(1 << 20);
+    StorageLimits {
+        stall: Duration::from_millis(storage.disk_stall_ms),
+        stall_restart: Duration::from_secs(storage.disk_stall_restart_s),
+        free_bytes_min: mib(storage.disk_free_mib_min),
+        free_percent_min: storage.disk_free_percent_min,
+        ballast_bytes_max: mib(storage.ballast_mib),
+        log_bytes_max: mib(storage.log_mib_max),
+        comparison_interval: Duration::from_secs(storage.comparison_interval_s),
+        scrub_interval: Duration::from_secs(storage.scrub_interval_s),
+        scrub_bytes_per_second: mib(storage.scrub_mib_per_s),
+    }
+}
+
+fn places(number: u64) -> usize {
+    usize::try_from(number).unwrap_or(usize::MAX)
+}
+
+fn observer(
+    config: &Config,
+    registry: &Registry,
+    service: &Service,
+    notices: Notices,
+) -> Result<observer::Observer, ServeError> {
+    let metrics = observer::Metrics::register(registry)
+        .map_err(|error| ServeError::Failed(error.to_string()))?;
+    Ok(observer::Observer {
+        node_name: config.mesh.node_name.clone(),
+        troubles: observer::Troubles::new(notices, metrics.nodes_refused.clone()),
+        metrics,
+        peers: observer::Peers::default(),
+        ports: observer::Ports::default(),
+        service: service.clone(),
+    })
+}
+
+fn sink_settings(config: &Config) -> cdc::sinks::NodeSettings {
+    let default = || config.gateway.data_dir.join("sinks");
+    cdc::sinks::NodeSettings {
+        kafka_brokers: config.cdc.kafka_brokers.clone(),
+        file_sink_root: config.cdc.file_sink_dir.clone().unwrap_or_else(default),
+        nats_url: config.cdc.nats_url.clone(),
+        nats_stream_replicas: usize::try_from(config.cdc.nats_stream_replicas).unwrap_or(1),
+        webhook_allow_private: config.cdc.webhook_allow_private,
+        webhook_proxy: config.cdc.webhook_proxy.clone(),
+    }
+}

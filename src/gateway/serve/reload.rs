@@ -1,0 +1,272 @@
+//! Reloads certificates and tokens from their files without a restart.
+//!
+//! ```text
+//!  every interval, and on SIGHUP ─► read ─► same: nothing
+//!                                     ├──► good: used from now on
+//!                                     └──► bad: the old one goes on; said in the log, in a metric and
+//!                                               in /health until the file is good again
+//! ```
+//!
+//! A file is reported as bad only on the second look in a row, because several files are never
+//! replaced at the same instant.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use peat_gateway_api::{Access, ApiSettings, ServerCertificate, Tokens};
+use peat_gateway_cluster::Handle;
+use peat_gateway_cluster::saved_text::decode;
+use peat_gateway_config::{Config, Secret, check_admin_tokens, check_cluster_token};
+use peat_gateway_control::notices::Notices;
+use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::MissedTickBehavior;
+use tracing::{error, info};
+use zeroize::Zeroizing;
+
+/// Most bytes of a token's file; a larger one is refused.
+const TOKEN_FILE_BYTES_MAX: u64 = 64 << 10;
+/// Pause between the two looks that find a file bad after SIGHUP.
+const SECOND_LOOK: Duration = Duration::from_millis(100);
+
+/// Certificates or tokens whose files are watched.
+#[derive(Clone)]
+enum Watched {
+    PeerCertificates(Handle),
+    ApiCertificate(ServerCertificate),
+    AdminToken(PathBuf, Tokens),
+    ClusterToken(PathBuf, Handle),
+}
+
+impl Watched {
+    /// Returns the name that metrics, logs and problems use.
+    fn name(&self) -> &'static str {
+        match self {
+            Watched::PeerCertificates(_) => "peer_certificates",
+            Watched::ApiCertificate(_) => "api_certificate",
+            Watched::AdminToken(..) => "admin_token",
+            Watched::ClusterToken(..) => "cluster_token",
+        }
+    }
+
+    /// Reloads the files; returns `false` if nothing changed.
+    async fn look(&self) -> Result<bool, String> {
+        match self {
+            Watched::PeerCertificates(handle) => handle.reload_peer_certificates().await,
+            Watched::ApiCertificate(certificate) => {
+                let certificate = certificate.clone();
+                let reloading = tokio::task::spawn_blocking(move || certificate.reload());
+                reloading.await.unwrap_or_else(|error| Err(error.to_string()))
+            }
+            Watched::AdminToken(path, tokens) => {
+                let text = read(path).await?;
+                check_admin_tokens(&text)?;
+                Ok(tokens.replace(text.expose().lines()))
+            }
+            Watched::ClusterToken(path, handle) => {
+                let token = read(path).await?;
+                check_cluster_token(&token)?;
+                Ok(handle.replace_cluster_token(token.expose()))
+            }
+        }
+    }
+}
+
+/// Reads a token's file as the start does.
+async fn read(path: &Path) -> Result<Secret, String> {
+    let failed = |error: std::io::Error| format!("could not read {}: {error}", path.display());
+    let length = tokio::fs::metadata(path).await.map_err(failed)?.len();
+    if length > TOKEN_FILE_BYTES_MAX {
+        return Err(format!("{}: {length} bytes are no token", path.display()));
+    }
+    let bytes = Zeroizing::new(tokio::fs::read(path).await.map_err(failed)?);
+    let text = decode(&bytes).map(Zeroizing::new).map_err(failed)?;
+    Secret::saved(&text).map_err(|why| format!("{}: the secret is {why}", path.display()))
+}
+
+/// Watches this node's files.
+pub(super) struct Reload {
+    /// The watched items, each with the error of its last reload, if any.
+    watched: Vec<(Watched, Option<String>)>,
+    handle: Handle,
+    api_certificate: Option<ServerCertificate>,
+    problems: Notices,
+    reloads: IntCounterVec,
+    refused: IntGaugeVec,
+    peer_expiry: IntGauge,
+    api_expiry: IntGauge,
+}
+
+impl Reload {
+    /// Collects the files to watch. A secret given as a value is never reloaded.
+    pub(super) fn new(config: &Config, handle: &Handle, api: &ApiSettings) -> Self {
+        let mut watched = Vec::new();
+        if config.cluster.peer_cert.is_some() {
+            watched.push(Watched::PeerCertificates(handle.clone()));
+        }
+        if let Some(certificate) = &api.certificate {
+            watched.push(Watched::ApiCertificate(certificate.clone()));
+        }
+        if let (Some(path), Access::Tokens(tokens)) =
+            (&config.secret_files.admin_token, &api.access)
+        {
+            watched.push(Watched::AdminToken(path.clone(), tokens.clone()));
+        }
+        if let Some(path) = &config.secret_files.cluster_token {
+            watched.push(Watched::ClusterToken(path.clone(), handle.clone()));
+        }
+        let reload = Self {
+            watched: watched.into_iter().map(|watched| (watched, None)).collect(),
+            handle: handle.clone(),
+            api_certificate: api.certificate.clone(),
+            problems: api.notices.clone(),
+            reloads: IntCounterVec::new(
+                Opts::new(
+                    "peat_file_reloads_total",
+                    "Changed certificate or token files, by result",
+                ),
+                &["what", "result"],
+            )
+            .expect("the names are valid"),
+            refused: IntGaugeVec::new(
+                Opts::new(
+                    "peat_file_refused",
+                    "1 while a certificate or token file is unusable and the old content goes on",
+                ),
+                &["what"],
+            )
+            .expect("the names are valid"),
+            peer_expiry: IntGauge::new(
+                "peat_peer_certificate_expiry_timestamp_seconds",
+                "Unix time at which this node's peer certificate in use expires; 0 without one",
+            )
+            .expect("the name is valid"),
+            api_expiry: IntGauge::new(
+                "peat_api_certificate_expiry_timestamp_seconds",
+                "Unix time at which the HTTP API's certificate in use expires; 0 without one",
+            )
+            .expect("the name is valid"),
+        };
+        reload.register(&api.registry);
+        reload
+    }
+
+    fn register(&self, registry: &Registry) {
+        for (watched, _) in &self.watched {
+            self.refused.with_label_values(&[watched.name()]).set(0);
+            for result in ["done", "refused"] {
+                self.reloads.with_label_values(&[watched.name(), result]).inc_by(0);
+            }
+        }
+        self.show_expiry();
+        let collectors: [Box<dyn prometheus::core::Collector>; 4] = [
+            Box::new(self.reloads.clone()),
+            Box::new(self.refused.clone()),
+            Box::new(self.peer_expiry.clone()),
+            Box::new(self.api_expiry.clone()),
+        ];
+        for collector in collectors {
+            if let Err(error) = registry.register(collector) {
+                tracing::error!(%error, "a metric is not shown: give each node its own registry");
+            }
+        }
+    }
+
+    /// Watches for as long as the process lives.
+    pub(super) async fn run(mut self, interval: Duration) {
+        let mut hangup = match signal(SignalKind::hangup()) {
+            Ok(hangup) => hangup,
+            Err(error) => {
+                error!(%error, "changed files of certificates and tokens won't be noticed");
+                return;
+            }
+        };
+        let mut ticks = tokio::time::interval(interval);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => self.look().await,
+                _ = hangup.recv() => {
+                    info!("SIGHUP: looking at the files of certificates and tokens");
+                    self.look().await;
+                    tokio::time::sleep(SECOND_LOOK).await;
+                    self.look().await;
+                }
+            }
+        }
+    }
+
+    async fn look(&mut self) {
+        for number in 0..self.watched.len() {
+            let (watched, before) = self.watched[number].clone();
+            let found = watched.look().await;
+            self.watched[number].1 = found.as_ref().err().cloned();
+            self.note(watched.name(), found, before.is_some());
+        }
+        self.show_expiry();
+    }
+
+    fn note(&self, what: &'static str, found: Result<bool, String>, bad_before: bool) {
+        match found {
+            Ok(changed) => {
+                if self.problems.note(what, None) && !changed {
+                    info!(what, "the file is as it was again");
+                }
+                self.refused.with_label_values(&[what]).set(0);
+                if changed {
+                    info!(what, "the changed file is used from now on");
+                    self.reloads.with_label_values(&[what, "done"]).inc();
+                }
+            }
+            Err(reason) if bad_before => {
+                self.refused.with_label_values(&[what]).set(1);
+                let problem = format!("{reason}; the old content goes on. Correct the file");
+                if self.problems.note(what, Some(problem)) {
+                    error!(what, reason, "a changed file can't be used; the old content goes on");
+                    self.reloads.with_label_values(&[what, "refused"]).inc();
+                }
+            }
+            // The file may be only half written.
+            Err(_) => {}
+        }
+    }
+
+    fn show_expiry(&self) {
+        self.peer_expiry.set(seconds(self.handle.peer_certificate_expires()));
+        self.api_expiry.set(seconds(self.api_certificate.as_ref().map(ServerCertificate::expires)));
+    }
+}
+
+/// Converts a time to Unix seconds, and `None` to 0.
+fn seconds(time: Option<SystemTime>) -> i64 {
+    let since = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    since.map_or(0, |since| since.as_secs() as i64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn token_file_is_taken_up_when_it_changes_and_refused_when_it_is_bad() {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path().join("token");
+        let tokens = Tokens::new(["the-first-token-of-all"]);
+        let watched = Watched::AdminToken(path.clone(), tokens);
+        let write = |text: &str| std::fs::write(&path, text).unwrap();
+        assert!(watched.look().await.is_err(), "there is no file");
+        write("the-first-token-of-all\n");
+        assert_eq!(watched.look().await, Ok(false));
+        write("the-first-token-of-all\nanother-token-of-all\n");
+        assert_eq!(watched.look().await, Ok(true));
+        write("\u{feff}the-first-token-of-all \r\n\r\nanother-token-of-all\r\n");
+        assert_eq!(watched.look().await, Ok(false), "an editor saved the same tokens");
+        for bad in ["", "\n", "short", "another-token-of-all\nshort", "'another-token-of-all'"] {
+            write(bad);
+            let refused = watched.look().await.expect_err(bad);
+            assert!(!refused.contains("token-of"), "{refused}");
+        }
+        write("another-token-of-all");
+        assert_eq!(watched.look().await, Ok(true));
+    }
+}

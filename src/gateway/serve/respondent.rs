@@ -1,0 +1,78 @@
+//! Answers other members' questions about this node's vitals, backups and observed formations.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use peat_gateway_api::{ApiSettings, ServerCertificate, Ui};
+use peat_gateway_cluster::{Handle, Respondent};
+use peat_gateway_control::backup::{BackupControl, Backups};
+use peat_gateway_control::vitals::{Question, Vitals};
+use peat_gateway_observer::{Gaps, Observer, Peers};
+
+struct ThisNode {
+    handle: Handle,
+    started: Instant,
+    certificate: Option<ServerCertificate>,
+    ui: Ui,
+    backups: Option<Arc<BackupControl>>,
+    gaps: Gaps,
+    peers: Peers,
+}
+
+/// Starts answering other members' questions, until the returned value is dropped.
+pub(super) fn start(
+    handle: &Handle,
+    api: &ApiSettings,
+    backups: &Backups,
+    observer: &Observer,
+) -> Arc<dyn Respondent> {
+    let respondent: Arc<dyn Respondent> = Arc::new(ThisNode {
+        handle: handle.clone(),
+        started: Instant::now(),
+        certificate: api.certificate.clone(),
+        ui: api.ui.clone(),
+        backups: backups.control.clone(),
+        gaps: observer.metrics.gaps.clone(),
+        peers: observer.peers.clone(),
+    });
+    handle.respond_with(&respondent);
+    respondent
+}
+
+impl Respondent for ThisNode {
+    fn answer(&self, question: &str) -> Option<String> {
+        match serde_json::from_str(question).ok()? {
+            Question::Vitals => return serde_json::to_string(&self.vitals()).ok(),
+            Question::Completeness => {
+                return serde_json::to_string(&self.gaps.report(&self.peers)).ok();
+            }
+            Question::BackUpNow => self.backups.iter().for_each(|backups| backups.order()),
+            Question::Backups => {}
+        }
+        let backups = self.backups.as_ref().zip(self.handle.cluster_id());
+        let status =
+            backups.map(|(backups, cluster)| backups.status(cluster, self.handle.node_id()));
+        serde_json::to_string(&status).ok()
+    }
+}
+
+impl ThisNode {
+    fn vitals(&self) -> Vitals {
+        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        let unix_ms = |time: SystemTime| ms(time.duration_since(UNIX_EPOCH).unwrap_or_default());
+        let health = self.handle.health();
+        Vitals {
+            uptime_ms: ms(self.started.elapsed()),
+            disk_free_bytes: health.space.free_bytes,
+            disk_total_bytes: health.space.total_bytes,
+            clock_offset_ms: health.clock_offset_ms,
+            peer_certificate_expires_at: self.handle.peer_certificate_expires().map(unix_ms),
+            api_certificate_expires_at: self
+                .certificate
+                .as_ref()
+                .map(ServerCertificate::expires)
+                .map(unix_ms),
+            ui: self.ui.hash(),
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The sinks' states in the metrics and in `/health`, on every node. Everybody may read `/health`, so it names no organisation.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use peat_gateway_cdc::SinkState;
+use peat_gateway_cluster::Handle;
+use peat_gateway_control::notices::Notices;
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::record::{Cursor, Sink};
+use peat_gateway_state::{ReadError, Reader, query};
+use prometheus::{IntGaugeVec, Opts, Registry};
+
+/// How often the sinks are looked at.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// A destination that has failed for this long is reported in `/health`: five minutes.
+const FAILING_NOTICE_MS: u64 = 300_000;
+
+/// A sink, its cursor, and the end of its organisation's journal.
+type Seen = (Sink, Cursor, u64);
+
+/// Keeps metrics and notices up to date for as long as it is polled.
+pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) {
+    let gauge = |name: &str, help: &str, labels: &[&str]| {
+        let gauge = IntGaugeVec::new(Opts::new(name, help), labels).expect("the names are valid");
+        if let Err(error) = registry.register(Box::new(gauge.clone())) {
+            tracing::error!(%error, "a metric is not shown: give each node its own registry");
+        }
+        gauge
+    };
+    let states =
+        gauge("peat_sink_state", "1 for the state that a sink is in", &["org", "sink", "state"]);
+    let behind = gauge(
+        "peat_sink_behind_events",
+        "Events that a sink hasn't acknowledged",
+        &["org", "sink"],
+    );
+    let letters = gauge(
+        "peat_sink_dead_letters",
+        "Refused events, and those that wait behind them",
+        &["org", "sink"],
+    );
+    let labels = |(sink, cursor, _): &Seen| {
+        [sink.org_id.as_str(), sink.sink_id.as_str(), SinkState::of(sink, cursor).word()]
+            .map(str::to_owned)
+    };
+    let mut shown = BTreeSet::new();
+    loop {
+        let handle = handle.clone();
+        match tokio::task::spawn_blocking(move || read(&handle.local_view())).await {
+            Ok(Ok(sinks)) => {
+                let before = std::mem::replace(&mut shown, sinks.iter().map(labels).collect());
+                for gone in before.difference(&shown) {
+                    states.remove_label_values(gone).ok();
+                    behind.remove_label_values(&gone[..2]).ok();
+                    letters.remove_label_values(&gone[..2]).ok();
+                }
+                for seen @ (_, cursor, head) in &sinks {
+                    let labels = labels(seen);
+                    states.with_label_values(&labels).set(1);
+                    behind.with_label_values(&labels[..2]).set(cursor.lag(*head).cast_signed());
+                    letters
+                        .with_label_values(&labels[..2])
+                        .set(cursor.letters.unwrap_or_default().letters.cast_signed());
+                }
+                let states =
+                    sinks.iter().map(|(sink, cursor, _)| (SinkState::of(sink, cursor), cursor));
+                notices.note("sinks", problem(states, unix_ms()));
+            }
+            Ok(Err(error)) => tracing::warn!(%error, "could not read the sinks' states"),
+            // The runtime is ending.
+            Err(_) => return,
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+fn read(view: &dyn Reader) -> Result<Vec<Seen>, ReadError> {
+    let seen = |sink: Sink| {
+        let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
+        let head = query::journal_bounds(view, &sink.org_id)?.last;
+        Ok((sink, cursor, head))
+    };
+    query::all_sinks(view)?.into_iter().map(seen).collect()
+}
+
+/// Says how many sinks need an operator; `None` where none does.
+fn problem<'c>(
+    sinks: impl Iterator<Item = (SinkState, &'c Cursor)>,
+    now_ms: u64,
+) -> Option<String> {
+    let mut counts = std::collections::BTreeMap::<&str, usize>::new();
+    for (state, cursor) in sinks {
+        let fails_for_long = cursor
+            .trouble
+            .as_ref()
+            .is_some_and(|trouble| trouble.since + FAILING_NOTICE_MS <= now_ms);
+        let what = match state {
+            SinkState::Suspended => "suspended",
+            SinkState::Off => "switched off",
+            SinkState::Waiting if fails_for_long => "failing (switched off after five days)",
+            SinkState::Waiting | SinkState::Refusing if cursor.letters.is_some() => {
+                "with dead letters"
+            }
+            _ => continue,
+        };
+        *counts.entry(what).or_default() += 1;
+    }
+    let parts: Vec<String> = counts.iter().map(|(what, count)| format!("{count} {what}")).collect();
+    (!parts.is_empty()).then(|| format!("{}; see `peat-gateway sink status`", parts.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use peat_gateway_state::record::Trouble;
+
+    use super::*;
+
+    #[test]
+    fn a_failing_sink_is_announced_long_before_it_is_switched_off() {
+        let trouble = Trouble { since: 1, status: None, reason: "down".into(), next_try_at: 2 };
+        let cursor = Cursor { trouble: Some(trouble), ..Cursor::default() };
+        let at = |now_ms| {
+            problem(
+                [(SinkState::Waiting, &cursor), (SinkState::Paused, &cursor)].into_iter(),
+                now_ms,
+            )
+        };
+        assert_eq!(at(FAILING_NOTICE_MS), None);
+        assert!(
+            at(FAILING_NOTICE_MS + 1)
+                .unwrap()
+                .starts_with("1 failing (switched off after five days)")
+        );
+    }
+}

@@ -1,0 +1,9 @@
+//! The process's interface to its host: clock, environment, files, signals and exit codes.
+
+pub mod clock;
+pub mod environment;
+pub mod exit;
+pub mod parent;
+pub mod private_file;
+pub mod secret;
+pub mod signals;

@@ -1,0 +1,270 @@
+//! The envelope's bytes, and AES-256-GCM over them.
+//!
+//! ```text
+//!   "PENV" │ 2 │ algorithm │ provider │ u8 n │ key id (n) │ u16 LE n │ wrapped data key (n)
+//!          │ nonce (12) │ commitment (32) │ ciphertext │ tag (16)
+//! ```
+//!
+//! * Additional data of the ciphertext: magic, version, algorithm, binding. A re-wrap under another
+//!   key or provider therefore leaves the ciphertext as it is.
+//! * Additional data of the wrapped data key: version, provider, key id, binding.
+//! * The commitment is HKDF-SHA256 of the data key. GCM alone would let one ciphertext open under two
+//!   keys; it is compared before anything is decrypted.
+
+use aes_gcm::aead::{Aead, AeadInOut, KeyInit, Payload};
+use aes_gcm::{Aes256Gcm, Nonce};
+use hkdf::Hkdf;
+use sha2::Sha256;
+use subtle::ConstantTimeEq;
+use thiserror::Error;
+use zeroize::Zeroizing;
+
+/// First bytes of an envelope of any version.
+pub const MAGIC: &[u8; 4] = b"PENV";
+/// The version that is written.
+pub const VERSION: u8 = 2;
+/// The version of the earlier single-node gateway; only an import reads it.
+const VERSION_1: u8 = 1;
+/// AES-256-GCM with a 12-byte random nonce and key commitment: the only algorithm so far.
+pub const ALGORITHM_AES_256_GCM: u8 = 1;
+/// The provider of [`crate::local`].
+pub const PROVIDER_LOCAL: u8 = 1;
+/// The provider of `crate::transit`.
+pub const PROVIDER_VAULT: u8 = 2;
+/// The provider of `crate::kms`.
+pub const PROVIDER_AWS_KMS: u8 = 3;
+/// Bytes of a nonce.
+pub const NONCE_BYTES: usize = 12;
+/// Bytes of a key and of a commitment.
+pub const KEY_BYTES: usize = 32;
+/// Bytes of a tag.
+pub const TAG_BYTES: usize = 16;
+
+/// Why an envelope doesn't open.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+pub enum Fault {
+    /// The bytes are no envelope.
+    #[error("it is no envelope")]
+    NotAnEnvelope,
+    /// The envelope ends inside a field.
+    #[error("it is truncated")]
+    Truncated,
+    /// A version that this path doesn't read.
+    #[error("it has version {0}, which is not read here")]
+    Version(u8),
+    /// An algorithm that this build doesn't know.
+    #[error("it names algorithm {0}, which this build doesn't know")]
+    Algorithm(u8),
+    /// The data key doesn't unwrap.
+    #[error("its data key doesn't open: it is damaged, or belongs to another record or cluster")]
+    DataKey,
+    /// The envelope was sealed with another data key.
+    #[error("its data key isn't the one that it was sealed with")]
+    Commitment,
+    /// The ciphertext doesn't open.
+    #[error("it doesn't open: it is damaged, or belongs to another record or cluster")]
+    Data,
+}
+
+/// A version 2 envelope, taken apart; borrows from its bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct Envelope<'a> {
+    /// The number of the provider that wrapped the data key.
+    pub provider: u8,
+    /// The provider's id of the key that wrapped the data key.
+    pub key_id: &'a [u8],
+    /// The data key as the provider wrapped it.
+    pub wrapped_key: &'a [u8],
+    /// The ciphertext's nonce.
+    pub nonce: &'a [u8; NONCE_BYTES],
+    /// The commitment that the unwrapped data key must match.
+    pub commitment: &'a [u8; KEY_BYTES],
+    /// The ciphertext with its tag.
+    pub ciphertext: &'a [u8],
+}
+
+/// A data key as a provider wrapped it.
+pub(super) struct Wrapped<'a> {
+    pub(super) provider: u8,
+    pub(super) key_id: &'a [u8],
+    pub(super) wrapped_key: &'a [u8],
+}
+
+impl<'a> Envelope<'a> {
+    /// Parses an envelope, checking only its structure.
+    ///
+    /// # Errors
+    /// Says what is wrong with the form.
+    pub fn parse(bytes: &'a [u8]) -> Result<Self, Fault> {
+        let rest = bytes.strip_prefix(MAGIC).ok_or(Fault::NotAnEnvelope)?;
+        let (&[version, algorithm, provider, key_id_bytes], rest) =
+            rest.split_first_chunk().ok_or(Fault::Truncated)?;
+        if version != VERSION {
+            return Err(Fault::Version(version));
+        }
+        if algorithm != ALGORITHM_AES_256_GCM {
+            return Err(Fault::Algorithm(algorithm));
+        }
+        let (key_id, rest) = rest.split_at_checked(key_id_bytes.into()).ok_or(Fault::Truncated)?;
+        let (wrapped_bytes, rest) = rest.split_first_chunk().ok_or(Fault::Truncated)?;
+        let wrapped_bytes = u16::from_le_bytes(*wrapped_bytes).into();
+        let (wrapped_key, rest) = rest.split_at_checked(wrapped_bytes).ok_or(Fault::Truncated)?;
+        let (nonce, rest) = rest.split_first_chunk().ok_or(Fault::Truncated)?;
+        let (commitment, ciphertext) = rest.split_first_chunk().ok_or(Fault::Truncated)?;
+        if ciphertext.len() < TAG_BYTES {
+            return Err(Fault::Truncated);
+        }
+        Ok(Self { provider, key_id, wrapped_key, nonce, commitment, ciphertext })
+    }
+
+    /// Encodes the envelope for storage.
+    ///
+    /// # Panics
+    /// A key id of more than 255 bytes or a wrapped key of more than 65 535: providers make neither.
+    pub fn encode(&self) -> Vec<u8> {
+        let key_id_bytes = u8::try_from(self.key_id.len()).expect("key ids are short");
+        let wrapped_bytes = u16::try_from(self.wrapped_key.len()).expect("wrapped keys are short");
+        [
+            MAGIC.as_slice(),
+            &[VERSION, ALGORITHM_AES_256_GCM, self.provider, key_id_bytes],
+            self.key_id,
+            &wrapped_bytes.to_le_bytes(),
+            self.wrapped_key,
+            self.nonce,
+            self.commitment,
+            self.ciphertext,
+        ]
+        .concat()
+    }
+
+    /// Encrypts a secret; equal arguments give equal bytes.
+    pub(super) fn seal(
+        wrapped: &Wrapped<'_>,
+        data_key: &[u8; KEY_BYTES],
+        nonce: &[u8; NONCE_BYTES],
+        binding: &[u8],
+        secret: &[u8],
+    ) -> Vec<u8> {
+        Envelope {
+            provider: wrapped.provider,
+            key_id: wrapped.key_id,
+            wrapped_key: wrapped.wrapped_key,
+            nonce,
+            commitment: &commitment(data_key),
+            ciphertext: &encrypt(data_key, nonce, secret, &data_context(binding)),
+        }
+        .encode()
+    }
+
+    /// Decrypts with the unwrapped data key.
+    ///
+    /// # Errors
+    /// The key isn't the one it was sealed with, or the bytes or the binding aren't.
+    pub fn decrypt(
+        &self,
+        data_key: &[u8; KEY_BYTES],
+        binding: &[u8],
+    ) -> Result<Zeroizing<Vec<u8>>, Fault> {
+        if !bool::from(commitment(data_key).ct_eq(self.commitment)) {
+            return Err(Fault::Commitment);
+        }
+        decrypt(data_key, self.nonce, self.ciphertext, &data_context(binding)).ok_or(Fault::Data)
+    }
+}
+
+/// A version 1 envelope, taken apart; borrows from its bytes. Nothing in it is bound to anything.
+///
+/// ```text
+///   "PENV" │ 1 │ u16 LE n │ wrapped data key (n) │ nonce (12) │ ciphertext │ tag (16)
+/// ```
+pub(super) struct EnvelopeV1<'a> {
+    /// The data key as the provider wrapped it.
+    pub(super) wrapped_key: &'a [u8],
+    nonce: &'a [u8; NONCE_BYTES],
+    ciphertext: &'a [u8],
+}
+
+impl<'a> EnvelopeV1<'a> {
+    /// Parses an envelope, checking only its structure.
+    pub(super) fn parse(bytes: &'a [u8]) -> Result<Self, Fault> {
+        let rest = bytes.strip_prefix(MAGIC).ok_or(Fault::NotAnEnvelope)?;
+        let (&version, rest) = rest.split_first().ok_or(Fault::Truncated)?;
+        if version != VERSION_1 {
+            return Err(Fault::Version(version));
+        }
+        let (wrapped_bytes, rest) = rest.split_first_chunk().ok_or(Fault::Truncated)?;
+        let wrapped_bytes = u16::from_le_bytes(*wrapped_bytes).into();
+        let (wrapped_key, rest) = rest.split_at_checked(wrapped_bytes).ok_or(Fault::Truncated)?;
+        let (nonce, ciphertext) = rest.split_first_chunk().ok_or(Fault::Truncated)?;
+        Ok(Self { wrapped_key, nonce, ciphertext })
+    }
+
+    /// Returns the provider that wrapped the data key. Version 1 doesn't name the provider, but
+    /// each provider's wrap has a form of its own.
+    pub(super) fn provider(&self) -> u8 {
+        if self.wrapped_key.starts_with(b"vault:") {
+            PROVIDER_VAULT
+        } else if self.wrapped_key.len() == NONCE_BYTES + KEY_BYTES + TAG_BYTES {
+            PROVIDER_LOCAL
+        } else {
+            PROVIDER_AWS_KMS
+        }
+    }
+
+    /// Decrypts with the unwrapped data key.
+    pub(super) fn decrypt(&self, data_key: &[u8; KEY_BYTES]) -> Result<Zeroizing<Vec<u8>>, Fault> {
+        decrypt(data_key, self.nonce, self.ciphertext, &[]).ok_or(Fault::Data)
+    }
+}
+
+/// Derives the commitment of a data key.
+pub(super) fn commitment(data_key: &[u8; KEY_BYTES]) -> [u8; KEY_BYTES] {
+    derive(data_key, None, &[b"peat-gateway/envelope/2/commit"])
+}
+
+/// Additional data of the ciphertext.
+pub(super) fn data_context(binding: &[u8]) -> Vec<u8> {
+    [MAGIC.as_slice(), &[VERSION, ALGORITHM_AES_256_GCM], binding].concat()
+}
+
+/// Additional data of the wrapped data key.
+pub(super) fn wrap_context(provider: u8, key_id: &[u8], binding: &[u8]) -> Vec<u8> {
+    let key_id_bytes = (key_id.len() as u64).to_be_bytes();
+    [MAGIC.as_slice(), &[VERSION, provider], &key_id_bytes, key_id, binding].concat()
+}
+
+/// Derives `N` bytes with HKDF-SHA256.
+pub(super) fn derive<const N: usize>(key: &[u8], salt: Option<&[u8]>, info: &[&[u8]]) -> [u8; N] {
+    let mut derived = [0; N];
+    Hkdf::<Sha256>::new(salt, key)
+        .expand_multi_info(info, &mut derived)
+        .expect("HKDF-SHA256 gives up to 8160 bytes");
+    derived
+}
+
+/// Encrypts with AES-256-GCM, and appends the tag to the ciphertext.
+pub(super) fn encrypt(
+    key: &[u8; KEY_BYTES],
+    nonce: &[u8; NONCE_BYTES],
+    plaintext: &[u8],
+    context: &[u8],
+) -> Vec<u8> {
+    Aes256Gcm::new(key.into())
+        .encrypt(&Nonce::from(*nonce), Payload { msg: plaintext, aad: context })
+        .expect("secrets are far below the limit of GCM")
+}
+
+/// Reverses [`encrypt`]; `None` if authentication fails.
+pub(super) fn decrypt(
+    key: &[u8; KEY_BYTES],
+    nonce: &[u8; NONCE_BYTES],
+    ciphertext: &[u8],
+    context: &[u8],
+) -> Option<Zeroizing<Vec<u8>>> {
+    // Decrypt in place, so that no plaintext is left in a buffer that isn't wiped.
+    let mut buffer = Zeroizing::new(ciphertext.to_vec());
+    Aes256Gcm::new(key.into())
+        .decrypt_in_place(&Nonce::from(*nonce), context, &mut *buffer)
+        .ok()?;
+    Some(buffer)
+}

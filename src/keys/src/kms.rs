@@ -1,0 +1,192 @@
+//! A key of AWS KMS.
+//!
+//! Credentials, endpoint and proxy come from AWS' standard sources: `AWS_*` variables, profiles
+//! with SSO or `credential_process`, web identity, the instance. A secret's binding is the
+//! request's encryption context, which AWS writes into CloudTrail in clear: ids only. AWS' own
+//! yearly rotation keeps the ARN and still opens older wraps, so a rotation needs no re-wrapping.
+
+use std::collections::HashMap;
+
+use aws_config::BehaviorVersion;
+use aws_sdk_kms::Client;
+use aws_sdk_kms::config::Region;
+use aws_sdk_kms::error::{ProvideErrorMetadata, SdkError};
+use aws_sdk_kms::operation::decrypt::DecryptError;
+use aws_sdk_kms::primitives::Blob;
+use aws_sdk_kms::types::DataKeySpec;
+use aws_smithy_http_client::Connector;
+use aws_smithy_http_client::proxy::ProxyConfig;
+use aws_smithy_http_client::tls::{self, rustls_provider::CryptoMode};
+use peat_gateway_host::environment::{Environment, Process};
+use peat_gateway_net::proxy;
+use tokio::sync::OnceCell;
+use zeroize::Zeroizing;
+
+use super::Binding;
+use super::cache::DataKey;
+use super::trouble::Trouble;
+
+/// Errors of AWS KMS that concern the key or this node's permissions, and not the service's health.
+const DENIED: [&str; 5] = [
+    "AccessDeniedException",
+    "DisabledException",
+    "KMSInvalidStateException",
+    "NotFoundException",
+    "InvalidKeyUsageException",
+];
+
+/// A key of AWS KMS.
+pub struct KmsKey {
+    arn: String,
+    client: OnceCell<Client>,
+}
+
+impl KmsKey {
+    /// Refers to a key by its ARN, without contacting AWS.
+    pub fn new(arn: &str) -> Self {
+        Self { arn: arn.to_owned(), client: OnceCell::new() }
+    }
+
+    pub(super) fn arn(&self) -> &str {
+        &self.arn
+    }
+
+    /// Has AWS make a data key.
+    pub(super) async fn generate(
+        &self,
+        binding: &Binding<'_>,
+    ) -> Result<(DataKey, Vec<u8>), Trouble> {
+        let request = self.client().await.generate_data_key().key_id(&self.arn);
+        let request = request.key_spec(DataKeySpec::Aes256);
+        let answer = request.set_encryption_context(Some(context(binding))).send().await;
+        let answer = answer.map_err(|error| unavailable(&error))?;
+        Ok((data_key(answer.plaintext)?, wrapped(answer.ciphertext_blob)?))
+    }
+
+    pub(super) async fn wrap(
+        &self,
+        binding: &Binding<'_>,
+        data_key: &DataKey,
+    ) -> Result<Vec<u8>, Trouble> {
+        let request = self.client().await.encrypt().key_id(&self.arn);
+        let request = request.plaintext(Blob::new(data_key.as_slice()));
+        let answer = request.set_encryption_context(Some(context(binding))).send().await;
+        wrapped(answer.map_err(|error| unavailable(&error))?.ciphertext_blob)
+    }
+
+    pub(super) async fn unwrap(
+        &self,
+        binding: &Binding<'_>,
+        wrapped_key: &[u8],
+    ) -> Result<DataKey, Trouble> {
+        self.decrypt(Some(context(binding)), wrapped_key).await
+    }
+
+    /// Unwraps a data key that the earlier single-node gateway wrapped: without an encryption context.
+    pub(super) async fn unwrap_v1(&self, wrapped_key: &[u8]) -> Result<DataKey, Trouble> {
+        self.decrypt(None, wrapped_key).await
+    }
+
+    async fn decrypt(
+        &self,
+        context: Option<HashMap<String, String>>,
+        wrapped_key: &[u8],
+    ) -> Result<DataKey, Trouble> {
+        // Naming the key makes AWS refuse a data key that another key wrapped.
+        let request = self.client().await.decrypt().key_id(&self.arn);
+        let request = request.ciphertext_blob(Blob::new(wrapped_key));
+        let answer = request.set_encryption_context(context).send().await;
+        let answer = answer.map_err(|error| match error.as_service_error() {
+            Some(
+                DecryptError::InvalidCiphertextException(_)
+                | DecryptError::IncorrectKeyException(_),
+            ) => Trouble::Refused(
+                "its data key doesn't open: it is damaged, or belongs to another record or cluster"
+                    .to_owned(),
+            ),
+            _ => unavailable(&error),
+        })?;
+        data_key(answer.plaintext)
+    }
+
+    async fn client(&self) -> &Client {
+        self.client
+            .get_or_init(|| async {
+                let provider = tls::Provider::Rustls(CryptoMode::Ring);
+                let proxy = proxy();
+                let http = aws_smithy_http_client::Builder::new().build_with_connector_fn(
+                    move |settings, _| {
+                        let mut connector = Connector::builder().proxy_config(proxy.clone());
+                        connector.set_connector_settings(settings.cloned());
+                        connector.tls_provider(provider.clone()).build()
+                    },
+                );
+                // The ARN says where the key is, whatever this machine's own region.
+                let region = self.arn.split(':').nth(3).unwrap_or_default().to_owned();
+                let config = aws_config::defaults(BehaviorVersion::latest())
+                    .http_client(http)
+                    .region(Region::new(region))
+                    .load()
+                    .await;
+                Client::new(&config)
+            })
+            .await
+    }
+}
+
+/// Returns the environment's proxy for HTTPS. Malformed variables are reported by `config check`.
+fn proxy() -> ProxyConfig {
+    let named = proxy::for_https(&Process.variables()).ok().flatten();
+    let config = named.and_then(|(url, direct)| {
+        ProxyConfig::https(url.as_str()).ok().map(|config| config.no_proxy(direct))
+    });
+    config.unwrap_or_else(ProxyConfig::disabled)
+}
+
+fn context(binding: &Binding<'_>) -> HashMap<String, String> {
+    let mut context = HashMap::from(
+        [
+            ("domain", hex::encode(binding.seal_domain)),
+            ("kind", binding.kind.name().to_owned()),
+            ("record", binding.record.to_owned()),
+            ("version", binding.version.to_string()),
+        ]
+        .map(|(name, value)| (format!("peat:{name}"), value)),
+    );
+    if !binding.org.is_empty() {
+        context.insert("peat:org".to_owned(), binding.org.to_owned());
+    }
+    context
+}
+
+fn data_key(plaintext: Option<Blob>) -> Result<DataKey, Trouble> {
+    let plaintext = plaintext.map(|blob| Zeroizing::new(blob.into_inner()));
+    super::local::data_key(plaintext).map_err(|fault| Trouble::Refused(fault.to_string()))
+}
+
+fn wrapped(ciphertext: Option<Blob>) -> Result<Vec<u8>, Trouble> {
+    let none = || Trouble::Unavailable("AWS KMS answered without a wrapped key".to_owned());
+    ciphertext.map(Blob::into_inner).ok_or_else(none)
+}
+
+fn unavailable<E, R>(error: &SdkError<E, R>) -> Trouble
+where
+    E: ProvideErrorMetadata + std::error::Error + 'static,
+    R: std::fmt::Debug + 'static,
+{
+    let reason = match (error.code(), error.message()) {
+        (Some(code), Some(message)) => format!("{code}: {message}"),
+        (Some(code), None) => code.to_owned(),
+        _ => {
+            let mut cause: &dyn std::error::Error = error;
+            while let Some(next) = cause.source() {
+                cause = next;
+            }
+            cause.to_string()
+        }
+    };
+    match error.code() {
+        Some(code) if DENIED.contains(&code) => Trouble::Denied(reason),
+        _ => Trouble::Unavailable(reason),
+    }
+}

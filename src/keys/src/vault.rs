@@ -1,0 +1,424 @@
+//! A client of Vault or OpenBao that logs in and keeps its token valid.
+//!
+//! ```text
+//!   login ──► token, valid for its lease ──► renewed when two thirds are over ──► refused? login again
+//! ```
+//!
+//! When a configured token is refused, the token's file is read again, because an agent beside the
+//! gateway may have written a new token.
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use peat_gateway_cluster::pem;
+use peat_gateway_cluster::saved_text::decode;
+use peat_gateway_host::secret::Secret;
+use peat_gateway_net as net;
+use reqwest::{Client, Method, StatusCode};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use thiserror::Error;
+use tokio::sync::Mutex;
+use tokio::time::sleep;
+use zeroize::Zeroizing;
+
+use super::guard::PROVIDER_TIMEOUT;
+use super::trouble::Trouble;
+
+/// Most bytes of an answer; a data key and its wrapped form have a few hundred.
+const ANSWER_BYTES_MAX: usize = 64 << 10;
+
+/// Pause before a request is sent again to a server that isn't up to date.
+const SYNC_PAUSE: Duration = Duration::from_millis(100);
+/// The pause after a new login failed to cure a refusal. Each login leaves a lease behind at the
+/// server.
+const VAIN_LOGIN_PAUSE: Duration = Duration::from_secs(5 * 60);
+/// The Transit engine's message for a deleted key.
+const NO_SUCH_KEY: &str = "encryption key not found";
+
+/// Where the server is, and how this node logs in.
+pub struct VaultSettings {
+    /// The server's base URL, such as `https://host:port`.
+    pub address: String,
+    /// The Vault namespace, if the server uses namespaces.
+    pub namespace: Option<String>,
+    /// PEM file of the authorities that may sign the server's certificate; by default this
+    /// machine's authorities.
+    pub ca: Option<PathBuf>,
+    /// How this node authenticates at the server.
+    pub login: Login,
+}
+
+/// The ways to authenticate at the server.
+pub enum Login {
+    /// A token from the configuration.
+    Token(GivenSecret),
+    /// An AppRole login, by role id and secret id.
+    AppRole {
+        /// Where the method is mounted.
+        mount: String,
+        /// The role's id.
+        role_id: String,
+        /// The secret half of the AppRole's credentials.
+        secret_id: GivenSecret,
+    },
+    /// A Kubernetes service account.
+    Kubernetes {
+        /// Where the method is mounted.
+        mount: String,
+        /// The Vault role that the service account is bound to.
+        role: String,
+        /// File with the account's token, which Kubernetes replaces now and then.
+        token_file: PathBuf,
+    },
+}
+
+/// A secret from the configuration. A secret that came from a file can be read again.
+pub struct GivenSecret {
+    /// The secret as it was read at the start.
+    pub text: Zeroizing<String>,
+    /// The file from which a newer secret can be read.
+    pub file: Option<PathBuf>,
+}
+
+impl GivenSecret {
+    async fn read(&self) -> Result<Wiped, Trouble> {
+        match &self.file {
+            Some(path) => read(path).await,
+            None => Ok(Wiped(self.text.clone())),
+        }
+    }
+}
+
+async fn read(path: &PathBuf) -> Result<Wiped, Trouble> {
+    let unusable =
+        |why: String| Trouble::Unavailable(format!("could not use {}: {why}", path.display()));
+    let bytes = tokio::fs::read(path).await.map(Zeroizing::new);
+    let text = bytes.and_then(|bytes| decode(&bytes)).map(Zeroizing::new);
+    let secret = Secret::saved(&text.map_err(|error| unusable(error.to_string()))?);
+    let secret = secret.map_err(|why| unusable(format!("the secret is {why}")))?;
+    Ok(Wiped(Zeroizing::new(secret.expose().to_owned())))
+}
+
+/// Why the Vault client could not be created.
+#[derive(Debug, Error)]
+pub enum VaultError {
+    /// The authorities' file can't be used; the text names it.
+    #[error("could not read the authorities of Vault's certificate: {0}")]
+    Ca(String),
+    /// The environment's proxy setting is malformed.
+    #[error("could not find out the way to Vault: {0}")]
+    Proxy(String),
+    /// TLS can't be set up.
+    #[error("could not prepare the connection to Vault")]
+    Client(#[source] reqwest::Error),
+}
+
+/// A client of one Vault or OpenBao server, with its current login.
+pub struct Vault {
+    client: Client,
+    address: String,
+    namespace: Option<String>,
+    login: Login,
+    session: Mutex<Option<Session>>,
+    /// When a new login last failed to cure a refusal.
+    vain_login: Mutex<Option<Instant>>,
+}
+
+/// A Vault token with its lease.
+struct Session {
+    token: Wiped,
+    /// When the token is renewed, and when it expires; `None` for a token without expiry.
+    lease: Option<(Instant, Instant)>,
+    renewable: bool,
+}
+
+/// A text in a message, wiped from memory when dropped.
+#[derive(Clone)]
+pub(super) struct Wiped(pub(super) Zeroizing<String>);
+
+impl<'de> Deserialize<'de> for Wiped {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        String::deserialize(from).map(|text| Self(Zeroizing::new(text)))
+    }
+}
+
+impl Serialize for Wiped {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(&self.0)
+    }
+}
+
+/// The server's answer to a login or a renewal.
+#[derive(Deserialize)]
+struct Granted {
+    auth: Grant,
+}
+
+#[derive(Deserialize)]
+struct Grant {
+    client_token: Wiped,
+    lease_duration: u64,
+    renewable: bool,
+}
+
+/// The server's answer to a token lookup.
+#[derive(Deserialize)]
+struct LookedUp {
+    data: TokenFacts,
+}
+
+#[derive(Deserialize)]
+struct TokenFacts {
+    /// Seconds; 0 for a token without expiry.
+    ttl: u64,
+    #[serde(default)]
+    renewable: bool,
+}
+
+#[derive(Deserialize)]
+struct Refusals {
+    #[serde(default)]
+    errors: Vec<String>,
+}
+
+/// A decoded answer, or the status and reason of a refusal.
+type Answer<T> = Result<T, (StatusCode, String)>;
+
+impl Session {
+    fn new(token: Wiped, lease_seconds: u64, renewable: bool) -> Self {
+        let lease = (lease_seconds > 0).then(|| {
+            let (now, lease) = (Instant::now(), Duration::from_secs(lease_seconds));
+            (now + lease * 2 / 3, now + lease)
+        });
+        Self { token, lease, renewable }
+    }
+}
+
+impl Vault {
+    /// Creates a client without contacting the server. Reads the authorities' file; for start only.
+    ///
+    /// # Errors
+    /// See [`VaultError`].
+    pub fn new(settings: VaultSettings) -> Result<Self, VaultError> {
+        let VaultSettings { address, namespace, ca, login } = settings;
+        let authorities = ca.map(|path| {
+            let found = pem::read(&path).and_then(|pem| {
+                pem::certificates(&pem).map_err(|why| format!("{}: {why}", path.display()))
+            });
+            found.map_err(VaultError::Ca)
+        });
+        let client = net::builder(authorities.transpose()?).map_err(VaultError::Proxy)?;
+        let address = address.trim_end_matches('/');
+        Ok(Self {
+            client: client.timeout(PROVIDER_TIMEOUT).build().map_err(VaultError::Client)?,
+            address: address.strip_suffix("/v1").unwrap_or(address).to_owned(),
+            namespace,
+            login,
+            session: Mutex::default(),
+            vain_login: Mutex::default(),
+        })
+    }
+
+    /// Returns the Vault namespace of all requests, if one is configured.
+    pub(super) fn namespace(&self) -> Option<&str> {
+        self.namespace.as_deref()
+    }
+
+    /// Posts a request. A token that is refused is replaced by a new login, once.
+    pub(super) async fn post<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, Trouble> {
+        let token = self.token().await?;
+        let mut answer = self.send_until_synced(path, &token, body).await?;
+        let is_forbidden = |answer: &Answer<T>| matches!(answer, Err((StatusCode::FORBIDDEN, _)));
+        if is_forbidden(&answer) && self.may_log_in_again().await {
+            self.session.lock().await.take();
+            let token = self.token().await?;
+            answer = self.send_until_synced(path, &token, body).await?;
+            // A refusal right after a login means a missing policy, which another login won't
+            // bring.
+            let vain = is_forbidden(&answer).then(Instant::now);
+            *self.vain_login.lock().await = vain;
+        }
+        answer.map_err(|(status, reason)| match status {
+            StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => Trouble::Denied(reason),
+            StatusCode::BAD_REQUEST if reason.contains(NO_SUCH_KEY) => Trouble::Denied(reason),
+            StatusCode::BAD_REQUEST => Trouble::Refused(reason),
+            _ => Trouble::Unavailable(reason),
+        })
+    }
+
+    /// Whether to try a new login after a refusal; `false` if that recently failed to help.
+    async fn may_log_in_again(&self) -> bool {
+        self.vain_login.lock().await.is_none_or(|vain| vain.elapsed() >= VAIN_LOGIN_PAUSE)
+    }
+
+    /// Posts a request, and retries while the login hasn't been replicated to the server that
+    /// answers.
+    async fn send_until_synced<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        token: &Wiped,
+        body: &impl Serialize,
+    ) -> Result<Answer<T>, Trouble> {
+        loop {
+            let answer = self.send(Method::POST, path, Some(token), Some(body)).await?;
+            if !matches!(&answer, Err((StatusCode::PRECONDITION_FAILED, _))) {
+                return Ok(answer);
+            }
+            // The caller waits for PROVIDER_TIMEOUT at most.
+            sleep(SYNC_PAUSE).await;
+        }
+    }
+
+    /// Renews the token when due, so that an unused token doesn't expire.
+    pub(super) async fn stay_logged_in(&self) -> Result<(), Trouble> {
+        self.token().await.map(drop)
+    }
+
+    /// Returns a valid token, renewing it or logging in as needed.
+    async fn token(&self) -> Result<Wiped, Trouble> {
+        let mut session = self.session.lock().await;
+        if let Some(known) = session.as_ref() {
+            match known.lease {
+                Some((renew_at, ends_at)) if Instant::now() >= renew_at => {
+                    let token = known.token.clone();
+                    if known.renewable && Instant::now() < ends_at {
+                        *session = self.renewed(&token).await?;
+                    } else {
+                        *session = None;
+                    }
+                }
+                _ => return Ok(known.token.clone()),
+            }
+        }
+        if session.is_none() {
+            *session = Some(self.log_in().await?);
+        }
+        session
+            .as_ref()
+            .map(|session| session.token.clone())
+            .ok_or_else(|| Trouble::Unavailable("the login at Vault gave no token".to_owned()))
+    }
+
+    /// Renews a token; `None` where the server wants a new login.
+    async fn renewed(&self, token: &Wiped) -> Result<Option<Session>, Trouble> {
+        let nothing = serde_json::Map::new();
+        let path = "auth/token/renew-self";
+        match self.send::<Granted>(Method::POST, path, Some(token), Some(&nothing)).await? {
+            Ok(Granted { auth }) => {
+                Ok(Some(Session::new(auth.client_token, auth.lease_duration, auth.renewable)))
+            }
+            Err(_) => Ok(None),
+        }
+    }
+
+    async fn log_in(&self) -> Result<Session, Trouble> {
+        let refused = |(_, reason): (StatusCode, String)| {
+            Trouble::Unavailable(format!("the login is refused: {reason}"))
+        };
+        let (mount, body) = match &self.login {
+            Login::Token(token) => {
+                let token = token.read().await?;
+                let path = "auth/token/lookup-self";
+                let none: Option<&()> = None;
+                let answer = self.send::<LookedUp>(Method::GET, path, Some(&token), none).await?;
+                let TokenFacts { ttl, renewable } = match answer {
+                    // Only the policy `default` lets a token look itself up. The first use shows
+                    // whether the token works, and an expired token is read from its file again.
+                    Err((StatusCode::FORBIDDEN, _)) => TokenFacts { ttl: 0, renewable: false },
+                    answer => answer.map_err(refused)?.data,
+                };
+                return Ok(Session::new(token, ttl, renewable));
+            }
+            Login::AppRole { mount, role_id, secret_id } => {
+                let secret_id = secret_id.read().await?;
+                (
+                    mount,
+                    Credentials {
+                        role_id: Some(role_id),
+                        secret_id: Some(secret_id),
+                        ..Credentials::default()
+                    },
+                )
+            }
+            Login::Kubernetes { mount, role, token_file } => {
+                let jwt = read(token_file).await?;
+                (mount, Credentials { role: Some(role), jwt: Some(jwt), ..Credentials::default() })
+            }
+        };
+        // `vault auth list` shows a mount as `approle/`, and other commands as `auth/approle`.
+        let mount = mount.trim_matches('/');
+        let path = format!("auth/{}/login", mount.strip_prefix("auth/").unwrap_or(mount));
+        let answer = self.send::<Granted>(Method::POST, &path, None, Some(&body)).await?;
+        let Grant { client_token, lease_duration, renewable } = answer.map_err(refused)?.auth;
+        Ok(Session::new(client_token, lease_duration, renewable))
+    }
+
+    async fn send<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        token: Option<&Wiped>,
+        body: Option<&impl Serialize>,
+    ) -> Result<Answer<T>, Trouble> {
+        let unavailable = |error: reqwest::Error| Trouble::Unavailable(first_cause(&error));
+        let mut request = self
+            .client
+            .request(method, format!("{}/v1/{path}", self.address))
+            .header("x-vault-request", "true");
+        if let Some(namespace) = &self.namespace {
+            request = request.header("x-vault-namespace", namespace);
+        }
+        if let Some(token) = token {
+            request = request.header("x-vault-token", token.0.as_str());
+        }
+        if let Some(body) = body {
+            request = request.json(body);
+        }
+        let mut response = request.send().await.map_err(unavailable)?;
+        let status = response.status();
+        let mut bytes = Zeroizing::new(Vec::with_capacity(ANSWER_BYTES_MAX));
+        while let Some(chunk) = response.chunk().await.map_err(unavailable)? {
+            if bytes.len() + chunk.len() > ANSWER_BYTES_MAX {
+                return Err(Trouble::Unavailable(format!("{path}: the answer is too long")));
+            }
+            bytes.extend_from_slice(&chunk);
+        }
+        if status.is_success() {
+            let body = if bytes.is_empty() { b"null" } else { bytes.as_slice() };
+            // The decoder's own error could show a part of the answer.
+            return serde_json::from_slice(body).map(Ok).map_err(|_| {
+                Trouble::Unavailable(format!("{path}: the answer isn't one of Vault's"))
+            });
+        }
+        let reasons = serde_json::from_slice::<Refusals>(&bytes).map(|refusals| refusals.errors);
+        let reasons = reasons.unwrap_or_default().join("; ");
+        Ok(Err((status, format!("{path}: {status} {}", reasons.trim()).trim_end().to_owned())))
+    }
+}
+
+/// Returns the message of an error's root cause, such as `connection refused`.
+fn first_cause(error: &dyn std::error::Error) -> String {
+    let mut cause = error;
+    while let Some(next) = cause.source() {
+        cause = next;
+    }
+    cause.to_string()
+}
+
+/// The body of a login.
+#[derive(Default, Serialize)]
+struct Credentials<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    role_id: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    secret_id: Option<Wiped>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    role: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    jwt: Option<Wiped>,
+}

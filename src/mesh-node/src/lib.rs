@@ -1,0 +1,459 @@
+//! `mesh-node`: a node of a mesh, as the field has them, that writes documents.
+
+mod enrolling;
+mod habits;
+mod input;
+mod membership;
+mod over_http;
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use peat_gateway_cli::output::{self, Format};
+use peat_gateway_cli::{Exit, Failure, chain};
+use peat_gateway_config::telemetry;
+use peat_gateway_config::{Environment, Log, Process};
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::signals;
+use peat_gateway_mesh::endpoint::PeerAddress;
+use peat_gateway_mesh::identity::endpoint_id;
+use peat_gateway_mesh::node::certificates;
+use peat_gateway_mesh::node::workload::{Changes, WRITES_PER_SECOND_MAX, Workload};
+use peat_gateway_mesh::node::{MeshNode, NodeConfig};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
+
+use habits::Imitation;
+use input::Input;
+use membership::{Certified, Joining, Member};
+
+/// Shortest time between two lots of writes: below it the timer itself would cost more than the writes.
+const WRITE_INTERVAL_MIN: Duration = Duration::from_millis(5);
+
+/// Arguments of `mesh-node`.
+#[derive(Args, Debug)]
+pub struct Arguments {
+    /// The node's name in its mesh. With --credentials its endpoint id is derived from it
+    #[arg(long)]
+    name: String,
+    #[command(flatten)]
+    membership: Joining,
+    /// UDP address to listen on
+    #[arg(long, default_value = "127.0.0.1:0")]
+    bind: SocketAddr,
+    /// Mesh node to dial, `<endpoint id or name>@address:port`; may be given several times. Nodes that enrolled
+    /// have an id of their own and aren't found by name
+    #[arg(long = "peer", value_name = "ID@ADDRESS")]
+    peers: Vec<String>,
+    #[command(flatten)]
+    imitation: Imitation,
+    /// Write the documents on standard input instead of generated ones, and keep running at its end
+    ///
+    /// One JSON object per line: `{"key":"units:a","fields":{"speed":3}}` writes Automerge fields,
+    /// `{"key":"units:a","json":{"speed":3}}` writes JSON text, and `{"key":"units:a","delete":"tombstone"}`
+    /// deletes. `"delete":"local"` deletes without telling peers, as peat-node does.
+    #[arg(long, conflicts_with_all = ["rate", "documents", "changes", "seed"])]
+    stdin: bool,
+    /// Changes to write each second; 0 writes nothing
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(0..=i64::from(WRITES_PER_SECOND_MAX)))]
+    rate: u32,
+    /// Units and sensors that the changes are about
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
+    documents: u32,
+    /// Stop writing after this many changes, and stay
+    #[arg(long, value_name = "N")]
+    changes: Option<u64>,
+    /// Decides what is written; random where none is given and none is saved
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Directory where documents, and what enrolment gave, are kept between runs
+    #[arg(long, value_name = "DIR")]
+    state: Option<PathBuf>,
+    /// Seconds between status lines
+    #[arg(long, value_name = "SECONDS", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    status_every: u64,
+    /// Go offline after as many seconds, again and again; writing goes on meanwhile
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    offline_every: Option<u64>,
+    /// Seconds until an offline node returns
+    #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    offline_for: u64,
+    /// Form of the status lines
+    #[arg(short, long, value_enum, default_value_t)]
+    output: Format,
+}
+
+/// How far the workload has got: a second run goes on with the changes that come next.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Progress {
+    seed: u64,
+    written: u64,
+}
+
+/// Runs the node until a signal.
+///
+/// # Errors
+/// The credentials, an address or the state can't be used, or the gateway doesn't enrol the node.
+pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+    let filter = Process.variables().get("PEAT_LOG").cloned().unwrap_or_else(|| "warn".into());
+    telemetry::start(&Log { filter, format: "text".into() })
+        .map_err(|error| Failure::new(Exit::Configuration, error.to_string()))?;
+    if arguments.stdin && arguments.membership.reads_stdin() {
+        let message =
+            "--stdin uses standard input for documents; pass credentials and tokens in files";
+        return Err(Failure::new(Exit::Usage, message));
+    }
+    let shutdown = signals::shutdown_on_signals()?;
+    let (name, bind) = (&arguments.name, arguments.bind.ip());
+    let joining = arguments.membership.member(name, bind, arguments.state.as_deref());
+    // In a box: a whole QUIC handshake is in it.
+    let joining = shutdown.run_until_cancelled(Box::pin(joining));
+    let Some(member) = joining.await else { return Ok(()) };
+    let member = member?;
+    let config = arguments.node_config(&member)?;
+    let mut progress = arguments.progress()?;
+    let mut node =
+        MeshNode::start(config).await.map_err(|error| Failure::new(Exit::Failed, chain(&error)))?;
+    if let Some(Certified { certificate, .. }) = &member.certified
+        && let Err(error) = certificates::publish(&node, certificate, unix_ms())
+    {
+        tracing::warn!(%error, "the other nodes don't learn of this node's certificate");
+    }
+
+    let mut writer = Writer::new(&arguments, &progress);
+    let (mut input, handle) = (Input::new(arguments.stdin), node.handle());
+    let mut absence = Absence::new(&arguments);
+    let mut status = interval(Duration::from_secs(arguments.status_every));
+    let ended = loop {
+        tokio::select! {
+            () = shutdown.cancelled() => break Ok(()),
+            count = writer.due() => {
+                for change in writer.changes.by_ref().take(count) {
+                    // A change of a document that a peer has deleted is refused; the next one counts.
+                    if let Err(error) = node.write(&change) {
+                        tracing::debug!(%error, "a change was not written");
+                    }
+                }
+                progress.written += count as u64;
+            }
+            written = input.write_next(&handle) => {
+                if written.is_err() {
+                    break written;
+                }
+            }
+            () = absence.due() => {
+                if let Err(error) = node.set_online(absence.turn()).await {
+                    break Err(Failure::new(Exit::Failed, chain(&error)));
+                }
+            }
+            _ = status.tick() => {
+                let shown = arguments.show(&node, progress).and_then(|()| arguments.save(progress));
+                if let Err(failure) = shown {
+                    break Err(failure);
+                }
+            }
+        }
+    };
+    let saved = arguments.save(progress);
+    node.stop().await;
+    ended.and(saved)
+}
+
+/// Says when the node goes offline and when it returns.
+struct Absence {
+    /// How long the node stays online; `None`: for ever.
+    every: Option<Duration>,
+    lasts: Duration,
+    online: bool,
+    next: Instant,
+}
+
+impl Absence {
+    fn new(arguments: &Arguments) -> Self {
+        let every = arguments.offline_every.map(Duration::from_secs);
+        let lasts = Duration::from_secs(arguments.offline_for);
+        Self { every, lasts, online: true, next: Instant::now() + every.unwrap_or_default() }
+    }
+
+    /// Waits until the node is to turn. Cancel-safe.
+    async fn due(&self) {
+        match self.every {
+            Some(_) => sleep_until(self.next).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Turns, and returns whether the node is online from now on.
+    fn turn(&mut self) -> bool {
+        self.online = !self.online;
+        let stay = if self.online { self.every.unwrap_or_default() } else { self.lasts };
+        self.next = Instant::now() + stay;
+        self.online
+    }
+}
+
+/// Says when how many changes are to be written.
+struct Writer {
+    changes: Changes,
+    rate: u32,
+    begin: Instant,
+    /// Changes given out since `begin`.
+    given: u64,
+    left: u64,
+    ticks: tokio::time::Interval,
+}
+
+impl Writer {
+    fn new(arguments: &Arguments, progress: &Progress) -> Self {
+        let workload = Workload {
+            seed: progress.seed,
+            writes_per_second: arguments.rate.max(1),
+            units: arguments.documents,
+            prefix: arguments.name.clone(),
+        };
+        let mut changes = workload.changes();
+        // The same seed gives the same changes: the changes of earlier runs are skipped.
+        for _ in 0..progress.written {
+            changes.next();
+        }
+        let period = Duration::from_secs(1) / arguments.rate.max(1);
+        let mut ticks = interval(period.max(WRITE_INTERVAL_MIN));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let left = match arguments.rate {
+            0 => 0,
+            _ if arguments.stdin => 0,
+            _ => arguments.changes.map_or(u64::MAX, |all| all.saturating_sub(progress.written)),
+        };
+        Self { changes, rate: arguments.rate, begin: Instant::now(), given: 0, left, ticks }
+    }
+
+    /// Waits until changes are due, and returns how many. Cancel-safe.
+    async fn due(&mut self) -> usize {
+        if self.left == 0 {
+            return std::future::pending().await;
+        }
+        self.ticks.tick().await;
+        let elapsed_ms = u64::try_from(self.begin.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let target = (elapsed_ms.saturating_mul(self.rate.into()) / 1000).saturating_add(1);
+        // A machine that stood still doesn't write all that it missed at once.
+        let count = target.saturating_sub(self.given).min(self.left).min(self.rate.into());
+        self.given = target;
+        self.left -= count;
+        usize::try_from(count).unwrap_or(usize::MAX)
+    }
+}
+
+impl Arguments {
+    fn node_config(&self, member: &Member) -> Result<NodeConfig, Failure> {
+        let (formation, secret) = (&member.formation_id, &member.formation_secret);
+        let mut config = NodeConfig::new(self.name.clone(), formation.clone(), secret.clone());
+        config.bind = self.bind;
+        config.habits = self.imitation.habits()?;
+        config.history = self.imitation.history();
+        config.writes_after_tombstone = self.stdin;
+        config.endpoint_key = member.certified.as_ref().map(|certified| certified.key.clone());
+        for peer in &self.peers {
+            config.peers.push(peer_address(peer, secret.as_slice())?);
+        }
+        if let Some(state) = &self.state {
+            std::fs::create_dir_all(state)?;
+            config.state_directory = Some(state.join("documents"));
+        }
+        Ok(config)
+    }
+
+    fn progress_file(&self) -> Option<PathBuf> {
+        self.state.as_ref().map(|state| state.join("workload.json"))
+    }
+
+    fn progress(&self) -> Result<Progress, Failure> {
+        if let Some(path) = self.progress_file()
+            && path.exists()
+        {
+            let saved: Progress =
+                serde_json::from_slice(&std::fs::read(&path)?).map_err(|error| {
+                    Failure::new(
+                        Exit::Failed,
+                        format!("could not read {}: {error}", path.display()),
+                    )
+                })?;
+            if self.seed.is_none_or(|seed| seed == saved.seed) {
+                return Ok(saved);
+            }
+        }
+        let mut random = [0; 8];
+        getrandom::fill(&mut random)
+            .map_err(|error| Failure::new(Exit::Failed, format!("no random seed: {error}")))?;
+        let seed = self.seed.unwrap_or_else(|| u64::from_le_bytes(random));
+        Ok(Progress { seed, written: 0 })
+    }
+
+    fn save(&self, progress: Progress) -> Result<(), Failure> {
+        let Some(path) = self.progress_file() else { return Ok(()) };
+        let unfinished = path.with_extension("unfinished");
+        std::fs::write(&unfinished, serde_json::to_vec(&progress).expect("numbers are JSON"))?;
+        Ok(std::fs::rename(&unfinished, &path)?)
+    }
+
+    fn show(&self, node: &MeshNode, progress: Progress) -> Result<(), Failure> {
+        let status = node.status();
+        let line = match self.output {
+            Format::Table => format!("{} {status}\n", self.name),
+            Format::Json => format!("{}\n", status_json(&self.name, node, progress)),
+        };
+        Ok(output::write(&line)?)
+    }
+}
+
+fn status_json(name: &str, node: &MeshNode, progress: Progress) -> Value {
+    let status = node.status();
+    json!({
+        "name": name,
+        "peer_id": node.id().to_string(),
+        "addresses": node.address().sockets,
+        "links": status.links,
+        "blocked_peers": status.blocked_peers,
+        "documents": status.documents,
+        "tombstones": status.tombstones,
+        "written": status.written,
+        "written_in_all_runs": progress.written,
+        "stored": status.stored,
+        "pushed": status.pushed,
+        "bytes_sent": status.bytes_sent,
+        "bytes_received": status.bytes_received,
+        "acknowledged": status.acknowledged,
+        "dropped": status.dropped,
+        "malformed": status.malformed,
+    })
+}
+
+/// Reads `<endpoint id or name>@address:port`.
+fn peer_address(text: &str, formation_secret: &[u8]) -> Result<PeerAddress, Failure> {
+    let unusable =
+        || Failure::new(Exit::Usage, format!("{text:?} is not <endpoint id or name>@address:port"));
+    let (who, address) =
+        text.rsplit_once('@').filter(|(who, _)| !who.is_empty()).ok_or_else(unusable)?;
+    let socket: SocketAddr = address.parse().map_err(|_| unusable())?;
+    let id = who.parse().unwrap_or_else(|_| endpoint_id(formation_secret, who));
+    Ok(PeerAddress { id, sockets: vec![socket] })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::IpAddr;
+    use std::sync::Arc;
+
+    use clap::Parser as _;
+    use futures_util::FutureExt as _;
+    use futures_util::future::BoxFuture;
+    use peat_gateway_mesh::admission::Enroll;
+    use peat_gateway_mesh::bundle::CertificateBundle;
+    use peat_gateway_mesh::certificate::{Permissions, Tier};
+    use peat_gateway_mesh::endpoint::MeshEndpoint;
+    use peat_gateway_mesh::enrollment::{
+        Decision, EnrollmentError, EnrollmentRequest, EnrollmentResponse,
+    };
+    use peat_gateway_mesh::formation_key::FormationKey;
+    use peat_gateway_mesh::genesis::Genesis;
+    use peat_gateway_mesh::identity::endpoint_secret;
+    use peat_gateway_mesh::policy::Policy;
+    use tokio::time::{sleep, timeout};
+    use zeroize::Zeroizing;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_node_goes_offline_and_returns_in_turn() {
+        let unit = Duration::from_millis(1);
+        let begin = Instant::now();
+        let mut absence = Absence { every: Some(3 * unit), lasts: unit, online: true, next: begin };
+        absence.due().await;
+        assert!(!absence.turn());
+        assert!(absence.next >= begin + unit);
+        absence.due().await;
+        assert!(absence.turn());
+        assert!(absence.next >= begin + 4 * unit);
+    }
+
+    /// An enrolment service that certifies every device.
+    #[derive(Debug)]
+    struct Authority(Genesis);
+
+    impl Enroll for Authority {
+        fn enroll(
+            &self,
+            request: EnrollmentRequest,
+            _from: Option<SocketAddr>,
+        ) -> BoxFuture<'_, EnrollmentResponse> {
+            let (key, node_id) = (request.subject_key(), &request.application().node_id);
+            let certificate =
+                self.0.issue_certificate(key, node_id, Tier::Edge, Permissions::STANDARD, 1, 0);
+            let decision = Decision::Approved {
+                certificate: Box::new(certificate.unwrap()),
+                formation_secret: Some(self.0.formation_secret()),
+            };
+            async { EnrollmentResponse { decision, timestamp_ms: 1 } }.boxed()
+        }
+
+        fn refused(&self, why: &EnrollmentError, _from: Option<SocketAddr>) {
+            panic!("{why}");
+        }
+    }
+
+    #[derive(clap::Parser)]
+    struct Line {
+        #[command(flatten)]
+        arguments: Arguments,
+    }
+
+    #[tokio::test]
+    async fn a_node_that_enrolled_is_let_in_where_certificates_are_demanded() {
+        let genesis = || Genesis::create("acme", Policy::Open, 1, Zeroizing::new([7; 32])).unwrap();
+        let (secret, loopback) = (genesis().formation_secret(), IpAddr::from([127, 0, 0, 1]));
+        let gateway = endpoint_secret(secret.as_slice(), "gateway");
+        let gateway = MeshEndpoint::bind(gateway, (loopback, 0).into()).await.unwrap();
+        let key = FormationKey::from_secret("field", &secret).unwrap();
+        let mut admitting = gateway.acceptor(key).admitting(Arc::new(Authority(genesis())));
+        let serving = tokio::spawn(async move { while admitting.accept().await.is_some() {} });
+
+        let root = tempfile::tempdir().unwrap();
+        let (state, mesh) = (root.path().to_str().unwrap(), genesis().mesh_id());
+        let enroll = format!("{}@{}", gateway.id(), gateway.local_addrs()[0]);
+        let line = ["mesh-node", "--name", "unit-1", "--enroll", &enroll, "--mesh", &mesh];
+        let line = line.into_iter().chain(["--formation", "field", "--state", state]);
+        let Line { arguments } = Line::parse_from(line);
+        let joining = arguments.membership.member("unit-1", loopback, Some(root.path()));
+        let member = joining.await.unwrap();
+        let mut config = arguments.node_config(&member).unwrap();
+
+        let mut bundle = CertificateBundle::new([genesis().authority_public_key()]);
+        bundle.add(member.certified.unwrap().certificate, 1).unwrap();
+        let mut strict = NodeConfig::new("strict", "field", secret);
+        strict.certified = Some(Arc::new(bundle));
+        let strict = MeshNode::start(strict).await.unwrap();
+        config.peers.push(strict.address());
+        let node = MeshNode::start(config).await.unwrap();
+        let let_in = async {
+            while strict.connected_peers() != [node.id()] {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        timeout(Duration::from_secs(30), let_in).await.expect("the node is let in");
+        serving.abort();
+    }
+
+    #[test]
+    fn peers_are_named_by_id_or_by_name() {
+        let secret = [7; 32];
+        let by_name = peer_address("unit-1@127.0.0.1:9", &secret).unwrap();
+        let by_id = peer_address(&format!("{}@127.0.0.1:9", by_name.id), &secret).unwrap();
+        assert_eq!(by_name, by_id);
+        for wrong in ["127.0.0.1:9", "@127.0.0.1:9", "unit-1@nowhere"] {
+            assert_eq!(peer_address(wrong, &secret).unwrap_err().exit(), Exit::Usage, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! The Automerge chunks of a sync message or a saved document, checked before Automerge reads them.
+//!
+//! A V1 message carries a list of change chunks; a V2 message one blob of chunks that follow one
+//! another, whole documents among them. Chunk: 4 magic bytes, 4 checksum bytes, 1 type byte, the
+//! body's length in LEB128, the body. (Automerge binary format, “Chunk header”)
+
+mod allowance;
+mod body;
+mod columns;
+pub(crate) mod patches;
+#[cfg(test)]
+mod tests;
+
+use std::fmt::Display;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use automerge::sync::Message;
+use automerge::{Automerge, Change, ChangeHash};
+use thiserror::Error;
+
+use allowance::Allowance;
+
+const MAGIC: [u8; 4] = [0x85, 0x6f, 0x4a, 0x83];
+
+/// The type of a chunk, from its header.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ChunkType {
+    Document,
+    Change,
+    /// A change whose body is deflated as a whole.
+    CompressedChange,
+    /// Several changes with common columns.
+    Bundle,
+}
+
+impl ChunkType {
+    fn parse(byte: u8) -> Result<Self, ChunkError> {
+        match byte {
+            0 => Ok(Self::Document),
+            1 => Ok(Self::Change),
+            2 => Ok(Self::CompressedChange),
+            3 => Ok(Self::Bundle),
+            _ => Err(ChunkError::Framing("a chunk's type is unknown")),
+        }
+    }
+}
+
+/// Why bytes are refused as Automerge chunks.
+#[derive(Debug, Error)]
+pub(crate) enum ChunkError {
+    /// The framing is wrong.
+    #[error("could not split the message into chunks: {0}")]
+    Framing(&'static str),
+    /// A chunk's body is wrong.
+    #[error("could not decode a chunk: {0}")]
+    Body(String),
+    /// Reading the chunks would take too much memory or time. The sender made no mistake, so an
+    /// operator must be told.
+    #[error("what a node sent unfolds to {0}")]
+    TooLarge(&'static str),
+}
+
+/// An Automerge chunk, split into its parts but not decoded.
+struct Chunk<'a> {
+    kind: ChunkType,
+    /// The whole chunk, with its header.
+    bytes: &'a [u8],
+    checksum: &'a [u8],
+    body: &'a [u8],
+}
+
+/// Returns the changes that a sync message carries.
+pub(crate) fn changes_of(message: &Message) -> Result<Vec<Change>, ChunkError> {
+    let mut allowance = Allowance::default();
+    let mut found = Vec::new();
+    for blob in message.changes.iter() {
+        found.extend(changes(blob, &mut allowance)?);
+    }
+    Ok(found)
+}
+
+/// Returns the changes in `blob` in the order in which they stand; a document's in causal order.
+fn changes(blob: &[u8], allowance: &mut Allowance) -> Result<Vec<Change>, ChunkError> {
+    let mut found = Vec::new();
+    let mut rest = blob;
+    while !rest.is_empty() {
+        let (chunk, body) = measured(&mut rest, allowance)?;
+        if let Some(body) = body {
+            // Automerge gets the inflated chunk, so that the body isn't inflated twice.
+            let inflated = inflated(chunk.checksum, &body)?;
+            found.push(guarded(|| Change::try_from(inflated.as_slice()))?);
+        } else if chunk.kind == ChunkType::Change {
+            found.push(guarded(|| Change::try_from(chunk.bytes))?);
+        } else {
+            let document = guarded(|| Automerge::load(chunk.bytes))?;
+            found.extend(document.get_changes(&[]));
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the heads of a saved document without loading it; `None` unless the bytes are a single
+/// document chunk.
+pub(crate) fn heads(saved: &[u8]) -> Option<Vec<ChangeHash>> {
+    let (chunk, rest) = split(saved).ok()?;
+    if chunk.kind != ChunkType::Document || !rest.is_empty() {
+        return None;
+    }
+    let mut body = chunk.body;
+    for _ in 0..columns::unsigned(&mut body).ok()? {
+        columns::field(&mut body).ok()?;
+    }
+    let heads = columns::unsigned(&mut body).ok()?;
+    let heads = columns::take(&mut body, heads.checked_mul(columns::HASH_BYTES)?).ok()?;
+    heads.chunks_exact(columns::HASH_BYTES as usize).map(|hash| hash.try_into().ok()).collect()
+}
+
+/// Decodes the bytes of one journal event: a run of change chunks.
+pub(crate) fn stored_changes(mut stored: &[u8]) -> Result<Vec<Change>, ChunkError> {
+    let mut changes = Vec::new();
+    while !stored.is_empty() {
+        let chunk;
+        (chunk, stored) = split(stored)?;
+        changes.push(guarded(|| Change::try_from(chunk.bytes))?);
+    }
+    Ok(changes)
+}
+
+/// Loads a saved document.
+pub(crate) fn document(saved: &[u8]) -> Result<Automerge, ChunkError> {
+    let mut allowance = Allowance::default();
+    let mut rest = saved;
+    while !rest.is_empty() {
+        measured(&mut rest, &mut allowance)?;
+    }
+    guarded(|| Automerge::load(saved))
+}
+
+/// Runs an Automerge read and turns a panic into an error. Automerge panics on some malformed
+/// input.
+pub(crate) fn guarded<T, E: Display>(read: impl FnOnce() -> Result<T, E>) -> Result<T, ChunkError> {
+    let read = catch_unwind(AssertUnwindSafe(read))
+        .map_err(|_| ChunkError::Body("it made the document library panic".to_owned()))?;
+    read.map_err(|error| ChunkError::Body(error.to_string()))
+}
+
+/// Takes the first chunk and charges it to the allowance. For a deflated change, also returns the
+/// inflated body.
+fn measured<'a>(
+    rest: &mut &'a [u8],
+    allowance: &mut Allowance,
+) -> Result<(Chunk<'a>, Option<Vec<u8>>), ChunkError> {
+    let chunk;
+    (chunk, *rest) = split(rest)?;
+    let inflated = if chunk.kind == ChunkType::CompressedChange {
+        Some(allowance.inflate(chunk.body)?)
+    } else {
+        None
+    };
+    allowance.cover(chunk.kind, inflated.as_deref().unwrap_or(chunk.body))?;
+    Ok((chunk, inflated))
+}
+
+/// Splits the first chunk off, and returns what follows too.
+fn split(bytes: &[u8]) -> Result<(Chunk<'_>, &[u8]), ChunkError> {
+    let mut rest = bytes;
+    if columns::take(&mut rest, MAGIC.len() as u64)? != MAGIC {
+        return Err(ChunkError::Framing("a chunk doesn't begin with the magic bytes"));
+    }
+    let checksum = columns::take(&mut rest, 4)?;
+    let kind = ChunkType::parse(columns::take(&mut rest, 1)?[0])?;
+    let body = columns::field(&mut rest)?;
+    let bytes = &bytes[..bytes.len() - rest.len()];
+    Ok((Chunk { kind, bytes, checksum, body }, rest))
+}
+
+/// Rebuilds a compressed change as an uncompressed chunk, which has the same checksum.
+fn inflated(checksum: &[u8], body: &[u8]) -> Result<Vec<u8>, ChunkError> {
+    let mut chunk = Vec::with_capacity(body.len() + 20);
+    chunk.extend(MAGIC);
+    chunk.extend(checksum);
+    chunk.push(1);
+    leb128::write::unsigned(&mut chunk, body.len() as u64)
+        .map_err(|error| ChunkError::Body(error.to_string()))?;
+    chunk.extend(body);
+    Ok(chunk)
+}

@@ -1,0 +1,195 @@
+//! Builds journal events from observed changes, snapshots and tombstones.
+
+use std::collections::BTreeSet;
+
+use automerge::{Automerge, Change, ChangeHash, Patch, ROOT, ReadDoc as _};
+use peat_gateway_cdc::unwrap::wrapping;
+use peat_gateway_mesh::{json, patches, value_wrapper};
+use peat_gateway_state::codec;
+use peat_gateway_state::command::{EventBody, NewEvent};
+use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::record::{Divergence, Wrapping};
+use sha2::{Digest, Sha256};
+
+/// An event's overhead in a command, besides its bytes and patches: hashes, actor and framing.
+const EVENT_BYTES_FIXED: usize = 160;
+
+/// How a document stores its content.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(crate) enum Storage {
+    /// The document has no fields.
+    Empty,
+    /// Each field is an Automerge value.
+    Fields,
+    /// The content is JSON text in the field with this name.
+    Text(&'static str),
+}
+
+impl Storage {
+    const PEAT_NODE: Self = Self::Text(value_wrapper::KEY);
+    const PEAT_PROTOCOL: Self = Self::Text(json::WRAPPING_KEY);
+
+    pub(crate) fn of(document: &Automerge) -> Self {
+        match value_wrapper::stored_in(document) {
+            Some(field) => Self::Text(field),
+            None if document.keys(ROOT).next().is_none() => Self::Empty,
+            None => Self::Fields,
+        }
+    }
+}
+
+/// Returns the event of one Automerge change. `document` is the state after the change, and `before`
+/// describes the state before it.
+pub(crate) fn of_change(
+    (before, document): (Storage, &Automerge),
+    change: &Change,
+    patches: &[Patch],
+) -> NewEvent {
+    let after = Storage::of(document);
+    let mut patches = patches::of_change(document, change, patches);
+    if before == Storage::PEAT_PROTOCOL && after != before {
+        patches = patches::replacing(&json::content_text(document), None, &patches);
+    }
+    let wrapping = match (before, after) {
+        (Storage::Empty | Storage::PEAT_NODE, Storage::PEAT_NODE) => Some(Wrapping::Wrapped),
+        (Storage::PEAT_NODE, _) | (_, Storage::PEAT_NODE) => {
+            let (content, field) =
+                (value_wrapper::content_text(document), value_wrapper::stored_in(document));
+            Some(Wrapping::Changed(patches::replacing(&content, field, &patches).into_bytes()))
+        }
+        _ => None,
+    };
+    NewEvent {
+        change_hash: Hash32(change.hash().0),
+        actor: change.actor_id().to_hex_string(),
+        patches: patches.into_bytes(),
+        wrapping,
+        body: EventBody::Change {
+            deps: change.deps().iter().map(|dep| Hash32(dep.0)).collect(),
+            bytes: change.raw_bytes().to_vec(),
+        },
+        too_deep: None,
+    }
+}
+
+/// Returns the event of a whole document; `hashes` names the changes that the cluster may not know
+/// yet.
+pub(crate) fn of_snapshot(
+    document: &Automerge,
+    hash: Hash32,
+    hashes: Vec<ChangeHash>,
+    saved: Vec<u8>,
+) -> NewEvent {
+    let hashes = hashes.iter().map(|hash| Hash32(hash.0)).collect();
+    of_state(document, hash, EventBody::Snapshot { heads: heads(document), hashes, saved })
+}
+
+/// Returns the event of a whole document that consists of the committed changes and `added`.
+pub(crate) fn of_extension(document: &Automerge, hash: Hash32, added: &[Change]) -> NewEvent {
+    let hashes: BTreeSet<ChangeHash> = added.iter().map(Change::hash).collect();
+    let deps: BTreeSet<ChangeHash> =
+        added.iter().flat_map(Change::deps).filter(|dep| !hashes.contains(dep)).copied().collect();
+    let all = |hashes: BTreeSet<ChangeHash>| hashes.iter().map(|hash| Hash32(hash.0)).collect();
+    let body = EventBody::Extension {
+        heads: heads(document),
+        deps: all(deps),
+        hashes: all(hashes),
+        changes: added.iter().flat_map(|change| change.raw_bytes()).copied().collect(),
+    };
+    of_state(document, hash, body)
+}
+
+fn of_state(document: &Automerge, hash: Hash32, body: EventBody) -> NewEvent {
+    NewEvent {
+        change_hash: hash,
+        actor: String::new(),
+        patches: json::content_text(document).into_bytes(),
+        body,
+        wrapping: wrapping(document),
+        too_deep: None,
+    }
+}
+
+fn heads(document: &Automerge) -> Vec<Hash32> {
+    document.get_heads().iter().map(|head| Hash32(head.0)).collect()
+}
+
+/// Returns the event that records who holds which version; `content` is that of the current version, `document`.
+pub(crate) fn of_versions(
+    (document, content): (&Automerge, String),
+    hashes: Vec<Hash32>,
+    divergence: Divergence,
+    summary: String,
+) -> NewEvent {
+    NewEvent {
+        change_hash: unique_hash(),
+        actor: String::new(),
+        patches: content.into_bytes(),
+        body: EventBody::Versions { hashes, divergence, summary },
+        wrapping: wrapping(document),
+        too_deep: None,
+    }
+}
+
+/// Returns the event of a deletion; `payload` is the tombstone as received.
+pub(crate) fn of_tombstone(payload: &[u8], deleted_by: String) -> NewEvent {
+    NewEvent {
+        change_hash: tombstone_hash(payload),
+        actor: deleted_by,
+        patches: b"[]".to_vec(),
+        body: EventBody::Tombstone,
+        wrapping: None,
+        too_deep: None,
+    }
+}
+
+/// Returns the change hash for a snapshot's event: the SHA-256 of the sorted heads.
+pub(crate) fn snapshot_hash(heads: &[ChangeHash]) -> Hash32 {
+    let mut sorted = heads.to_vec();
+    sorted.sort_unstable();
+    let mut hasher = Sha256::new();
+    for head in sorted {
+        hasher.update(head.0);
+    }
+    Hash32(hasher.finalize().into())
+}
+
+/// Returns the change hash for an event whose heads may have had an event before, such as a return
+/// to an earlier version. `apply` and consumers would drop an event whose id they have seen.
+pub(crate) fn unique_hash() -> Hash32 {
+    Hash32(Sha256::digest(ulid::Ulid::generate().to_bytes()).into())
+}
+
+/// Returns hashes as the state stores them.
+pub(crate) fn sorted(hashes: &[ChangeHash]) -> Vec<Hash32> {
+    let mut sorted: Vec<Hash32> = hashes.iter().map(|hash| Hash32(hash.0)).collect();
+    sorted.sort_unstable();
+    sorted
+}
+
+/// Returns the change hash for a tombstone's event: the SHA-256 of the payload.
+pub(crate) fn tombstone_hash(payload: &[u8]) -> Hash32 {
+    Hash32(Sha256::digest(payload).into())
+}
+
+/// Returns an upper estimate of an event's size in a command.
+pub(crate) fn encoded_bytes(event: &NewEvent) -> usize {
+    let body = match &event.body {
+        EventBody::Change { deps, bytes } => deps.len() * 40 + bytes.len(),
+        EventBody::Snapshot { heads, hashes, saved } => {
+            (heads.len() + hashes.len()) * 40 + saved.len()
+        }
+        EventBody::Extension { heads, deps, hashes, changes } => {
+            (heads.len() + deps.len() + hashes.len()) * 40 + changes.len()
+        }
+        EventBody::Versions { hashes, divergence, summary } => {
+            hashes.len() * 40 + codec::encode(divergence).len() + summary.len()
+        }
+        EventBody::Tombstone => 0,
+    };
+    let unwrapped = match &event.wrapping {
+        Some(Wrapping::Changed(patches)) => patches.len(),
+        Some(Wrapping::Wrapped) | None => 0,
+    };
+    EVENT_BYTES_FIXED + event.actor.len() + event.patches.len() + unwrapped + body
+}

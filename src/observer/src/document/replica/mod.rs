@@ -1,0 +1,438 @@
+//! A formation's in-memory copy of one document, with both committed and pending changes.
+
+mod histories;
+
+use std::collections::{HashMap, HashSet, VecDeque};
+
+use automerge::sync::{BloomFilter, Have};
+use automerge::{Automerge, Change, ChangeHash, PatchLog};
+use peat_gateway_state::command::{NewEvent, STAGED_BYTES_MAX};
+use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::record::Divergence;
+use thiserror::Error;
+
+use super::chunks::{self, ChunkError, patches};
+use super::event;
+use super::stored::StoredDocument;
+
+/// A replica's fixed memory overhead, as measured with thousands of small documents.
+const REPLICA_BYTES_FIXED: usize = 24 << 10;
+/// How many bytes of memory a stored byte becomes, roughly: columns, indexes, hashes.
+const MEMORY_PER_STORED_BYTE: usize = 4;
+/// Largest change or saved form that can be journalled.
+pub(crate) const EVENT_BYTES_MAX: usize = 16 << 20;
+/// Most bytes of patches that one message's changes may have; the rest of them is left alone.
+const MESSAGE_PATCHES_BYTES_MAX: usize = 128 << 20;
+/// Most memory for a document's clocks; a change that would exceed it is refused. Published nodes
+/// make a new actor for each update, and so reach the limit after 46,000 updates.
+const CLOCKS_BYTES_MAX: usize = 512 << 20;
+
+/// Why a received change or snapshot can't be added to the document.
+#[derive(Debug, Error)]
+pub(crate) enum AbsorbError {
+    /// A change is larger than the journal takes.
+    #[error("a change of {0} bytes is larger than the {EVENT_BYTES_MAX} bytes that are journalled")]
+    TooLarge(usize),
+    /// The resulting event is too large for the journal. The replica now differs from the committed
+    /// state and must be rebuilt.
+    #[error("a {what} takes {bytes} bytes with its patches, more than can be journalled")]
+    Outgrown {
+        /// Names what is too large, such as `document`.
+        what: &'static str,
+        /// The event's size.
+        bytes: usize,
+    },
+    /// Decoding the data would take too much memory.
+    #[error(transparent)]
+    Unfolds(ChunkError),
+    /// Automerge refuses the data.
+    #[error("could not apply what the node sent: {0}")]
+    Invalid(String),
+}
+
+impl From<ChunkError> for AbsorbError {
+    fn from(error: ChunkError) -> Self {
+        match error {
+            ChunkError::TooLarge(_) => Self::Unfolds(error),
+            _ => Self::Invalid(error.to_string()),
+        }
+    }
+}
+
+/// A loaded Automerge document, with the hashes of the changes that it holds or has replaced.
+#[derive(Default)]
+pub(crate) struct Replica {
+    document: Automerge,
+    /// Hashes of the changes in `document`.
+    held: HashSet<ChangeHash>,
+    /// Hashes that were committed but aren't in `document` any more: they were replaced, or belong to an alternative.
+    replaced: HashSet<ChangeHash>,
+    /// Whether `replaced` includes the changes replaced before this replica was loaded. Only
+    /// answers need those hashes, and latest-only documents, which replace often, get no answers.
+    knows_replaced: bool,
+    /// Ids of tombstones that were taken since it was loaded.
+    events: HashSet<Hash32>,
+    deleted: bool,
+    /// The recorded holders of this version, and the alternatives if the document is diverged.
+    pub(crate) versions: Divergence,
+    /// The number of actors that have changed `document`.
+    actors: usize,
+    /// The ticket of this document's newest item in the pipeline.
+    pub(crate) newest_ticket: u64,
+    bytes: usize,
+}
+
+impl Replica {
+    /// Builds a replica from the committed document.
+    ///
+    /// # Errors
+    /// The stored bytes are no Automerge document: nothing is sent or taken for it.
+    pub(crate) fn load(stored: Option<StoredDocument>) -> Result<Self, AbsorbError> {
+        let Some(stored) = stored else {
+            return Ok(Self { knows_replaced: true, ..Self::default() });
+        };
+        let document = materialize(&stored)?;
+        let (held, actors) = contents(&document);
+        Ok(Self {
+            document,
+            held,
+            deleted: stored.deleted,
+            versions: stored.versions,
+            actors,
+            bytes: stored.bytes as usize,
+            ..Self::default()
+        })
+    }
+
+    /// Whether the change is part of the document.
+    pub(crate) fn holds(&self, hash: &ChangeHash) -> bool {
+        self.held.contains(hash)
+    }
+
+    /// Whether the change is part of the document or of a history that was replaced.
+    pub(crate) fn knows(&self, hash: &ChangeHash) -> bool {
+        self.held.contains(hash) || self.replaced.contains(hash)
+    }
+
+    /// Whether [`Replica::note_committed`] must be called before answers are made.
+    pub(crate) fn misses_replaced(&self) -> bool {
+        !self.knows_replaced
+    }
+
+    /// Records the hashes of every committed change of the document, including replaced changes.
+    pub(crate) fn note_committed(&mut self, hashes: &[Hash32]) {
+        let hashes = hashes.iter().map(|hash| ChangeHash(hash.0));
+        self.replaced.extend(hashes.filter(|hash| !self.held.contains(hash)));
+        self.knows_replaced = true;
+    }
+
+    /// Drops the replaced hashes once all of the replica's events are committed. A document that is
+    /// replaced often would otherwise fill the memory.
+    pub(crate) fn trim(&mut self, committed: u64) {
+        if self.newest_ticket <= committed && !self.replaced.is_empty() {
+            self.replaced = HashSet::new();
+            self.knows_replaced = false;
+        }
+        if self.newest_ticket <= committed {
+            self.events = HashSet::new();
+        }
+    }
+
+    /// Returns the hashes of changes that were replaced and are no longer in the document.
+    pub(crate) fn replaced(&self) -> &HashSet<ChangeHash> {
+        &self.replaced
+    }
+
+    /// Whether a tombstone deleted the document.
+    pub(crate) fn is_deleted(&self) -> bool {
+        self.deleted
+    }
+
+    /// Returns the estimate of memory with which the replica counts against the cache's limit.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let clocks = clocks_bytes(self.held.len(), self.actors);
+        REPLICA_BYTES_FIXED + self.bytes * MEMORY_PER_STORED_BYTE + clocks
+    }
+
+    /// Returns the document, including changes that aren't committed yet.
+    pub(crate) fn document(&self) -> &Automerge {
+        &self.document
+    }
+
+    /// Returns a Bloom filter of the held changes that aren't ancestors of `since`, plus the hashes
+    /// in `besides`.
+    pub(crate) fn filter_since(
+        &self,
+        since: &[ChangeHash],
+        besides: Option<&HashSet<ChangeHash>>,
+    ) -> Have {
+        let mut hashes: Vec<ChangeHash> = if since == self.document.get_heads() {
+            Vec::new()
+        } else if since.is_empty() {
+            self.held.iter().copied().collect()
+        } else {
+            self.document.get_changes_meta(since).iter().map(|change| change.hash).collect()
+        };
+        hashes.extend(besides.into_iter().flatten());
+        Have { last_sync: since.to_vec(), bloom: BloomFilter::from_hashes(hashes.iter()) }
+    }
+
+    /// Takes changes that are in causal order and whose ancestors are held, and returns their events.
+    ///
+    /// A change that is already held gives no event. An error comes with the events of the changes
+    /// before the bad one.
+    pub(crate) fn absorb(&mut self, changes: Vec<Change>) -> (Vec<NewEvent>, Option<AbsorbError>) {
+        let mut events = Vec::new();
+        let mut patches_bytes = 0;
+        let mut rejoined = false;
+        let mut failure = None;
+        for change in changes {
+            if self.holds(&change.hash()) {
+                continue;
+            }
+            match self.absorb_one(&change, patches_bytes) {
+                Ok(Some(event)) => {
+                    patches_bytes += event.patches.len();
+                    events.push(event);
+                }
+                Ok(None) => rejoined = true,
+                Err(error) => {
+                    failure = Some(error);
+                    break;
+                }
+            }
+        }
+        if rejoined {
+            // A history that a snapshot had replaced came back because something builds on it. The
+            // changes that came back are known, so only a snapshot brings the merged document to
+            // the state and to the sinks; it stands for the new changes too.
+            let hashes = self.held.iter().copied().collect();
+            match self.snapshot_event(event::unique_hash(), hashes) {
+                Ok(snapshot) => events = vec![snapshot],
+                Err(error) => {
+                    // Journalled without their ancestors, these changes would be missing from the
+                    // document for ever.
+                    events.clear();
+                    failure = Some(error);
+                }
+            }
+        }
+        (events, failure)
+    }
+
+    /// Takes a change and returns its event; `None` where it belongs to a history that was replaced.
+    ///
+    /// `patches_bytes` is the size of the patches of the message's earlier changes.
+    fn absorb_one(
+        &mut self,
+        change: &Change,
+        patches_bytes: usize,
+    ) -> Result<Option<NewEvent>, AbsorbError> {
+        let bytes = change.raw_bytes().len();
+        if bytes > EVENT_BYTES_MAX {
+            return Err(AbsorbError::TooLarge(bytes));
+        }
+        if patches_bytes > MESSAGE_PATCHES_BYTES_MAX {
+            return Err(ChunkError::TooLarge("more patches than one message may have").into());
+        }
+        let actors = self.actors + usize::from(change.seq() == 1);
+        if clocks_bytes(self.held.len() + 1, actors) > CLOCKS_BYTES_MAX {
+            return Err(ChunkError::TooLarge("more actors than so many changes may have").into());
+        }
+        patches::fit(&self.document, change)?;
+        let before = event::Storage::of(&self.document);
+        let mut log = PatchLog::active();
+        self.document
+            .apply_changes_log_patches([change.clone()], &mut log)
+            .map_err(|error| AbsorbError::Invalid(error.to_string()))?;
+        self.held.insert(change.hash());
+        self.actors = actors;
+        self.bytes += bytes;
+        if self.replaced.remove(&change.hash()) {
+            return Ok(None);
+        }
+        let patches = self.document.make_patches(&mut log);
+        journalled("change", event::of_change((before, &self.document), change, &patches)).map(Some)
+    }
+
+    /// Takes a later or concurrent version of the same history, and returns its event. `hash` is the
+    /// event's change hash. `may_extend` says whether the cluster accepts an event with only the new changes.
+    pub(crate) fn absorb_snapshot(
+        &mut self,
+        mut received: Self,
+        hash: Hash32,
+        may_extend: bool,
+    ) -> Result<NewEvent, AbsorbError> {
+        let heads_before = self.document.get_heads();
+        let new: Vec<ChangeHash> = received.held.difference(&self.held).copied().collect();
+        if received.contains(self) {
+            (self.document, self.held, self.actors) =
+                (received.document, received.held, received.actors);
+        } else {
+            self.document
+                .merge(&mut received.document)
+                .map_err(|error| AbsorbError::Invalid(error.to_string()))?;
+            (self.held, self.actors) = contents(&self.document);
+        }
+        for hash in &new {
+            self.replaced.remove(hash);
+        }
+        if may_extend && !heads_before.is_empty() {
+            let added = self.document.get_changes(&heads_before);
+            let bytes: usize = added.iter().map(|change| change.raw_bytes().len()).sum();
+            // With many changes at once, the whole document is smaller: it has columns for all of them.
+            if bytes < self.bytes {
+                self.bytes += bytes;
+                return journalled("document", event::of_extension(&self.document, hash, &added));
+            }
+        }
+        self.snapshot_event(hash, new)
+    }
+
+    /// Marks the document deleted.
+    pub(crate) fn delete(&mut self) {
+        self.document = Automerge::new();
+        self.replaced.extend(self.held.drain());
+        self.deleted = true;
+        self.versions = Divergence::default();
+        self.actors = 0;
+        self.bytes = 0;
+    }
+
+    /// Notes the id of a tombstone; returns whether it is new to this replica.
+    pub(crate) fn note_event(&mut self, id: Hash32) -> bool {
+        self.events.insert(id)
+    }
+
+    /// Whether a tombstone of this id was taken since the replica was loaded.
+    pub(crate) fn has_event(&self, id: &Hash32) -> bool {
+        self.events.contains(id)
+    }
+
+    /// Returns the event of a whole document; `hashes` names the changes that the cluster may not
+    /// know yet.
+    fn snapshot_event(
+        &mut self,
+        hash: Hash32,
+        hashes: Vec<ChangeHash>,
+    ) -> Result<NewEvent, AbsorbError> {
+        let saved = self.document.save();
+        if saved.len() > EVENT_BYTES_MAX {
+            return Err(AbsorbError::Outgrown { what: "document", bytes: saved.len() });
+        }
+        self.bytes = saved.len();
+        journalled("document", event::of_snapshot(&self.document, hash, hashes, saved))
+    }
+}
+
+/// Returns the hashes of a document's changes, and how many actors made them.
+fn contents(document: &Automerge) -> (HashSet<ChangeHash>, usize) {
+    let changes = document.get_changes_meta(&[]);
+    let actors = changes.iter().filter(|change| change.seq == 1).count();
+    (changes.iter().map(|change| change.hash).collect(), actors)
+}
+
+/// Memory of a document's clocks: for one change in sixteen, Automerge keeps four bytes for each actor.
+fn clocks_bytes(changes: usize, actors: usize) -> usize {
+    (changes / 16).saturating_mul(actors).saturating_mul(4)
+}
+
+/// Refuses an event that is too large for the journal.
+pub(crate) fn journalled(what: &'static str, event: NewEvent) -> Result<NewEvent, AbsorbError> {
+    let bytes = event::encoded_bytes(&event);
+    if bytes > STAGED_BYTES_MAX {
+        return Err(AbsorbError::Outgrown { what, bytes });
+    }
+    Ok(event)
+}
+
+/// Builds an Automerge document from the stored base and changes.
+pub(crate) fn materialize(stored: &StoredDocument) -> Result<Automerge, AbsorbError> {
+    let invalid = |error: &dyn std::fmt::Display| AbsorbError::Invalid(error.to_string());
+    let mut document = if stored.base.is_empty() {
+        Automerge::new()
+    } else {
+        Automerge::load(&stored.base).map_err(|error| invalid(&error))?
+    };
+    let mut changes = Vec::new();
+    for bytes in &stored.changes {
+        changes.extend(chunks::stored_changes(bytes)?);
+    }
+    document.apply_changes(changes).map_err(|error| invalid(&error))?;
+    Ok(document)
+}
+
+/// Splits changes into two lists: applicable changes in causal order, and changes with missing
+/// ancestors.
+pub(crate) fn causal_order(
+    changes: Vec<Change>,
+    holds: impl Fn(&ChangeHash) -> bool,
+) -> (Vec<Change>, Vec<Change>) {
+    let mut slots: Vec<Option<Change>> = Vec::with_capacity(changes.len());
+    let mut seen = HashSet::new();
+    slots.extend(changes.into_iter().filter(|change| seen.insert(change.hash())).map(Some));
+    let mut missing = vec![0_usize; slots.len()];
+    let mut dependents: HashMap<ChangeHash, Vec<usize>> = HashMap::new();
+    let mut next = VecDeque::new();
+    for (at, change) in slots.iter().flatten().enumerate() {
+        for dep in change.deps().iter().filter(|dep| !holds(dep)) {
+            dependents.entry(*dep).or_default().push(at);
+            missing[at] += 1;
+        }
+        if missing[at] == 0 {
+            next.push_back(at);
+        }
+    }
+    let mut ready = Vec::with_capacity(slots.len());
+    while let Some(at) = next.pop_front() {
+        let Some(change) = slots[at].take() else { continue };
+        for dependent in dependents.remove(&change.hash()).into_iter().flatten() {
+            missing[dependent] -= 1;
+            if missing[dependent] == 0 {
+                next.push_back(dependent);
+            }
+        }
+        ready.push(change);
+    }
+    (ready, slots.into_iter().flatten().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use automerge::transaction::Transactable as _;
+    use automerge::{AutoCommit, ROOT};
+
+    use super::*;
+
+    #[test]
+    fn actors_of_merged_documents_count_once() {
+        let mut ours = AutoCommit::new();
+        ours.put(ROOT, "a", 1).unwrap();
+        let mut theirs = ours.fork();
+        ours.put(ROOT, "b", 1).unwrap();
+        let mut replica = Replica::default();
+        replica.absorb(ours.get_changes(&[]));
+        let actors = replica.actors;
+        for number in 0..3 {
+            theirs.put(ROOT, "c", number).unwrap();
+            let snapshot = Automerge::load(&theirs.save()).unwrap();
+            replica.absorb_snapshot(Replica::of(snapshot), Hash32([0; 32]), true).unwrap();
+        }
+        assert_eq!(replica.actors, actors + 1);
+        assert_eq!(replica.held.len(), 5);
+    }
+
+    #[test]
+    fn clocks_of_many_actors_don_t_fill_the_memory() {
+        let mut document = AutoCommit::new();
+        for number in 0..20 {
+            document.put(ROOT, "n", number).unwrap();
+            document.commit();
+        }
+        let actors = CLOCKS_BYTES_MAX / 4;
+        let mut replica = Replica { actors, ..Replica::default() };
+        let (events, failure) = replica.absorb(document.get_changes(&[]));
+        assert_eq!(events.len(), 15, "the sixteenth change has a clock");
+        assert!(failure.unwrap().to_string().contains("actors"));
+    }
+}

@@ -1,0 +1,248 @@
+//! A formation's open links: hands out the observation's answers, and does what each link's vigil asks for.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use peat_gateway_mesh::frame::Frame;
+use peat_gateway_mesh::negentropy;
+use peat_gateway_state::ids::{AppId, OrgId};
+use peat_gateway_state::space::ReadError;
+use tokio::sync::{Notify, watch};
+
+use crate::answer::{Answer, LinkId};
+use crate::journal::Journal;
+use crate::link::connection::{GivenUp, Ours};
+use crate::link::peers::ConnectedPeer;
+use crate::link::vigil::{Care, PushCheck, Signs, Vigil};
+use crate::observation::Observation;
+use crate::observer::Observer;
+
+/// How often the log and the state are told how far a formation is behind its nodes.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// A formation that is at least this many documents behind says so in the log.
+const BEHIND_NOTED: u64 = 100;
+
+/// A device that still has this many documents to send isn't probed for suppressed writes.
+const CATCHING_UP_MIN: u64 = 100;
+
+/// The open links, as other tasks see them.
+pub(super) type Roster = HashMap<LinkId, Ours>;
+
+/// The links whose nodes are to be asked about single documents.
+#[derive(Default)]
+pub(super) struct Inquiries {
+    questioned: Vec<LinkId>,
+    reminded: Vec<LinkId>,
+    /// Links whose device sent no list, with their activity at that time.
+    unlisted: Vec<(LinkId, Signs)>,
+}
+
+struct OpenLink {
+    ours: Ours,
+    vigil: Vigil,
+    /// Whether answers were left out since the node was asked for everything.
+    left_out: bool,
+    /// The announcement of the gateway's certificate that this node was last sent.
+    told: Option<Bytes>,
+}
+
+/// The open links of one formation. Dropping the value takes the links out of the gauges.
+pub(super) struct Links {
+    observer: Observer,
+    org: OrgId,
+    app: AppId,
+    open: HashMap<LinkId, OpenLink>,
+    roster: watch::Sender<Roster>,
+    /// The gateway's certificate, where nodes demand one.
+    announcement: watch::Receiver<Option<Frame>>,
+    /// Documents that the nodes have and that aren't journalled yet.
+    behind: u64,
+    /// When `behind` was last reported.
+    behind_noted: Instant,
+    /// Wakes the task that writes the connected nodes into the state.
+    peers_changed: Arc<Notify>,
+}
+
+impl Links {
+    /// Creates an empty set of links.
+    pub(super) fn new(
+        observer: Observer,
+        (org, app): (OrgId, AppId),
+        announcement: watch::Receiver<Option<Frame>>,
+        peers_changed: Arc<Notify>,
+    ) -> Self {
+        Self {
+            observer,
+            org,
+            app,
+            open: HashMap::new(),
+            roster: watch::Sender::default(),
+            announcement,
+            behind: 0,
+            behind_noted: Instant::now(),
+            peers_changed,
+        }
+    }
+
+    /// Returns a view of the open links that stays current.
+    pub(super) fn roster(&self) -> watch::Receiver<Roster> {
+        self.roster.subscribe()
+    }
+
+    /// Adds an authenticated link.
+    pub(super) fn add(&mut self, link: LinkId, peer: ConnectedPeer, ours: Ours, vigil: Vigil) {
+        self.roster.send_modify(|roster| drop(roster.insert(link, ours.clone())));
+        self.open.insert(link, OpenLink { ours, vigil, left_out: false, told: None });
+        self.observer.peers.add(&self.org, &self.app, link, peer);
+        self.observer.metrics.links.inc();
+        self.peers_changed.notify_one();
+    }
+
+    /// Removes a link that has ended.
+    pub(super) fn remove(&mut self, link: LinkId) {
+        self.roster.send_modify(|roster| drop(roster.remove(&link)));
+        self.observer.peers.remove(&self.org, &self.app, link);
+        if self.open.remove(&link).is_some() {
+            self.observer.metrics.links.dec();
+            self.peers_changed.notify_one();
+        }
+    }
+
+    /// Sends the observation's answers, tells the vigils of news, and closes the links that the observation gave up.
+    pub(super) fn hand_out<J: Journal>(&mut self, observation: &mut Observation<J>) {
+        for Answer { link, document, payload, urgency } in observation.take_answers() {
+            if let Some(open) = self.open.get(&link) {
+                self.observer.metrics.answers.inc();
+                open.ours.outbox.answer(document, payload, urgency);
+            }
+        }
+        for (link, changes) in observation.take_news() {
+            if let Some(open) = self.open.get_mut(&link) {
+                open.vigil.has_news(changes);
+            }
+        }
+        for link in observation.take_closing() {
+            if let Some(open) = self.open.get(&link) {
+                tracing::info!(app = %self.app, "closing a link to a mesh node");
+                open.ours.close.close(GivenUp::Confused);
+            }
+        }
+    }
+
+    /// Asks nodes for everything where that is due, and gives up silent links. Returns work for [`Links::inquire`].
+    pub(super) fn care<J: Journal>(
+        &mut self,
+        observation: &mut Observation<J>,
+    ) -> Option<Inquiries> {
+        let takes_again = observation.takes_again(Instant::now());
+        let mut due = Inquiries::default();
+        let now = tokio::time::Instant::now();
+        let announcement = self.announcement.borrow().clone();
+        let mut behind = 0;
+        for (link, open) in &mut self.open {
+            let Ours { outbox, close, pulse, .. } = &open.ours;
+            // Read first, because the device would still be working on this round's probes.
+            open.left_out |= outbox.take_left_out() || takes_again;
+            let owed = observation.incomplete(*link);
+            let signs = pulse.signs(open.left_out, owed > 0, outbox.taken());
+            if let Some(frame) = &announcement
+                && open.told.as_ref() != Some(&frame.payload)
+            {
+                open.told = Some(frame.payload.clone());
+                outbox.request(frame.clone());
+            }
+            let left = pulse.entries_left() + owed;
+            // Probes wait for the previous round's, so that they don't pile up for a stalled device.
+            if !outbox.has_requests() {
+                let probes = observation.due_probes(*link, now.into_std(), left >= CATCHING_UP_MIN);
+                probes.into_iter().for_each(|probe| outbox.request(probe));
+            }
+            match open.vigil.check_pushes(now, signs) {
+                None => {}
+                Some(PushCheck::Probe) => due.unlisted.push((*link, signs)),
+                Some(PushCheck::Stopped) => observation.note_pushing(*link, false),
+                Some(PushCheck::Working) => observation.note_pushing(*link, true),
+            }
+            match open.vigil.look(now, signs) {
+                None => {}
+                Some(Care::Ask) => {
+                    open.left_out = false;
+                    pulse.expect_list();
+                    outbox.request(negentropy::empty_init());
+                }
+                Some(Care::Question) => due.questioned.push(*link),
+                Some(Care::Probe) => match observation.liveness_probe(*link) {
+                    Some(probe) => outbox.request(probe),
+                    None => open.vigil.has_no_probe(),
+                },
+                Some(Care::Remind) => due.reminded.push(*link),
+                Some(Care::Unheard) => close.close(GivenUp::Unheard),
+                Some(Care::Unanswered) => {
+                    self.observer.metrics.links_unanswered.inc();
+                    close.close(GivenUp::Unanswered);
+                }
+            }
+            self.observer.peers.note_behind(&self.org, &self.app, *link, left);
+            behind += left;
+        }
+        self.note_behind(behind);
+        (!due.questioned.is_empty() || !due.reminded.is_empty() || !due.unlisted.is_empty())
+            .then_some(due)
+    }
+
+    /// Questions and reminds nodes. Blocks where documents have to be read.
+    ///
+    /// # Errors
+    /// The committed state can't be read.
+    pub(super) fn inquire<J: Journal>(
+        &mut self,
+        due: Inquiries,
+        observation: &mut Observation<J>,
+    ) -> Result<(), ReadError> {
+        for link in due.reminded {
+            observation.remind(link)?;
+        }
+        for (link, signs) in due.unlisted {
+            if let Some(probe) = observation.any_probe(link)?
+                && let Some(open) = self.open.get_mut(&link)
+            {
+                open.ours.outbox.request(probe);
+                open.vigil.has_probed_pushes(tokio::time::Instant::now(), signs);
+            }
+        }
+        for link in due.questioned {
+            if !observation.question(link)?
+                && let Some(open) = self.open.get_mut(&link)
+            {
+                open.vigil.has_no_question();
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports how many documents the formation is behind its nodes.
+    fn note_behind(&mut self, behind: u64) {
+        let before = std::mem::replace(&mut self.behind, behind);
+        self.observer.metrics.documents_behind.add(behind as i64 - before as i64);
+        let has_caught_up = behind == 0 && before > 0;
+        if !has_caught_up && (behind == 0 || self.behind_noted.elapsed() < PROGRESS_INTERVAL) {
+            return;
+        }
+        self.behind_noted = Instant::now();
+        // The number also goes into the state, for the other nodes of the cluster to show.
+        self.peers_changed.notify_one();
+        if before.max(behind) >= BEHIND_NOTED {
+            let (org, app) = (&self.org, &self.app);
+            tracing::info!(%org, %app, documents = behind, "documents of mesh nodes still to come");
+        }
+    }
+}
+
+impl Drop for Links {
+    fn drop(&mut self) {
+        self.observer.metrics.links.sub(self.open.len() as i64);
+        self.observer.metrics.documents_behind.sub(self.behind as i64);
+    }
+}

@@ -1,0 +1,123 @@
+//! Enforces membership: ends the links of nodes that are no longer admitted, and tells the other
+//! nodes of revocations.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use peat_gateway_mesh::announcement;
+use peat_gateway_mesh::frame::Frame;
+use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
+use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::links::Roster;
+use crate::answer::LinkId;
+use crate::journal::Journal;
+use crate::journal::proposer::{Broken, blocking};
+use crate::link::access::Access;
+use crate::link::connection::{GivenUp, Ours};
+use crate::link::troubles::FormationTroubles;
+use crate::link::twins::{Twins, Use};
+
+/// How often the access of connected nodes is checked: a revocation must take effect within a second.
+const ACCESS_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A formation's revocations, encoded as the documents that the mesh protocol defines for them.
+#[derive(Default)]
+struct Revocations {
+    /// The newest revocation at the time when the list was read.
+    known: Option<u64>,
+    subjects: BTreeSet<PublicKey>,
+    /// The encoded revocations, in the order in which they became known.
+    frames: Vec<Frame>,
+    /// How many of the frames each open link was sent.
+    told: HashMap<LinkId, usize>,
+}
+
+/// Watches over one formation's links. Runs beside the observation, so that a large document delays no revocation.
+pub(super) struct Membership<J> {
+    journal: J,
+    place: (OrgId, AppId),
+    access: Access,
+    troubles: FormationTroubles,
+    roster: watch::Receiver<Roster>,
+    twins: Twins,
+    revocations: Revocations,
+}
+
+impl<J: Journal> Membership<J> {
+    /// Creates the checker with an empty list of revocations.
+    pub(super) fn new(
+        journal: J,
+        place: (OrgId, AppId),
+        access: Access,
+        troubles: FormationTroubles,
+        roster: watch::Receiver<Roster>,
+    ) -> Self {
+        let (twins, revocations) = Default::default();
+        Self { journal, place, access, troubles, roster, twins, revocations }
+    }
+
+    /// Checks the links again and again. Returns only when the committed state can't be read.
+    pub(super) async fn enforce(mut self) -> Broken {
+        let mut checks = interval(ACCESS_INTERVAL);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            checks.tick().await;
+            let links = self.roster.borrow().clone();
+            if let Err(broken) = self.check_access(&links).await {
+                return broken;
+            }
+        }
+    }
+
+    /// Checks that every connected node is still admitted.
+    async fn check_access(&mut self, links: &Roster) -> Result<(), Broken> {
+        if links.is_empty() {
+            return Ok(());
+        }
+        let keys: BTreeSet<_> = links.values().map(|open| open.id).collect();
+        let judged =
+            self.access.standings(keys.into_iter().collect(), true).await.map_err(Broken)?;
+        for (key, standing) in judged {
+            if standing.is_admitted() {
+                continue;
+            }
+            for open in links.values().filter(|open| open.id == key) {
+                self.access.tell(key, standing, open.address);
+                open.close.close(GivenUp::Refused);
+            }
+        }
+        let uses: Vec<Use> = links.values().map(Ours::shows).collect();
+        if let Some(keys) = self.twins.look(&uses, tokio::time::Instant::now()) {
+            self.troubles.in_two_places(&keys);
+        }
+        self.tell_revocations(links).await
+    }
+
+    /// Tells each connected node of the revocations that it wasn't told of yet.
+    async fn tell_revocations(&mut self, links: &Roster) -> Result<(), Broken> {
+        let (org, app) = self.place.clone();
+        let (journal, known) = (self.journal.clone(), self.revocations.known);
+        let read = blocking(move || journal.revocations(&org, &app, known)).await?;
+        if let Some((newest, all)) = read {
+            self.revocations.known = Some(newest);
+            for revoked in all {
+                if self.revocations.subjects.insert(revoked.subject) {
+                    let subject = &revoked.subject.0;
+                    let frame = announcement::revoke(subject, &revoked.reason, revoked.revoked_at);
+                    self.revocations.frames.push(frame);
+                }
+            }
+        }
+        let Revocations { frames, told, .. } = &mut self.revocations;
+        told.retain(|link, _| links.contains_key(link));
+        for (link, open) in links {
+            let before = told.insert(*link, frames.len()).unwrap_or(0);
+            for frame in &frames[before..] {
+                open.outbox.request(frame.clone());
+            }
+        }
+        Ok(())
+    }
+}

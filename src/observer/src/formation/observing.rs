@@ -1,0 +1,207 @@
+//! The task that owns a formation's observation: frames in, jobs and answers out.
+//!
+//! The task waits on the runtime, and moves to a blocking thread for each piece of [`Work`]. So an idle formation
+//! costs no thread, and Automerge holds up no other task.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use peat_gateway_state::ids::{AppId, PublicKey};
+use peat_gateway_state::space::ReadError;
+use tokio::sync::mpsc;
+use tokio::time::{Interval, MissedTickBehavior, interval};
+
+use super::frames::{keep_newest_states, observe};
+use super::links::{Inquiries, Links};
+use super::surroundings::Surroundings;
+use crate::journal::Journal;
+use crate::journal::compaction::Growth;
+use crate::journal::pipeline::{Job, NOTICES_MAX, Notice};
+use crate::journal::proposer::{Broken, blocking};
+use crate::link::connection::Arrival;
+use crate::observation::Observation;
+
+/// Frames that are taken in one go on a blocking thread.
+const FRAMES_AT_ONCE_MAX: usize = 64;
+/// How often all links are looked after.
+const CARE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Work that reads the disk or runs Automerge.
+enum Work {
+    /// Take these frames, after the saved documents that have waited for their turn.
+    Frames(VecDeque<Arrival>),
+    /// Make questions and reminders for mesh nodes.
+    Inquiries(Inquiries),
+}
+
+/// An observation with its queues and links.
+pub(super) struct Observing<J> {
+    around: Surroundings<J>,
+    app: AppId,
+    observation: Observation<J>,
+    links: Links,
+    arrivals: mpsc::Receiver<Arrival>,
+    /// Arrivals that had to wait for room, and are handled before new ones.
+    backlog: VecDeque<Arrival>,
+    growth: Growth,
+    /// Goes with each job, for the pipeline's notices about the job.
+    notify: mpsc::Sender<Notice>,
+    notices: mpsc::Receiver<Notice>,
+    rounds: Interval,
+}
+
+impl<J: Journal> Observing<J> {
+    /// Creates the task's state. Boxed, because the whole value moves between threads.
+    pub(super) fn new(
+        around: Surroundings<J>,
+        app: AppId,
+        links: Links,
+        arrivals: mpsc::Receiver<Arrival>,
+    ) -> Box<Self> {
+        let proposer = around.proposer.clone();
+        let observation =
+            Observation::new(proposer.org, app.clone(), proposer.journal, proposer.metrics);
+        let (notify, notices) = mpsc::channel(NOTICES_MAX);
+        let mut rounds = interval(CARE_INTERVAL);
+        rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Box::new(Self {
+            around,
+            app,
+            observation,
+            links,
+            arrivals,
+            backlog: VecDeque::new(),
+            growth: Growth::default(),
+            notify,
+            notices,
+            rounds,
+        })
+    }
+
+    /// Observes until shutdown.
+    ///
+    /// # Errors
+    /// The committed state can't be read.
+    pub(super) async fn run(mut self: Box<Self>) -> Result<(), Broken> {
+        self = blocking(move || self.observation.restore_gaps().map(|()| self)).await?;
+        while let Some(work) = self.wait_for_work().await {
+            self = blocking(move || self.work(work).map(|()| self)).await?;
+        }
+        Ok(())
+    }
+
+    /// Does everything that is quick, until work for a blocking thread is due; `None` at shutdown.
+    async fn wait_for_work(&mut self) -> Option<Work> {
+        let jobs = self.around.jobs.clone();
+        loop {
+            self.links.hand_out(&mut self.observation);
+            let has_room = self.observation.has_room();
+            let rested = self.observation.rests_until().filter(|_| has_room);
+            // Notices come first: they free the room that arrivals wait for, and the pipeline waits until they are taken.
+            tokio::select! {
+                biased;
+                () = self.around.shutdown.cancelled() => return None,
+                Some(notice) = self.notices.recv() => self.note(notice),
+                permit = jobs.reserve(), if self.observation.has_items() => {
+                    // A closed queue means that the organisation is being closed.
+                    let permit = permit.ok()?;
+                    if let Some(item) = self.observation.next_item() {
+                        permit.send(Job { item, notices: self.notify.clone() });
+                    }
+                }
+                _ = self.rounds.tick() => {
+                    if let Some(inquiries) = self.links.care(&mut self.observation) {
+                        return Some(Work::Inquiries(inquiries));
+                    }
+                }
+                () = sleep_until(rested) => return Some(Work::Frames(VecDeque::new())),
+                Some(arrival) = next(&mut self.backlog, &mut self.arrivals), if has_room => {
+                    let frames = self.gather(arrival);
+                    if !frames.is_empty() {
+                        return Some(Work::Frames(frames));
+                    }
+                }
+            }
+        }
+    }
+
+    fn work(&mut self, work: Work) -> Result<(), ReadError> {
+        match work {
+            Work::Frames(mut frames) => {
+                keep_newest_states(&mut frames);
+                observe(&mut self.observation, &mut frames, &self.around.observer.metrics)?;
+                frames.into_iter().rev().for_each(|left| self.backlog.push_front(left));
+                Ok(())
+            }
+            Work::Inquiries(inquiries) => self.links.inquire(inquiries, &mut self.observation),
+        }
+    }
+
+    fn note(&mut self, notice: Notice) {
+        match notice {
+            Notice::Settled(ticket) => self.observation.committed(ticket),
+            Notice::Failed(document, reason) => {
+                self.observation.failed(&document, &reason, Instant::now());
+            }
+            Notice::Diverged(document) => self.observation.diverged(&document),
+            Notice::Journalled { document, events, bytes } => {
+                if self.growth.note(&document, events, bytes) {
+                    // A full queue drops the request; the document is due again after further
+                    // growth.
+                    drop(self.around.compactions.try_send((self.app.clone(), document)));
+                }
+            }
+        }
+    }
+
+    /// Takes an arrival and the arrivals right behind it: opens and closes links, and returns the frames.
+    fn gather(&mut self, first: Arrival) -> VecDeque<Arrival> {
+        let mut next = Some(first);
+        let mut frames = VecDeque::new();
+        while let Some(arrival) = next {
+            match arrival {
+                Arrival::Connected { link, peer, ours, vigil } => {
+                    self.observation.connect(link, PublicKey(*ours.id.as_bytes()));
+                    self.links.add(link, peer, *ours, *vigil);
+                }
+                Arrival::Closed { .. } if !frames.is_empty() => {
+                    // What the node sent before the link closed is handled first.
+                    self.backlog.push_front(arrival);
+                    break;
+                }
+                Arrival::Closed { link } => {
+                    self.observation.disconnect(link);
+                    self.links.remove(link);
+                }
+                frame => frames.push_back(frame),
+            }
+            if frames.len() >= FRAMES_AT_ONCE_MAX {
+                keep_newest_states(&mut frames);
+                if frames.len() >= FRAMES_AT_ONCE_MAX {
+                    break;
+                }
+            }
+            next = self.backlog.pop_front().or_else(|| self.arrivals.try_recv().ok());
+        }
+        frames
+    }
+}
+
+/// Waits until a time; for ever where there is none.
+async fn sleep_until(time: Option<Instant>) {
+    match time {
+        Some(time) => tokio::time::sleep_until(time.into()).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Returns the oldest arrival. Cancel-safe.
+async fn next(
+    backlog: &mut VecDeque<Arrival>,
+    arrivals: &mut mpsc::Receiver<Arrival>,
+) -> Option<Arrival> {
+    match backlog.pop_front() {
+        None => arrivals.recv().await,
+        waiting => waiting,
+    }
+}

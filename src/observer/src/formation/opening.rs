@@ -1,0 +1,107 @@
+//! Opening a formation: its genesis, and the UDP port at which devices know it.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use peat_gateway_cluster::causes::chain;
+use peat_gateway_control::completeness::GapReason;
+use peat_gateway_mesh::endpoint::{BindError, MeshEndpoint};
+use peat_gateway_mesh::formation_key::FormationKey;
+use peat_gateway_mesh::identity::{self, SecretKey};
+use peat_gateway_state::record::Formation;
+use tokio::time::sleep;
+use zeroize::Zeroizing;
+
+use super::surroundings::Surroundings;
+use crate::journal::Journal;
+
+/// First wait before a formation that could not begin is tried again; doubles.
+const BEGIN_DELAY_MIN: Duration = Duration::from_millis(200);
+/// The longest pause before another attempt to open the formation.
+const BEGIN_DELAY_MAX: Duration = Duration::from_secs(5);
+/// How long a formation that begins again waits for the port that it had.
+const PORT_PATIENCE: Duration = Duration::from_secs(10);
+
+/// Opens the genesis and the endpoint, trying until it works; `None` at shutdown. Logs each new reason once.
+pub(super) async fn begin<J: Journal>(
+    around: &Surroundings<J>,
+    formation: &Formation,
+) -> Option<(MeshEndpoint, FormationKey, Zeroizing<Vec<u8>>)> {
+    let (org, app) = (&around.proposer.org, &formation.app_id);
+    let mut delay = BEGIN_DELAY_MIN;
+    let mut last_reason = None;
+    let gaps = around.proposer.metrics.gaps.of(org, app);
+    loop {
+        match around.shutdown.run_until_cancelled(open(around, formation)).await? {
+            Ok(opened) => {
+                gaps.opened();
+                return Some(opened);
+            }
+            Err(reason) => {
+                gaps.record(GapReason::FormationUnavailable, None, None, &reason);
+                if last_reason.as_ref() != Some(&reason) {
+                    tracing::error!(%org, %app, reason, "a formation can't be observed; trying on");
+                    last_reason = Some(reason);
+                }
+            }
+        }
+        around.shutdown.run_until_cancelled(sleep(delay)).await?;
+        delay = (delay * 2).min(BEGIN_DELAY_MAX);
+    }
+}
+
+async fn open<J: Journal>(
+    around: &Surroundings<J>,
+    formation: &Formation,
+) -> Result<(MeshEndpoint, FormationKey, Zeroizing<Vec<u8>>), String> {
+    let (org, app) = (&around.proposer.org, &formation.app_id);
+    let (key, secret) = {
+        let genesis = around.proposer.journal.genesis(org, app).await?;
+        let key = FormationKey::from_secret(genesis.mesh_name(), &genesis.formation_secret());
+        (key.map_err(|error| error.to_string())?, genesis.shared_key())
+    };
+    let identity = identity::endpoint_secret(secret.as_slice(), &around.observer.node_name);
+    let endpoint = bind(around, formation, &identity).await.map_err(|error| chain(&error))?;
+    if let Some(address) = endpoint.local_addrs().first() {
+        around.observer.ports.note(org, app, address.port());
+    }
+    Ok((endpoint, key, secret))
+}
+
+/// Opens the endpoint: at the formation's own port, where ports are fixed; else at the one that it had last, or at any.
+async fn bind<J: Journal>(
+    around: &Surroundings<J>,
+    formation: &Formation,
+    identity: &SecretKey,
+) -> Result<MeshEndpoint, BindError> {
+    let bind = around.observer.service.mesh_addresses().bind;
+    let at = |port| MeshEndpoint::bind(identity.clone(), SocketAddr::new(bind.ip(), port));
+    let fixed = around.observer.service.mesh_addresses().port(formation.mesh_slot);
+    let known =
+        fixed.or_else(|| around.observer.ports.last(&around.proposer.org, &formation.app_id));
+    if let Some(port) = known {
+        let began = Instant::now();
+        // A closed endpoint holds its port until its connections have finished closing or timed
+        // out.
+        loop {
+            match at(port).await {
+                Ok(endpoint) => return Ok(endpoint),
+                Err(error) if began.elapsed() >= PORT_PATIENCE => {
+                    if fixed.is_some() {
+                        return Err(error);
+                    }
+                    break;
+                }
+                Err(_) => sleep(BEGIN_DELAY_MIN).await,
+            }
+        }
+    }
+    match at(bind.port()).await {
+        // Until the cluster's version gives each formation a port: the first takes the configured one, others any.
+        Err(error) if bind.port() != 0 => {
+            tracing::debug!(%error, "the configured UDP port is taken; choosing one");
+            at(0).await
+        }
+        bound => bound,
+    }
+}

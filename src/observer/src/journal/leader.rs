@@ -1,0 +1,184 @@
+//! The cluster as the leader's observer uses it.
+
+use peat_gateway_cluster::ProposeError;
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_keys::{Binding, SecretKind};
+use peat_gateway_leader::LeaderWork;
+use peat_gateway_mesh::genesis::Genesis;
+use peat_gateway_state::command::Fence;
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
+use peat_gateway_state::record::{Divergence, Document, Peer, Revocation};
+use peat_gateway_state::space::{ReadError, Reader, Space};
+use peat_gateway_state::{Actor, Command, Outcome, keys, query};
+
+use super::Journal;
+use super::standing::{self, Standing};
+use crate::document::stored::StoredDocument;
+
+/// Revoked keys of a formation that mesh nodes are told of. Each is a document in the mesh; beyond, a new formation is due.
+const REVOCATIONS_TOLD_MAX: usize = 10_000;
+
+/// The leader's journal: proposes commands as leader work, and reads the locally applied state,
+/// which includes every successful proposal.
+#[derive(Clone)]
+pub(crate) struct LeaderJournal {
+    pub(crate) work: LeaderWork,
+}
+
+impl Journal for LeaderJournal {
+    fn fence(&self) -> Fence {
+        self.work.fence
+    }
+
+    fn actor(&self) -> Actor {
+        self.work.actor()
+    }
+
+    fn version(&self) -> u16 {
+        self.work.handle.cluster_version()
+    }
+
+    async fn propose(&self, command: Command) -> Result<Outcome, ProposeError> {
+        self.work.propose(command).await.map(|committed| committed.outcome)
+    }
+
+    fn stored_document(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        document: &DocumentKey,
+    ) -> Result<Option<StoredDocument>, ReadError> {
+        let view = self.work.handle.local_view();
+        let Some(content) = query::document_content(&view, org, app, document)? else {
+            return Ok(None);
+        };
+        let head = &content.document;
+        let mut holder = head.holder;
+        // A document from before cluster version 8 has the sender in its change index.
+        if let (None, Some(newest)) = (holder, head.heads.first()) {
+            holder = query::arrival(&view, (org, app), document, newest)?.map(|came| came.sender);
+        }
+        let agreed = || Divergence { holders: Vec::from_iter(holder), alternatives: Vec::new() };
+        Ok(Some(StoredDocument {
+            base: content.base,
+            changes: content.changes.into_iter().map(|change| change.bytes).collect(),
+            deleted: content.document.deleted,
+            document_sequence: content.document.document_sequence,
+            versions: content.document.divergence.unwrap_or_else(agreed),
+            bytes: content.document.bytes,
+        }))
+    }
+
+    fn change_hashes(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        document: &DocumentKey,
+    ) -> Result<Vec<Hash32>, ReadError> {
+        query::change_hashes(&self.work.handle.local_view(), org, app, document)
+    }
+
+    fn knows_changes(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        document: &DocumentKey,
+        hashes: &[Hash32],
+    ) -> Result<bool, ReadError> {
+        let view = self.work.handle.local_view();
+        for hash in hashes {
+            if !query::has_change(&view, org, app, document, hash)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn document_head(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        document: &DocumentKey,
+    ) -> Result<Option<Document>, ReadError> {
+        query::document(&self.work.handle.local_view(), org, app, document)
+    }
+
+    fn scan_documents(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        visit: &mut dyn FnMut(DocumentKey, Document) -> bool,
+    ) -> Result<(), ReadError> {
+        query::scan_documents(&self.work.handle.local_view(), (org, app), "", None, visit)
+    }
+
+    fn device_name(&self, org: &OrgId, app: &AppId, key: &PublicKey) -> Result<String, ReadError> {
+        query::device_name(&self.work.handle.local_view(), org, app, key)
+    }
+
+    fn knows_event(&self, org: &OrgId, app: &AppId, event_id: &Hash32) -> Result<bool, ReadError> {
+        let view = self.work.handle.local_view();
+        let row = view.get(Space::EventIndex, &keys::event_index(org, app, event_id))?;
+        Ok(row.is_some())
+    }
+
+    fn remembered_peers(&self, org: &OrgId, app: &AppId) -> Result<Vec<Peer>, ReadError> {
+        query::peers(&self.work.handle.local_view(), org, app)
+    }
+
+    fn standing(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        own: &PublicKey,
+        key: &PublicKey,
+        is_connected: bool,
+    ) -> Result<Standing, ReadError> {
+        standing::judge(
+            &self.work.handle.local_view(),
+            (org, app),
+            own,
+            (key, is_connected),
+            self.version(),
+            unix_ms(),
+        )
+    }
+
+    fn revocations(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        known: Option<u64>,
+    ) -> Result<Option<(u64, Vec<Revocation>)>, ReadError> {
+        // The counter is read before the view, so the view has every revocation that the counter counts.
+        let newest = self.work.handle.changes().borrow().revocations;
+        if known == Some(newest) {
+            return Ok(None);
+        }
+        let view = self.work.handle.local_view();
+        Ok(Some((newest, query::revocations(&view, org, app, None, REVOCATIONS_TOLD_MAX)?)))
+    }
+
+    async fn genesis(&self, org: &OrgId, app: &AppId) -> Result<Genesis, String> {
+        let (settings, formation, sealed) = {
+            let view = self.work.handle.local_view();
+            let settings = query::settings(&view).map_err(|error| error.to_string())?;
+            let formation = query::formation(&view, org, app).map_err(|error| error.to_string())?;
+            let sealed = query::genesis(&view, org, app).map_err(|error| error.to_string())?;
+            (settings, formation, sealed)
+        };
+        let settings = settings.ok_or("the cluster has no settings yet")?;
+        let formation = formation.ok_or("the formation was deleted")?;
+        let sealed = sealed.ok_or("the formation has no genesis")?;
+        let binding = Binding {
+            seal_domain: settings.seal_domain,
+            org: org.as_str(),
+            kind: SecretKind::Genesis,
+            record: app.as_str(),
+            version: sealed.record_version,
+        };
+        let keyring = &self.work.keyring;
+        let opened = keyring.open_genesis(&binding, &sealed.envelope, &formation.mesh_id).await;
+        opened.map_err(|error| error.to_string())
+    }
+}

@@ -1,0 +1,117 @@
+//! The observer's interface to the cluster: proposals, and reads of the committed state.
+
+pub(super) mod compaction;
+pub(super) mod leader;
+pub(super) mod pipeline;
+pub(super) mod proposer;
+pub(super) mod standing;
+
+use std::future::Future;
+
+use peat_gateway_cluster::ProposeError;
+use peat_gateway_mesh::genesis::Genesis;
+use peat_gateway_state::command::Fence;
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
+use peat_gateway_state::record::{Document, Peer, Revocation};
+use peat_gateway_state::space::ReadError;
+use peat_gateway_state::{Actor, Command, Outcome};
+
+use crate::document::stored::StoredDocument;
+use standing::Standing;
+
+/// Reads the committed state and proposes commands. The leader uses [`leader::LeaderJournal`];
+/// tests have their own implementation.
+///
+/// Reads may block on the disk, so they are called from blocking threads only. What an `Ok` outcome
+/// of [`Journal::propose`] reported is seen by every later read.
+pub(crate) trait Journal: Clone + Send + Sync + 'static {
+    /// Returns the fence that every command of this leader carries.
+    fn fence(&self) -> Fence;
+
+    /// Returns the actor that the audit log names for the observer's commands.
+    fn actor(&self) -> Actor;
+
+    /// The cluster's version.
+    fn version(&self) -> u16;
+
+    /// Proposes a command of leader work; see [`ProposeError`] for what a failure means.
+    fn propose(
+        &self,
+        command: Command,
+    ) -> impl Future<Output = Result<Outcome, ProposeError>> + Send;
+
+    /// Reads a document, `None` where nothing of it is committed.
+    fn stored_document(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        document: &DocumentKey,
+    ) -> Result<Option<StoredDocument>, ReadError>;
+
+    /// Returns the hashes of all changes of a document that were ever committed, replaced histories included.
+    fn change_hashes(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        document: &DocumentKey,
+    ) -> Result<Vec<Hash32>, ReadError>;
+
+    /// Reads a document's head record.
+    fn document_head(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        document: &DocumentKey,
+    ) -> Result<Option<Document>, ReadError>;
+
+    /// Visits the head records of a formation's documents, until `visit` returns `false`.
+    fn scan_documents(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        visit: &mut dyn FnMut(DocumentKey, Document) -> bool,
+    ) -> Result<(), ReadError>;
+
+    /// Returns the name of a device, as events show it.
+    fn device_name(&self, org: &OrgId, app: &AppId, key: &PublicKey) -> Result<String, ReadError>;
+
+    /// Returns whether all these changes of a document were ever committed.
+    fn knows_changes(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        document: &DocumentKey,
+        hashes: &[Hash32],
+    ) -> Result<bool, ReadError>;
+
+    /// Whether a snapshot or tombstone of this event id is committed.
+    fn knows_event(&self, org: &OrgId, app: &AppId, event_id: &Hash32) -> Result<bool, ReadError>;
+
+    /// Returns the mesh nodes of a formation that were met before.
+    fn remembered_peers(&self, org: &OrgId, app: &AppId) -> Result<Vec<Peer>, ReadError>;
+
+    /// Judges a mesh node's key by the formation's certificates; `own` is the gateway's key.
+    fn standing(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        own: &PublicKey,
+        key: &PublicKey,
+        is_connected: bool,
+    ) -> Result<Standing, ReadError>;
+
+    /// Returns a formation's revoked keys, with a number that moves with each revocation; `None` where it is still `known`.
+    fn revocations(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+        known: Option<u64>,
+    ) -> Result<Option<(u64, Vec<Revocation>)>, ReadError>;
+
+    /// Decrypts a formation's genesis. The error is a reason for the log.
+    fn genesis(
+        &self,
+        org: &OrgId,
+        app: &AppId,
+    ) -> impl Future<Output = Result<Genesis, String>> + Send;
+}

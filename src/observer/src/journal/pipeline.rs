@@ -1,0 +1,268 @@
+//! Writes one organisation's events into the journal, in order.
+//!
+//! ```text
+//!  formation ─┐
+//!  formation ─┼─► bounded queue ──► group ──► stage what is large ──► AppendChanges ──► notices
+//!  formation ─┘                       ▲             one proposal in flight      │
+//!                                     └────────── meanwhile others queue ◄──────┘
+//! ```
+//!
+//! One proposal at a time keeps the order without any sequence numbers: an event's ancestors are
+//! already committed, or come earlier in the same command. What queues while a proposal is in
+//! flight goes into the next one, so batches grow with the load and nothing waits for a timer.
+
+use peat_gateway_control::completeness::GapReason;
+use peat_gateway_state::command::{
+    AppendChanges, DocumentBatch, IDENTITY_FROM, NewEvent, RowForm, SequencedEvent,
+};
+use peat_gateway_state::ids::{AppId, DocumentKey, PublicKey};
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::{Command, Outcome, Refusal, codec};
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use super::Journal;
+use super::proposer::{Broken, Proposer};
+use crate::document::event;
+
+/// Most events of one item, and of one command.
+pub(crate) const ITEM_EVENTS_MAX: usize = 500;
+/// Most bytes of one item with more than one event, and of one command; half of what an envelope may have.
+pub(crate) const ITEM_BYTES_MAX: usize = 512 << 10;
+/// Most items that queue for the pipeline. At the limit formations wait, which holds back their
+/// nodes.
+pub(crate) const QUEUE_ITEMS_MAX: usize = 64;
+/// Most notices that queue for a formation. At the limit the pipeline waits.
+pub(crate) const NOTICES_MAX: usize = 64;
+
+/// Consecutive events of one document: the pipeline's unit of work.
+#[derive(Clone, Debug)]
+pub(crate) struct Item {
+    /// The formation in whose mesh the document lives.
+    pub app: AppId,
+    /// The document that all events of the item belong to.
+    pub document: DocumentKey,
+    /// The item's place among the formation's items.
+    pub ticket: u64,
+    /// The events in the document's order; never empty.
+    pub events: Vec<NewEvent>,
+    /// The approximate size of the events in a command.
+    pub bytes: usize,
+    /// The mesh node that sent the events.
+    pub sender: Option<PublicKey>,
+}
+
+/// An item, with the channel on which its result is reported.
+pub(crate) struct Job {
+    /// The events to journal.
+    pub item: Item,
+    /// The channel to the formation that submitted the item.
+    pub notices: mpsc::Sender<Notice>,
+}
+
+/// The pipeline's report to a formation about submitted items.
+#[derive(Clone, Debug)]
+pub(crate) enum Notice {
+    /// All of this formation's items up to the ticket are settled: journalled, or their documents reported.
+    Settled(u64),
+    /// The document can't be journalled, for the given reason.
+    Failed(DocumentKey, String),
+    /// The document's events build on something that isn't committed.
+    Diverged(DocumentKey),
+    /// Events of the document were journalled, so the document may be due for compaction.
+    Journalled {
+        /// The document that grew.
+        document: DocumentKey,
+        /// The number of events that were journalled.
+        events: usize,
+        /// The approximate size of the journalled events.
+        bytes: usize,
+    },
+}
+
+/// Splits one document's events into item-sized pieces, each with its approximate size in bytes.
+pub(crate) fn pieces(events: Vec<NewEvent>) -> Vec<(Vec<NewEvent>, usize)> {
+    let mut pieces: Vec<(Vec<NewEvent>, usize)> = Vec::new();
+    for event in events {
+        let bytes = event::encoded_bytes(&event);
+        match pieces.last_mut() {
+            Some((piece, piece_bytes))
+                if *piece_bytes + bytes <= ITEM_BYTES_MAX && piece.len() < ITEM_EVENTS_MAX =>
+            {
+                piece.push(event);
+                *piece_bytes += bytes;
+            }
+            _ => pieces.push((vec![event], bytes)),
+        }
+    }
+    pieces
+}
+
+/// Settles jobs in order until the queue is closed or `shutdown` is cancelled.
+///
+/// # Errors
+/// See [`Broken`].
+pub(crate) async fn run<J: Journal>(
+    proposer: Proposer<J>,
+    mut queue: mpsc::Receiver<Job>,
+    shutdown: CancellationToken,
+) -> Result<(), Broken> {
+    let pipeline = Pipeline { proposer };
+    loop {
+        let first = tokio::select! {
+            () = shutdown.cancelled() => return Ok(()),
+            job = queue.recv() => match job { Some(job) => job, None => return Ok(()) },
+        };
+        let group = group(first, &mut queue);
+        tokio::select! {
+            // A batch may be in flight; the next observation rebuilds from the committed state.
+            () = shutdown.cancelled() => return Ok(()),
+            settled = pipeline.settle(group) => settled?,
+        }
+    }
+}
+
+/// Adds queued jobs to the first job, within one command's bounds.
+fn group(first: Job, queue: &mut mpsc::Receiver<Job>) -> Vec<Job> {
+    let mut bytes = first.item.bytes;
+    let mut events = first.item.events.len();
+    let mut group = vec![first];
+    // An item that would go over the bounds can't be put back, so the group ends a whole item below them:
+    // at most half of an envelope and an item that is itself within the other half, or is staged.
+    while bytes < ITEM_BYTES_MAX / 2 && events < ITEM_EVENTS_MAX {
+        let Ok(job) = queue.try_recv() else { break };
+        bytes += job.item.bytes.min(ITEM_BYTES_MAX);
+        events += job.item.events.len();
+        group.push(job);
+    }
+    group
+}
+
+struct Pipeline<J> {
+    proposer: Proposer<J>,
+}
+
+impl<J: Journal> Pipeline<J> {
+    /// Journals a group, and tells its formations.
+    async fn settle(&self, jobs: Vec<Job>) -> Result<(), Broken> {
+        let items: Vec<&Item> = jobs.iter().map(|job| &job.item).collect();
+        let together = self.append(&items).await?;
+        for (at, job) in jobs.iter().enumerate() {
+            let verdict = match &together {
+                // The refusal doesn't name the document at fault, so each item is proposed alone.
+                Err(_) if jobs.len() > 1 => self.append(&[&job.item]).await?,
+                verdict => verdict.clone(),
+            };
+            self.update_gaps(&job.item, verdict.as_ref().err());
+            let document = job.item.document.clone();
+            let notice = match verdict {
+                Ok(()) => Notice::Journalled {
+                    document,
+                    events: job.item.events.len(),
+                    bytes: job.item.bytes,
+                },
+                Err(refusal) if refusal.code == "missing_ancestor" => Notice::Diverged(document),
+                Err(Refusal { code, detail, .. }) => {
+                    Notice::Failed(document, format!("{code}: {detail}"))
+                }
+            };
+            notify(job, notice).await;
+            // A formation needs only one notice per command, with its newest ticket.
+            let later = jobs[at + 1..].iter().any(|later| later.item.app == job.item.app);
+            if together.is_err() || !later {
+                notify(job, Notice::Settled(job.item.ticket)).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Records the gap that a rejected item leaves, or clears the gap that an accepted one fills.
+    fn update_gaps(&self, item: &Item, refusal: Option<&Refusal>) {
+        let gaps = self.proposer.metrics.gaps.of(&self.proposer.org, &item.app);
+        let document = item.document.as_str();
+        let Some(refusal) = refusal else {
+            return gaps.clear_document(document, |reason, _| reason == GapReason::DocumentQuota);
+        };
+        let reason = match &*refusal.code {
+            // The links are reopened, and the devices resend the document.
+            "missing_ancestor" => return,
+            code::DOCUMENT_QUOTA_EXCEEDED => GapReason::DocumentQuota,
+            _ => GapReason::DocumentRejected,
+        };
+        // Every device of a mesh offers the same document, which is still only one gap.
+        if !gaps.has(reason, document) {
+            gaps.record(reason, Some(document), item.sender, &refusal.detail);
+        }
+    }
+
+    /// Proposes items as one command, waiting while the cluster can't take it.
+    async fn append(&self, items: &[&Item]) -> Result<Result<(), Refusal>, Broken> {
+        let mut batches: Vec<DocumentBatch> = Vec::new();
+        let names_senders = self.proposer.journal.version() >= IDENTITY_FROM;
+        for item in items {
+            let mut events = Vec::with_capacity(item.events.len());
+            for event in &item.events {
+                match self.sequenced(item, event).await? {
+                    Ok(event) => events.push(event),
+                    Err(refusal) => return Ok(Err(refusal)),
+                }
+            }
+            let sender = item.sender.filter(|_| names_senders);
+            match batches.last_mut() {
+                Some(last)
+                    if last.app_id == item.app
+                        && last.document == item.document
+                        && last.sender == sender =>
+                {
+                    last.events.extend(events);
+                }
+                _ => batches.push(DocumentBatch {
+                    app_id: item.app.clone(),
+                    document: item.document.clone(),
+                    events,
+                    sender,
+                }),
+            }
+        }
+        let count: usize = batches.iter().map(|batch| batch.events.len()).sum();
+        let command = Command::AppendChanges(AppendChanges {
+            fence: self.proposer.journal.fence(),
+            org_id: self.proposer.org.clone(),
+            batches,
+            rows: RowForm::Shared,
+        });
+        // Together the items may be larger than all the room that a small quota ever has.
+        match self.proposer.propose_or_yield(&command, items.len() > 1).await? {
+            Outcome::Refused(refusal) => Ok(Err(refusal)),
+            Outcome::Appended { known, .. } => {
+                let known = u64::from(known);
+                let metrics = &self.proposer.metrics;
+                metrics.changes_known.inc_by(known);
+                metrics.changes_journalled.inc_by((count as u64).saturating_sub(known));
+                Ok(Ok(()))
+            }
+            other => Err(Broken(format!("the state answered a batch with {other:?}"))),
+        }
+    }
+
+    /// Returns the event as the command carries it; a large one is staged first.
+    async fn sequenced(
+        &self,
+        item: &Item,
+        event: &NewEvent,
+    ) -> Result<Result<SequencedEvent, Refusal>, Broken> {
+        if event::encoded_bytes(event) <= ITEM_BYTES_MAX {
+            return Ok(Ok(SequencedEvent::Inline(event.clone())));
+        }
+        let bytes = codec::encode(event);
+        let staged = self.proposer.stage(&item.app, &item.document, &bytes).await?;
+        Ok(staged.map(|(id, parts)| SequencedEvent::Staged { id, parts }))
+    }
+}
+
+async fn notify(job: &Job, notice: Notice) {
+    // A closed formation has dropped its receiver.
+    if job.notices.send(notice).await.is_err() {
+        tracing::debug!(app = %job.item.app, "a closed formation missed a notice");
+    }
+}

@@ -1,0 +1,130 @@
+//! Proposes one organisation's leader work. Retries a command that certainly had no effect, and
+//! gives up when the outcome is unknown.
+
+use std::time::Duration;
+
+use peat_gateway_cluster::ProposeError;
+use peat_gateway_state::command::{PART_BYTES_MAX, StagePart};
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::space::ReadError;
+use peat_gateway_state::{Command, Outcome, Refusal, RefusalKind};
+use sha2::{Digest, Sha256};
+
+use super::Journal;
+use crate::metrics::Metrics;
+
+/// First wait after nothing happened because the journal was full or no leader was there; doubles.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(20);
+/// The longest pause before a command is proposed again.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
+
+/// The outcome of a proposal is unknown, the committed state can't be read, or this node leads no more.
+///
+/// Everything of the organisation must be closed and begun again from the committed state.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("could not journal a batch: {0}")]
+pub(crate) struct Broken(pub String);
+
+/// Runs work that reads the disk or documents on a blocking thread, where the work holds up no other task.
+///
+/// # Errors
+/// The committed state can't be read, or the work panicked.
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
+) -> Result<T, Broken> {
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(|error| Broken(error.to_string()))?
+        .map_err(|error| Broken(error.to_string()))
+}
+
+/// Proposes the observer's commands for one organisation, with retries.
+#[derive(Clone)]
+pub(crate) struct Proposer<J> {
+    /// The organisation whose journal the commands write.
+    pub org: OrgId,
+    /// The interface for reads and proposals.
+    pub journal: J,
+    /// The observer's counters and gauges.
+    pub metrics: Metrics,
+}
+
+impl<J: Journal> Proposer<J> {
+    /// Stages data that is too large for one command; returns the id and the number of parts.
+    ///
+    /// # Errors
+    /// As [`Proposer::propose`]; a refusal is the inner error.
+    pub(crate) async fn stage(
+        &self,
+        app: &AppId,
+        document: &DocumentKey,
+        bytes: &[u8],
+    ) -> Result<Result<(Hash32, u32), Refusal>, Broken> {
+        let id = Hash32(Sha256::digest(bytes).into());
+        let mut parts = 0;
+        for chunk in bytes.chunks(PART_BYTES_MAX) {
+            let command = Command::StagePart(StagePart {
+                fence: self.journal.fence(),
+                org_id: self.org.clone(),
+                app_id: app.clone(),
+                document: document.clone(),
+                id,
+                part: parts,
+                bytes: chunk.to_vec(),
+            });
+            if let Outcome::Refused(refusal) = self.propose(&command).await? {
+                return Ok(Err(refusal));
+            }
+            parts += 1;
+        }
+        Ok(Ok((id, parts)))
+    }
+
+    /// Proposes until the cluster decides; while the journal is full, that may be long.
+    ///
+    /// # Errors
+    /// See [`Broken`].
+    pub(crate) async fn propose(&self, command: &Command) -> Result<Outcome, Broken> {
+        self.propose_or_yield(command, false).await
+    }
+
+    /// As [`Proposer::propose`]. With `is_divisible`, a full journal's refusal is returned instead of waited out.
+    ///
+    /// # Errors
+    /// See [`Broken`].
+    pub(crate) async fn propose_or_yield(
+        &self,
+        command: &Command,
+        is_divisible: bool,
+    ) -> Result<Outcome, Broken> {
+        let mut delay = RETRY_DELAY_MIN;
+        let mut stall = None;
+        let mut report_stall = |detail: &str| {
+            stall.get_or_insert_with(|| self.metrics.gaps.stall(&self.org, detail));
+        };
+        loop {
+            match self.journal.propose(command.clone()).await {
+                Ok(Outcome::Refused(refusal)) if refusal.kind == RefusalKind::Fenced => {
+                    return Err(Broken(refusal.detail));
+                }
+                Ok(Outcome::Refused(refusal))
+                    if is_divisible && refusal.code == code::JOURNAL_FULL =>
+                {
+                    return Ok(refusal.into());
+                }
+                Ok(Outcome::Refused(refusal)) if refusal.code == code::JOURNAL_FULL => {
+                    report_stall(&refusal.detail);
+                }
+                Ok(Outcome::Refused(refusal)) if refusal.kind == RefusalKind::Unavailable => {}
+                Ok(outcome) => return Ok(outcome),
+                Err(ProposeError::NoSpace(_)) => report_stall("the cluster is out of disk space"),
+                Err(ProposeError::Unavailable(_) | ProposeError::Overloaded) => {}
+                Err(error) => return Err(Broken(error.to_string())),
+            }
+            self.metrics.journal_waits.inc();
+            tokio::time::sleep(delay).await;
+            delay = (delay * 2).min(RETRY_DELAY_MAX);
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Enrolment in the mesh's own protocol: devices that reach the gateway's endpoint in a formation.
+//!
+//! ```text
+//!   device ── peat/enroll/1 ──► endpoint of the formation ──► Desk ──┐
+//!   device ── POST …/enroll ──► api ─────────────────────────────────┴─► Service::enroll decides
+//! ```
+
+use std::fmt;
+use std::net::SocketAddr;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use peat_gateway_control::enrollment::{Admission, Applicant, proof, tier_from_wire};
+use peat_gateway_control::{Caller, Error, Kind, Service};
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_mesh::admission::Enroll;
+use peat_gateway_mesh::certificate::MeshCertificate;
+use peat_gateway_mesh::enrollment::{
+    Application, Decision, EnrollmentError, EnrollmentRequest, EnrollmentResponse,
+};
+use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
+use peat_gateway_state::outcome::code;
+use zeroize::Zeroizing;
+
+/// Answers the devices that want to join one formation.
+pub(crate) struct Desk {
+    pub(crate) service: Service,
+    pub(crate) org: OrgId,
+    pub(crate) app: AppId,
+    pub(crate) mesh_id: String,
+}
+
+impl fmt::Debug for Desk {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Desk").field("app", &self.app).finish_non_exhaustive()
+    }
+}
+
+impl Enroll for Desk {
+    fn enroll(
+        &self,
+        request: EnrollmentRequest,
+        from: Option<SocketAddr>,
+    ) -> BoxFuture<'_, EnrollmentResponse> {
+        async move {
+            let source = source(from);
+            let decided = self.decide(&request, &source).await;
+            let decision = decided.unwrap_or_else(|error| self.refusal(&error, &source));
+            EnrollmentResponse { decision, timestamp_ms: request.application().timestamp_ms }
+        }
+        .boxed()
+    }
+
+    fn refused(&self, why: &EnrollmentError, from: Option<SocketAddr>) {
+        let source = source(from);
+        let code = match why {
+            EnrollmentError::BadSignature => "proof_refused",
+            _ => "malformed_request",
+        };
+        self.service.device_refused(&source, self.org.as_str());
+        self.audit(&source, code);
+    }
+}
+
+/// Names a device's address as the API does.
+fn source(from: Option<SocketAddr>) -> String {
+    from.map_or_else(String::new, |from| from.ip().to_canonical().to_string())
+}
+
+impl Desk {
+    async fn decide(&self, request: &EnrollmentRequest, source: &str) -> Result<Decision, Error> {
+        let application = request.application();
+        self.check(application)
+            .inspect_err(|_| self.service.device_refused(source, self.org.as_str()))?;
+        // A token that isn't UTF-8 is refused like an unknown token.
+        let token = String::from_utf8_lossy(&application.token).into_owned();
+        let applicant = Applicant {
+            org: self.org.as_str().to_owned(),
+            app: self.app.as_str().to_owned(),
+            key: PublicKey(request.subject_key()),
+            node_id: application.node_id.clone(),
+            tier: Some(tier_from_wire(application.requested_tier)),
+            token: Some(Zeroizing::new(token)).filter(|token| !token.is_empty()),
+            vouching: Default::default(),
+            source: source.to_owned(),
+            request_id: ulid::Ulid::generate().to_string(),
+        };
+        match self.service.enroll(applicant).await?.value {
+            Admission::Enrolled(enrolled) => {
+                let certificate = MeshCertificate::decode(&enrolled.certificate.encoded)
+                    .map_err(Error::internal)?;
+                let formation_secret = enrolled.formation_secret;
+                Ok(Decision::Approved { certificate: Box::new(certificate), formation_secret })
+            }
+            Admission::Unapproved { .. } => Ok(Decision::Pending),
+            Admission::Waiting(request) => Ok(match request.denied {
+                Some(reason) => Decision::Denied { reason },
+                None => Decision::Pending,
+            }),
+        }
+    }
+
+    /// Checks the fields that only the mesh's enrolment protocol has.
+    fn check(&self, application: &Application) -> Result<(), Error> {
+        if application.mesh_id != self.mesh_id {
+            let detail =
+                format!("mesh ID mismatch: expected {}, got {}", self.mesh_id, application.mesh_id);
+            return Err(Error::new(Kind::Invalid, "mesh_id_mismatch", detail));
+        }
+        proof::check_time(application.timestamp_ms, unix_ms())
+    }
+
+    /// Turns an error into the device's answer. Devices stop asking after a denial, so a temporary
+    /// error is answered as pending.
+    fn refusal(&self, error: &Error, source: &str) -> Decision {
+        let reason = error.detail.clone();
+        match error.kind {
+            Kind::Internal | Kind::UnknownOutcome => {
+                let (org, app) = (&self.org, &self.app);
+                let error: &dyn std::error::Error = error;
+                tracing::error!(%org, %app, error, "a device could not be enrolled");
+                return Decision::Pending;
+            }
+            // The gateway is at fault, so the device should ask again.
+            Kind::Unavailable | Kind::NoSpace => return Decision::Pending,
+            // A refusal by `apply` already has an audit entry.
+            _ if error.audited => {}
+            _ => self.audit(source, &error.code),
+        }
+        match &*error.code {
+            code::KEY_REVOKED => Decision::Revoked { reason },
+            _ if error.kind == Kind::TooMany => Decision::Pending,
+            _ => Decision::Denied { reason },
+        }
+    }
+
+    /// Counts a refusal for the audit log.
+    fn audit(&self, source: &str, code: &str) {
+        let target = format!("peat/enroll/1 {}/{}", self.org, self.app);
+        self.service.refusals().count(source, &Caller::Anonymous, target, code.to_owned());
+    }
+}

@@ -1,0 +1,350 @@
+//! Keeping connections to the mesh nodes of a formation: static peers, and remembered peers that
+//! answer a call.
+//!
+//! A node that has connected to us by itself isn't dialled meanwhile: published nodes keep one connection of a peer,
+//! and may close or forget the one that works.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use peat_gateway_cluster::causes::chain;
+use peat_gateway_mesh::admission::Enroll;
+use peat_gateway_mesh::dialect::Dialect;
+use peat_gateway_mesh::endpoint::{
+    CLOSE_CERTIFICATE_REQUIRED, LinkError, MeshEndpoint, PeerAddress,
+};
+use peat_gateway_mesh::formation_key::FormationKey;
+use peat_gateway_mesh::handshake::HandshakeError;
+use peat_gateway_mesh::identity::{self, EndpointId};
+use peat_gateway_mesh::link::Link;
+use peat_gateway_state::record::{Peer, PeerDialect};
+use tokio::net::lookup_host;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::access::Access;
+use super::connection::{Entrance, GivenUp, refuse};
+use super::credentials::OwnCertificate;
+use super::troubles::FormationTroubles;
+
+/// First wait before a node is dialled again; doubles.
+const REDIAL_DELAY_MIN: Duration = Duration::from_millis(200);
+/// The longest pause before a node is dialled again.
+const REDIAL_DELAY_MAX: Duration = Duration::from_secs(5);
+/// The pause between closing a link and dialling the node again. Without the pause, the node may mistake the new
+/// connection for the closed one.
+const FAREWELL: Duration = Duration::from_millis(500);
+/// How long the name of a node's host may take to be resolved.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Most nodes that are reported for connecting without authenticating. Bounded, because anybody can
+/// connect.
+const SILENT_NAMED_MAX: usize = 64;
+
+/// A node to dial.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Target {
+    /// The node's possible addresses, as `host:port`.
+    pub(crate) addresses: Vec<String>,
+    /// How the node authenticates, where that is known.
+    pub(crate) dialect: Option<Dialect>,
+    /// Whether its endpoint id was derived from the formation's secret and its name.
+    pub(crate) is_named: bool,
+}
+
+/// Nodes to dial by endpoint id.
+pub(crate) type Targets = BTreeMap<EndpointId, Target>;
+
+/// Returns the nodes to dial. A static peer is `name@host:port` or `<64 hex>@host:port`.
+///
+/// Entries without a name or id are returned apart, because dialling needs an endpoint id. Devices
+/// with peat-protocol that connected by themselves aren't dialled: that would hold up their other
+/// callers.
+pub(crate) fn targets(
+    static_peers: &[String],
+    remembered: &[Peer],
+    secret: &[u8],
+    own: EndpointId,
+) -> (Targets, Vec<String>) {
+    let mut found = Targets::new();
+    let mut nameless = Vec::new();
+    for text in static_peers {
+        let named = text.split_once('@').filter(|(name, _)| !name.is_empty());
+        let Some((name, address)) = named else {
+            nameless.push(text.clone());
+            continue;
+        };
+        // 64 hex characters are an id; anything else is a name from which the id is derived.
+        let (id, is_named) = match (name.len(), name.parse::<EndpointId>()) {
+            (64, Ok(id)) => (id, false),
+            _ => (identity::endpoint_id(secret, name), true),
+        };
+        let target = found.entry(id).or_default();
+        target.addresses.push(address.to_owned());
+        target.is_named |= is_named;
+    }
+    for peer in remembered {
+        let Ok(id) = peer.peer_id.parse::<EndpointId>() else { continue };
+        let dialect = peer.dialect.map(from_record);
+        if dialect == Some(Dialect::Named) && !found.contains_key(&id) {
+            continue;
+        }
+        let target = found.entry(id).or_default();
+        target.addresses.extend(peer.addresses.iter().cloned());
+        target.dialect = dialect;
+    }
+    found.remove(&own);
+    (found, nameless)
+}
+
+fn from_record(dialect: PeerDialect) -> Dialect {
+    match dialect {
+        PeerDialect::Versioned => Dialect::Versioned,
+        PeerDialect::Unversioned => Dialect::Unversioned,
+        PeerDialect::Named => Dialect::Named,
+        PeerDialect::Keyless => Dialect::Keyless,
+    }
+}
+
+/// The number of incoming links from each node. Cheap to clone.
+#[derive(Clone, Default)]
+struct Callers(Arc<watch::Sender<HashMap<EndpointId, usize>>>);
+
+/// A guard that counts one incoming link until dropped.
+struct Caller {
+    callers: Callers,
+    id: EndpointId,
+}
+
+impl Callers {
+    fn enter(&self, id: EndpointId) -> Caller {
+        self.0.send_modify(|links| *links.entry(id).or_default() += 1);
+        Caller { callers: self.clone(), id }
+    }
+
+    /// Waits until the node has no incoming link. Cancel-safe.
+    async fn left(&self, id: EndpointId) {
+        let mut links = self.0.subscribe();
+        // The sender lives as long as `self`.
+        drop(links.wait_for(|links| !links.contains_key(&id)).await);
+    }
+}
+
+impl Drop for Caller {
+    fn drop(&mut self) {
+        self.callers.0.send_modify(|links| {
+            if let Some(count) = links.get_mut(&self.id) {
+                *count -= 1;
+                if *count == 0 {
+                    links.remove(&self.id);
+                }
+            }
+        });
+    }
+}
+
+/// The state shared by a formation's dialling tasks. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Dialling {
+    pub(crate) endpoint: MeshEndpoint,
+    pub(crate) key: Arc<FormationKey>,
+    pub(crate) entrance: Entrance,
+    pub(crate) troubles: FormationTroubles,
+    pub(crate) certificate: OwnCertificate,
+    pub(crate) access: Access,
+    pub(crate) shutdown: CancellationToken,
+}
+
+/// Dials all targets and accepts incoming connections, until shutdown. Devices that aren't members
+/// go to `desk`.
+pub(crate) async fn run(dialling: Dialling, targets: Targets, desk: Arc<dyn Enroll>) {
+    let callers = Callers::default();
+    let mut tasks = JoinSet::new();
+    let dialled: BTreeSet<EndpointId> = targets.keys().copied().collect();
+    let mut silent = BTreeSet::new();
+    for (id, target) in targets {
+        tasks.spawn(dial(dialling.clone(), callers.clone(), id, target));
+    }
+    let Dialling { endpoint, key, shutdown, .. } = &dialling;
+    let mut acceptor = endpoint.acceptor((**key).clone()).admitting(desk);
+    loop {
+        let accepted = tokio::select! {
+            () = shutdown.cancelled() => break,
+            accepted = acceptor.accept_identified() => accepted,
+        };
+        match accepted {
+            None => break,
+            Some(Ok(link)) => {
+                let (dialling, caller) = (dialling.clone(), callers.enter(link.peer_id()));
+                tasks.spawn(async move {
+                    if !dialling.access.admits(caller.id, link.remote_address()).await {
+                        return refuse(&link.sender());
+                    }
+                    dialling.troubles.solved(caller.id);
+                    dialling.entrance.serve(link, false, &dialling.shutdown).await;
+                    drop(caller);
+                });
+            }
+            // A mute peer is an old node that must be dialled, or a stranger. A dialled peer gets
+            // the answer to a challenge of its choice, which would let a stranger into the mesh. So
+            // only an operator can have the peer dialled.
+            Some(Err((_, error @ LinkError::Mute { peer, .. })))
+                if !dialled.contains(&peer) && silent.len() < SILENT_NAMED_MAX =>
+            {
+                silent.insert(peer);
+                dialling.troubles.note(peer, &error);
+            }
+            // Old nodes can only be dialed, so their own attempts always fail.
+            Some(Err((Some(peer), error))) if !matches!(error, LinkError::Mute { .. }) => {
+                dialling.troubles.handshake_failed(peer, &error);
+            }
+            Some(Err((_, error))) => tracing::debug!(%error, "a mesh node could not be accepted"),
+        }
+        while tasks.try_join_next().is_some() {}
+    }
+    while tasks.join_next().await.is_some() {}
+}
+
+/// Keeps one connection to one node, until shutdown.
+async fn dial(dialling: Dialling, callers: Callers, id: EndpointId, target: Target) {
+    let shutdown = dialling.shutdown.clone();
+    shutdown.run_until_cancelled(keep_dialling(dialling, callers, id, target)).await;
+}
+
+async fn keep_dialling(dialling: Dialling, callers: Callers, id: EndpointId, mut target: Target) {
+    let mut delay = REDIAL_DELAY_MIN;
+    let mut renews = true;
+    loop {
+        callers.left(id).await;
+        if !dialling.access.admits(id, None).await {
+            sleep(REDIAL_DELAY_MAX).await;
+            continue;
+        }
+        match connect(&dialling, id, &target).await {
+            Ok(link) => {
+                dialling.troubles.solved(id);
+                target.dialect = Some(link.dialect());
+                delay = REDIAL_DELAY_MIN;
+                let ended = dialling.entrance.serve(link, renews, &dialling.shutdown).await;
+                renews = ended != Some(GivenUp::Unheard);
+                if let Some(reason) = ended {
+                    tracing::info!(peer = %id, ?reason, "a link to a mesh node is made anew");
+                    sleep(FAREWELL).await;
+                    continue;
+                }
+            }
+            Err(error) => {
+                if speaks_otherwise(&error) {
+                    // The node may have been exchanged for one of another kind.
+                    target.dialect = None;
+                }
+                if matches!(error, LinkError::Refused { code, .. } if code == u64::from(CLOSE_CERTIFICATE_REQUIRED))
+                {
+                    dialling.certificate.is_demanded();
+                }
+                if target.is_named && has_other_identity(&error) {
+                    dialling.troubles.handshake_failed(id, &error);
+                }
+                dialling.troubles.note(id, &error);
+            }
+        }
+        sleep(delay).await;
+        delay = (delay * 2).min(REDIAL_DELAY_MAX);
+    }
+}
+
+async fn connect(dialling: &Dialling, id: EndpointId, target: &Target) -> Result<Link, LinkError> {
+    let peer = PeerAddress { id, sockets: resolve(&target.addresses).await };
+    match target.dialect {
+        Some(dialect) => dialling.endpoint.connect(&peer, &dialling.key, dialect).await,
+        None => dialling.endpoint.connect_guessing(&peer, &dialling.key, target.is_named).await,
+    }
+}
+
+/// Whether a node responded with another endpoint ID than the one dialed. IDs are derived from the
+/// secret, so this is how a named peer with the wrong secret fails. QUIC reports it only as text.
+fn has_other_identity(error: &LinkError) -> bool {
+    matches!(error, LinkError::Connection(_)) && chain(error).contains("invalid peer certificate")
+}
+
+/// Whether the error suggests that the node speaks another dialect.
+fn speaks_otherwise(error: &LinkError) -> bool {
+    matches!(
+        error,
+        LinkError::Refused { .. }
+            | LinkError::Handshake(
+                HandshakeError::Timeout { .. }
+                    | HandshakeError::Malformed { .. }
+                    | HandshakeError::Rejected
+            )
+    )
+}
+
+/// Resolves addresses anew at each attempt: pods move.
+async fn resolve(addresses: &[String]) -> Vec<SocketAddr> {
+    let mut sockets = Vec::new();
+    for address in addresses {
+        match timeout(RESOLVE_TIMEOUT, lookup_host(address)).await {
+            Ok(Ok(found)) => sockets.extend(found),
+            Ok(Err(error)) => tracing::debug!(%error, address, "could not resolve a mesh node"),
+            Err(_) => tracing::debug!(address, "resolving a mesh node took too long"),
+        }
+    }
+    sockets
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn remembered(id: EndpointId, dialect: Option<PeerDialect>) -> Peer {
+        let addresses = vec!["192.0.2.1:5".to_owned()];
+        Peer {
+            peer_id: id.to_string(),
+            addresses,
+            last_seen: 1,
+            dialect,
+            documents_behind: None,
+            link: None,
+            uncertified: None,
+        }
+    }
+
+    #[test]
+    fn nodes_met_before_are_dialled_as_they_speak_and_devices_that_come_by_themselves_are_not() {
+        let secret = [7; 32];
+        let id = |name: &str| identity::endpoint_id(&secret, name);
+        let met = [
+            remembered(id("old"), Some(PeerDialect::Unversioned)),
+            remembered(id("device"), Some(PeerDialect::Named)),
+            remembered(id("wanted-device"), Some(PeerDialect::Named)),
+            remembered(id("gateway"), None),
+        ];
+        let wanted = ["wanted-device@192.0.2.9:7", "192.0.2.9:7", "@192.0.2.9:7"];
+        let wanted = wanted.map(str::to_owned);
+        let (found, nameless) = targets(&wanted, &met, &secret, id("gateway"));
+        assert_eq!(nameless, ["192.0.2.9:7", "@192.0.2.9:7"]);
+        assert_eq!(
+            found.keys().copied().collect::<BTreeSet<_>>(),
+            [id("old"), id("wanted-device")].into()
+        );
+        assert_eq!(found[&id("old")].dialect, Some(Dialect::Unversioned));
+        assert!(found[&id("wanted-device")].is_named);
+    }
+
+    #[tokio::test]
+    async fn node_is_dialled_once_all_links_that_it_began_have_ended() {
+        let callers = Callers::default();
+        let id = identity::endpoint_id(&[1; 32], "node");
+        let (first, second) = (callers.enter(id), callers.enter(id));
+        drop(first);
+        let left = callers.left(id);
+        tokio::pin!(left);
+        assert!(futures_util::poll!(&mut left).is_pending());
+        drop(second);
+        left.await;
+    }
+}

@@ -1,0 +1,292 @@
+//! Answers on their way to one mesh node: one for each document, the newest.
+//!
+//! Reading from the node never waits for this queue. A published node answers our answers on streams of its own, and
+//! keeps ours open until it could; if we stopped reading because too much is to be sent, neither side could go on.
+//! So the queue has room for every document of a large mesh, and what is too much is left out: the node is asked for
+//! it again later.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use peat_gateway_mesh::frame::{Frame, FrameKind};
+use peat_gateway_state::ids::DocumentKey;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
+
+use crate::answer::Urgency;
+
+/// Documents that may have an answer waiting; further ones are left out.
+pub(crate) const ANSWERS_MAX: usize = 200_000;
+/// Bytes of waiting answers, their documents' names included; further ones are left out.
+const ANSWER_BYTES_MAX: usize = 64 << 20;
+/// Most courtesy answers that are sent in a burst; later ones are paced.
+const COURTESIES_AT_ONCE: u32 = 32;
+/// Pause between two courtesies after the first burst. Each makes a device store the document and push it again, which
+/// must leave most of its 100 pushes a second to real writes. A device that polls offers 100 documents every 5 s.
+const COURTESY_INTERVAL: Duration = Duration::from_millis(25);
+/// Maximum number of queued courtesies; beyond it the oldest is dropped. It would be too late for a device that polls,
+/// and other devices don't need it.
+const COURTESIES_MAX: usize = 200;
+/// Queue length at which courtesies wait so long that the observation no longer recognizes their echoes. Devices offer
+/// whatever they store, so each confirmation would then cause another.
+const COURTESIES_CONGESTED: usize = 40;
+/// How soon after a courtesy an offer of the same document is taken for its echo.
+const ECHO_WINDOW: Duration = Duration::from_millis(500);
+
+/// The queue of frames for one mesh node, with a single reader. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Outbox {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    queue: Mutex<Queue>,
+    filled: Notify,
+}
+
+struct Queue {
+    /// Frames that are sent before any answer.
+    requests: VecDeque<Frame>,
+    answers: HashMap<DocumentKey, (Bytes, Urgency)>,
+    bytes: usize,
+    /// Documents with urgent answers, in order. An entry is stale if its answer is gone or has
+    /// changed urgency.
+    now: VecDeque<DocumentKey>,
+    courtesies: VecDeque<DocumentKey>,
+    /// Courtesies that were sent from a congested queue, oldest first.
+    echoing: VecDeque<(DocumentKey, Instant)>,
+    courtesies_at_once: u32,
+    next_courtesy: Instant,
+    left_out: bool,
+    /// Frames that were taken so far.
+    taken: u64,
+}
+
+impl Default for Outbox {
+    fn default() -> Self {
+        let queue = Queue {
+            requests: VecDeque::new(),
+            answers: HashMap::new(),
+            bytes: 0,
+            now: VecDeque::new(),
+            courtesies: VecDeque::new(),
+            echoing: VecDeque::new(),
+            courtesies_at_once: COURTESIES_AT_ONCE,
+            next_courtesy: Instant::now(),
+            left_out: false,
+            taken: 0,
+        };
+        Self { inner: Arc::new(Inner { queue: Mutex::new(queue), filled: Notify::new() }) }
+    }
+}
+
+impl Outbox {
+    /// Queues a frame ahead of all answers.
+    pub(crate) fn request(&self, frame: Frame) {
+        self.queue().requests.push_back(frame);
+        self.inner.filled.notify_one();
+    }
+
+    /// Whether frames from [`Outbox::request`] are still queued.
+    pub(crate) fn has_requests(&self) -> bool {
+        !self.queue().requests.is_empty()
+    }
+
+    /// Queues a document's answer. A waiting answer for the same document is replaced, and the
+    /// higher urgency applies.
+    pub(crate) fn answer(&self, document: DocumentKey, payload: Bytes, urgency: Urgency) {
+        let mut queue = self.queue();
+        let is_echo = |(sent, at): &(_, Instant)| *sent == document && at.elapsed() < ECHO_WINDOW;
+        if urgency == Urgency::Courtesy && queue.echoing.iter().any(is_echo) {
+            return;
+        }
+        let bytes = payload.len() + document.as_str().len();
+        let before = queue.remove(&document);
+        let urgency = before.map_or(urgency, |before| before.min(urgency));
+        if queue.answers.len() >= ANSWERS_MAX || queue.bytes + bytes > ANSWER_BYTES_MAX {
+            queue.left_out = true;
+            return;
+        }
+        // An answer whose urgency is unchanged keeps its place in the queue.
+        if before != Some(urgency) {
+            let line = match urgency {
+                Urgency::Now => &mut queue.now,
+                Urgency::Courtesy => &mut queue.courtesies,
+            };
+            line.push_back(document.clone());
+        }
+        queue.bytes += bytes;
+        queue.answers.insert(document, (payload, urgency));
+        if queue.courtesies.len() > COURTESIES_MAX
+            && let Some(oldest) = queue.courtesies.pop_front()
+        {
+            queue.take(oldest, Urgency::Courtesy);
+        }
+        drop(queue);
+        self.inner.filled.notify_one();
+    }
+
+    /// Waits for the next frame. One task at a time. Cancel-safe.
+    pub(crate) async fn pop(&self) -> Frame {
+        loop {
+            let next = self.queue().next(Instant::now());
+            match next {
+                Next::Frame(frame) => {
+                    self.queue().taken += 1;
+                    return frame;
+                }
+                Next::Nothing => self.inner.filled.notified().await,
+                // Wake when the courtesy answer is due, or earlier for a new frame.
+                Next::Later(at) => drop(timeout_at(at, self.inner.filled.notified()).await),
+            }
+        }
+    }
+
+    /// How many frames were taken so far.
+    pub(crate) fn taken(&self) -> u64 {
+        self.queue().taken
+    }
+
+    /// Whether answers were left out since this was asked last, and the node can be asked for their documents again.
+    pub(crate) fn take_left_out(&self) -> bool {
+        let mut queue = self.queue();
+        queue.now.is_empty() && std::mem::take(&mut queue.left_out)
+    }
+
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.inner.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+enum Next {
+    Frame(Frame),
+    /// Only a courtesy answer is queued, and is due at this time.
+    Later(Instant),
+    Nothing,
+}
+
+impl Queue {
+    fn next(&mut self, now: Instant) -> Next {
+        if let Some(request) = self.requests.pop_front() {
+            return Next::Frame(request);
+        }
+        while let Some(document) = self.now.pop_front() {
+            if let Some(frame) = self.take(document, Urgency::Now) {
+                return Next::Frame(frame);
+            }
+        }
+        while let Some(document) = self.courtesies.pop_front() {
+            if self.courtesies_at_once == 0 && now < self.next_courtesy {
+                self.courtesies.push_front(document);
+                return Next::Later(self.next_courtesy);
+            }
+            if let Some(frame) = self.take(document.clone(), Urgency::Courtesy) {
+                self.echoing.retain(|(_, at)| now - *at < ECHO_WINDOW);
+                if self.courtesies.len() >= COURTESIES_CONGESTED {
+                    self.echoing.push_back((document, now));
+                }
+                self.courtesies_at_once = self.courtesies_at_once.saturating_sub(1);
+                self.next_courtesy = now + COURTESY_INTERVAL;
+                return Next::Frame(frame);
+            }
+        }
+        Next::Nothing
+    }
+
+    /// Takes a document's answer, unless it has another urgency by now and stands in the other line.
+    fn take(&mut self, document: DocumentKey, urgency: Urgency) -> Option<Frame> {
+        let (_, present) = self.answers.get(&document)?;
+        if *present != urgency {
+            return None;
+        }
+        let (payload, _) = self.answers.remove(&document)?;
+        self.bytes -= payload.len() + document.as_str().len();
+        Some(Frame { key: document.as_str().to_owned(), kind: FrameKind::DeltaSync, payload })
+    }
+
+    fn remove(&mut self, document: &DocumentKey) -> Option<Urgency> {
+        let (payload, urgency) = self.answers.remove(document)?;
+        self.bytes -= payload.len() + document.as_str().len();
+        Some(urgency)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    fn key(number: usize) -> DocumentKey {
+        DocumentKey::from_trusted(format!("docs:{number}"))
+    }
+
+    fn pop(outbox: &Outbox) -> Option<(String, Bytes)> {
+        outbox.pop().now_or_never().map(|frame| (frame.key, frame.payload))
+    }
+
+    #[test]
+    fn a_document_has_one_answer_and_it_is_the_newest() {
+        let outbox = Outbox::default();
+        outbox.answer(key(1), "old".into(), Urgency::Courtesy);
+        outbox.answer(key(2), "other".into(), Urgency::Now);
+        outbox.answer(key(1), "new".into(), Urgency::Now);
+        assert_eq!(pop(&outbox), Some(("docs:2".into(), "other".into())));
+        assert_eq!(pop(&outbox), Some(("docs:1".into(), "new".into())));
+        assert_eq!(pop(&outbox), None);
+    }
+
+    #[test]
+    fn what_is_too_much_is_left_out_and_that_is_said_once_there_is_room() {
+        let outbox = Outbox::default();
+        for number in 0..=ANSWERS_MAX {
+            outbox.answer(key(number), Bytes::new(), Urgency::Now);
+        }
+        assert!(!outbox.take_left_out(), "the node would send what can't be answered yet");
+        for number in 0..ANSWERS_MAX {
+            assert_eq!(pop(&outbox).unwrap().0, format!("docs:{number}"));
+        }
+        assert_eq!(pop(&outbox), None);
+        assert!(outbox.take_left_out());
+        assert!(!outbox.take_left_out());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn echo_of_a_courtesy_from_a_congested_queue_is_not_confirmed() {
+        let outbox = Outbox::default();
+        (0..200).for_each(|number| outbox.answer(key(number), Bytes::new(), Urgency::Courtesy));
+        for number in 0..100 {
+            assert_eq!(outbox.pop().await.key, key(number).as_str());
+            outbox.answer(key(number), Bytes::new(), Urgency::Courtesy);
+        }
+        assert_eq!(outbox.queue().answers.len(), 100);
+    }
+
+    #[test]
+    fn oldest_courtesies_are_dropped_but_no_urgent_answer() {
+        let outbox = Outbox::default();
+        outbox.answer(key(0), Bytes::new(), Urgency::Courtesy);
+        outbox.answer(key(0), Bytes::new(), Urgency::Now);
+        (1..=1000).for_each(|number| outbox.answer(key(number), Bytes::new(), Urgency::Courtesy));
+        assert_eq!(pop(&outbox).unwrap().0, key(0).as_str());
+        assert_eq!(pop(&outbox).unwrap().0, key(1001 - COURTESIES_MAX).as_str());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn courtesies_wait_for_everything_else_and_for_one_another() {
+        let outbox = Outbox::default();
+        let courtesies = COURTESIES_AT_ONCE as usize + 2;
+        for number in 0..courtesies {
+            outbox.answer(key(number), Bytes::new(), Urgency::Courtesy);
+        }
+        outbox.answer(key(99), Bytes::new(), Urgency::Now);
+        assert_eq!(outbox.pop().await.key, "docs:99");
+        let began = Instant::now();
+        for _ in 0..courtesies {
+            outbox.pop().await;
+        }
+        assert_eq!(began.elapsed(), 2 * COURTESY_INTERVAL);
+    }
+}

@@ -1,0 +1,160 @@
+//! The mesh nodes that are connected now, for the leader's API, and the nodes that are remembered
+//! for the next leader.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, PoisonError, RwLock};
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_mesh::dialect::Dialect;
+use peat_gateway_state::Command;
+use peat_gateway_state::command::{IDENTITY_FROM, PEAT_NODE_FROM, RememberPeers};
+use peat_gateway_state::ids::{AppId, OrgId};
+use peat_gateway_state::record::{Peer, PeerDialect, PeerLink};
+
+use super::access::Access;
+use crate::journal::Journal;
+use crate::journal::proposer::Proposer;
+use crate::journal::standing::Standing;
+
+/// Most peers in one command, as the state allows.
+const REMEMBERED_AT_ONCE_MAX: usize = 64;
+/// The first cluster version that stores a peer's dialect and backlog.
+const DETAILS_VERSION: u16 = 5;
+
+/// A mesh node that is connected now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConnectedPeer {
+    /// The node's endpoint id: 64 lower-case hex characters.
+    pub peer_id: String,
+    /// The UDP address at which the node is reached; `None` where the connection doesn't say.
+    pub address: Option<String>,
+    /// When the connection began, Unix ms.
+    pub connected_since: u64,
+    /// The handshake with which the node authenticated.
+    pub dialect: Dialect,
+    /// Documents that the node has listed or announced and that aren't journalled yet, as of a
+    /// moment ago.
+    pub documents_behind: u64,
+}
+
+type ByLink = BTreeMap<u64, ConnectedPeer>;
+
+/// The connected mesh nodes of all formations; empty on a node that doesn't lead. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct Peers {
+    links: Arc<RwLock<BTreeMap<(OrgId, AppId), ByLink>>>,
+}
+
+impl Peers {
+    /// Returns a formation's connected nodes by id, each once however many connections it has.
+    pub fn connected(&self, org: &OrgId, app: &AppId) -> Vec<ConnectedPeer> {
+        let links = self.links.read().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = BTreeMap::new();
+        for peer in links.get(&(org.clone(), app.clone())).into_iter().flat_map(BTreeMap::values) {
+            // Links are ordered by age. The oldest gives the time of connection, the newest the
+            // address.
+            peers
+                .entry(peer.peer_id.clone())
+                .and_modify(|known: &mut ConnectedPeer| {
+                    known.address.clone_from(&peer.address);
+                    known.documents_behind = known.documents_behind.max(peer.documents_behind);
+                })
+                .or_insert_with(|| peer.clone());
+        }
+        peers.into_values().collect()
+    }
+
+    pub(crate) fn add(&self, org: &OrgId, app: &AppId, link: u64, peer: ConnectedPeer) {
+        let mut links = self.links.write().unwrap_or_else(PoisonError::into_inner);
+        links.entry((org.clone(), app.clone())).or_default().insert(link, peer);
+    }
+
+    /// Notes how many of a node's documents aren't journalled yet.
+    pub(crate) fn note_behind(&self, org: &OrgId, app: &AppId, link: u64, documents: u64) {
+        let mut links = self.links.write().unwrap_or_else(PoisonError::into_inner);
+        let peer =
+            links.get_mut(&(org.clone(), app.clone())).and_then(|links| links.get_mut(&link));
+        if let Some(peer) = peer {
+            peer.documents_behind = documents;
+        }
+    }
+
+    pub(crate) fn remove(&self, org: &OrgId, app: &AppId, link: u64) {
+        let mut links = self.links.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some(formation) = links.get_mut(&(org.clone(), app.clone())) {
+            formation.remove(&link);
+        }
+    }
+
+    pub(crate) fn clear(&self, org: &OrgId, app: &AppId) {
+        let mut links = self.links.write().unwrap_or_else(PoisonError::into_inner);
+        links.remove(&(org.clone(), app.clone()));
+    }
+}
+
+/// Writes connected nodes into the state, so that a new leader dials them at once.
+///
+/// What fails is written again in the next round; the formation goes on without.
+/// `linked` holds the nodes that the state shows as connected: those that have left are written once more, without a link.
+pub(crate) async fn remember<J: Journal>(
+    proposer: &Proposer<J>,
+    app: &AppId,
+    access: &Access,
+    connected: &[ConnectedPeer],
+    linked: &mut BTreeMap<String, Peer>,
+) {
+    let ids = connected.iter().filter_map(|peer| peer.peer_id.parse().ok()).collect();
+    let uncertified: BTreeSet<String> = match access.standings(ids, true).await {
+        Ok(_) if proposer.journal.version() < PEAT_NODE_FROM => BTreeSet::new(),
+        Ok(judged) => judged
+            .into_iter()
+            .filter(|(_, standing)| *standing == Standing::AdmittedUncertified)
+            .map(|(id, _)| id.to_string())
+            .collect(),
+        Err(error) => {
+            return tracing::debug!(error, %app, "failed to read the certificates of peers");
+        }
+    };
+    let has_details = proposer.journal.version() >= DETAILS_VERSION;
+    let epoch =
+        proposer.journal.fence().epoch.filter(|_| proposer.journal.version() >= IDENTITY_FROM);
+    let present: Vec<Peer> = connected
+        .iter()
+        .filter_map(|peer| {
+            Some(Peer {
+                peer_id: peer.peer_id.clone(),
+                addresses: vec![peer.address.clone()?],
+                last_seen: unix_ms(),
+                dialect: has_details.then(|| to_record(peer.dialect)),
+                documents_behind: has_details.then_some(peer.documents_behind),
+                link: epoch.map(|epoch| PeerLink { since: peer.connected_since, epoch }),
+                uncertified: uncertified.contains(&peer.peer_id).then_some(true),
+            })
+        })
+        .collect();
+    linked.values_mut().for_each(|peer| peer.link = None);
+    linked.extend(present.into_iter().map(|peer| (peer.peer_id.clone(), peer)));
+    let peers: Vec<Peer> = linked.values().cloned().collect();
+    for peers in peers.chunks(REMEMBERED_AT_ONCE_MAX) {
+        let command = Command::RememberPeers(RememberPeers {
+            fence: proposer.journal.fence(),
+            org_id: proposer.org.clone(),
+            app_id: app.clone(),
+            peers: peers.to_vec(),
+        });
+        if let Err(error) = proposer.propose(&command).await {
+            tracing::debug!(%error, %app, "could not remember peers");
+            return;
+        }
+    }
+    linked.retain(|_, peer| peer.link.is_some());
+}
+
+fn to_record(dialect: Dialect) -> PeerDialect {
+    match dialect {
+        Dialect::Versioned => PeerDialect::Versioned,
+        Dialect::Unversioned => PeerDialect::Unversioned,
+        Dialect::Named => PeerDialect::Named,
+        Dialect::Keyless => PeerDialect::Keyless,
+    }
+}

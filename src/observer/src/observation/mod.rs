@@ -1,0 +1,453 @@
+//! One formation, without IO: sightings in; events for the pipeline and answers out.
+//!
+//! ```text
+//!  Sighting ──► replica ──► events, each with a ticket ──────────► pipeline ──► journal
+//!                  └──────► answer, held until the replica's newest ticket is committed ──► link
+//! ```
+//!
+//! An answer is made when its message is taken, and kept until everything that the replica held at that
+//! time is committed, what other links brought included. So no answer, its filter included, speaks of
+//! anything that a quorum doesn't have. (Guarantee 3)
+
+mod exchange;
+mod exchanges;
+mod held;
+mod holdings;
+mod latest;
+mod nesting;
+mod recheck;
+mod refusals;
+mod replicas;
+mod snapshots;
+pub(super) mod versions;
+mod waiting;
+
+use std::collections::{HashMap, VecDeque};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::{Duration, Instant};
+
+use peat_gateway_state::command::{NewEvent, PEAT_NODE_FROM};
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
+use peat_gateway_state::record::{EventKind, event_id};
+use peat_gateway_state::space::ReadError;
+
+use crate::answer::{Answer, LinkId};
+use crate::document::chunks;
+use crate::document::event;
+use crate::document::replica::Replica;
+use crate::document::rule::Position;
+use crate::journal::Journal;
+use crate::journal::pipeline::{Item, pieces};
+use crate::metrics::Metrics;
+use crate::sighting::Sighting;
+#[cfg(test)]
+pub(crate) use exchange::UNKNOWN_CHANGE;
+use exchange::{Exchange, OrphanRoom};
+use held::Held;
+use holdings::Holdings;
+use latest::Latest;
+use recheck::Rechecks;
+use replicas::Replicas;
+use versions::{Origin, Transport, VersionError};
+use waiting::Waiting;
+
+/// Most items that wait for the pipeline. At the limit no frames are taken from the links.
+const ITEMS_LEFT_MAX: usize = 256;
+/// Most bytes of the items that wait for the pipeline. The last message may exceed the limit by its
+/// own size.
+const ITEMS_LEFT_BYTES_MAX: usize = 64 << 20;
+/// How long after connecting a device still pushes its backlog, in frames that look like live writes.
+const BACKLOG_PERIOD: Duration = Duration::from_secs(10);
+/// Collections whose documents nodes remove by themselves after a while. A question about one that is gone would
+/// bring it back, empty.
+const EXPIRING: [&str; 6] =
+    ["beacons", "capabilities", "cells", "node_positions", "platforms", "tracks"];
+
+/// One formation's replicas, exchanges and waiting answers.
+pub(crate) struct Observation<J> {
+    org: OrgId,
+    app: AppId,
+    journal: J,
+    metrics: Metrics,
+    replicas: Replicas,
+    links: HashMap<LinkId, LinkState>,
+    orphan_room: OrphanRoom,
+    waiting: Waiting,
+    held: Held,
+    newest_ticket: u64,
+    committed: u64,
+    /// Input pauses until this ticket is committed, because a dropped replica held uncommitted
+    /// changes and can't be rebuilt earlier.
+    settled_first: u64,
+    items: VecDeque<Item>,
+    items_bytes: usize,
+    answers: Vec<Answer>,
+    closing: Vec<LinkId>,
+    latest: Latest,
+    holdings: Holdings,
+    /// The number of new changes from each link.
+    news: HashMap<LinkId, u64>,
+}
+
+struct LinkState {
+    /// The key of the link's mesh node.
+    peer: PublicKey,
+    connected_at: Instant,
+    exchanges: HashMap<DocumentKey, Exchange>,
+    /// How many documents wait for changes that the node has.
+    incomplete: u64,
+    /// A document that the node surely has, to ask about.
+    known: Option<DocumentKey>,
+    rechecks: Rechecks,
+    malformed: u32,
+    /// Documents for which the node sent something that was refused.
+    refused: Held,
+    orphan_room: OrphanRoom,
+}
+
+impl<J: Journal> Observation<J> {
+    /// Creates an empty observation. A document is loaded from the journal when a node first
+    /// mentions it.
+    pub(crate) fn new(org: OrgId, app: AppId, journal: J, metrics: Metrics) -> Self {
+        Self {
+            org,
+            app,
+            journal,
+            metrics,
+            replicas: Replicas::default(),
+            links: HashMap::new(),
+            orphan_room: OrphanRoom::default(),
+            waiting: Waiting::default(),
+            held: Held::default(),
+            newest_ticket: 0,
+            committed: 0,
+            settled_first: 0,
+            items: VecDeque::new(),
+            items_bytes: 0,
+            answers: Vec::new(),
+            closing: Vec::new(),
+            latest: Latest::default(),
+            holdings: Holdings::default(),
+            news: HashMap::new(),
+        }
+    }
+
+    /// Begins the state of a new link to the device with the key `peer`.
+    pub(crate) fn connect(&mut self, link: LinkId, peer: PublicKey) {
+        let state = LinkState {
+            peer,
+            connected_at: Instant::now(),
+            exchanges: HashMap::new(),
+            incomplete: 0,
+            known: None,
+            rechecks: Rechecks::default(),
+            malformed: 0,
+            refused: Held::default(),
+            orphan_room: self.orphan_room.of_another_link(),
+        };
+        self.links.insert(link, state);
+    }
+
+    /// Forgets a closed link, and the answers that waited for that link.
+    pub(crate) fn disconnect(&mut self, link: LinkId) {
+        self.links.remove(&link);
+        self.waiting.forget_link(link);
+        self.latest.forget_link(link);
+    }
+
+    /// Returns and resets the number of new changes from each link.
+    pub(crate) fn take_news(&mut self) -> HashMap<LinkId, u64> {
+        std::mem::take(&mut self.news)
+    }
+
+    /// Processes one sighting from a link.
+    ///
+    /// # Errors
+    /// The committed state can't be read: the formation must begin again.
+    pub(crate) fn take(
+        &mut self,
+        link: LinkId,
+        sighting: Sighting,
+        now: Instant,
+    ) -> Result<(), ReadError> {
+        let document = match sighting.key().map(DocumentKey::parse) {
+            Ok(Ok(document)) => document,
+            _ => {
+                self.reject_frame(link, &sighting);
+                return Ok(());
+            }
+        };
+        let Some(state) = self.links.get_mut(&link) else { return Ok(()) };
+        match sighting {
+            Sighting::Tombstone { .. } => state.rechecks.note_deleted(&document),
+            _ => state.rechecks.note_present(&document),
+        }
+        let is_held = state.refused.contains(&document, now) || self.held.contains(&document, now);
+        // A tombstone is still taken: deletion mends a held document, and a node announces a deletion only once.
+        if is_held && !matches!(sighting, Sighting::Tombstone { .. }) {
+            return Ok(());
+        }
+        let device = state.peer;
+        if let Sighting::Snapshot { is_listed, .. } | Sighting::Sync { is_listed, .. } = sighting {
+            let is_live = !is_listed && now >= state.connected_at + BACKLOG_PERIOD;
+            let holding = self.holdings.mention(&document, (device, link), is_live);
+            if matches!(sighting, Sighting::Snapshot { .. }) {
+                holding.transport = Transport::Snapshot;
+            }
+        }
+        let sighting = match sighting {
+            Sighting::Snapshot { key, payload, is_listed } => {
+                if self.is_current(&document, &payload)? {
+                    self.holdings.of(&document, device).settle(Position::Current);
+                    self.metrics.snapshots_known.inc();
+                    return Ok(());
+                }
+                match self.latest.offer(link, &document, payload, now) {
+                    Some(payload) => Sighting::Snapshot { key, payload, is_listed },
+                    None => return Ok(()),
+                }
+            }
+            Sighting::Sync { .. } => {
+                if !EXPIRING.contains(&document.collection()) {
+                    state.known = Some(document.clone());
+                }
+                sighting
+            }
+            // Nodes repeat all their tombstones. A replica for each would push the replicas of live
+            // documents out of memory.
+            Sighting::Tombstone { ref payload, .. } => {
+                let hash = event::tombstone_hash(payload);
+                let id = event_id(&self.org, &self.app, &document, EventKind::Tombstone, &hash);
+                if self.journal.knows_event(&self.org, &self.app, &id)? {
+                    return Ok(());
+                }
+                sighting
+            }
+            Sighting::Malformed(_) => sighting,
+        };
+        self.take_about(link, &document, sighting, now)
+    }
+
+    /// Processes a sighting of a document that isn't on hold.
+    fn take_about(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        sighting: Sighting,
+        now: Instant,
+    ) -> Result<(), ReadError> {
+        let Some(replica) = self.replica(document, now)? else { return Ok(()) };
+        // Automerge may panic on untrusted input. The closure owns the replica, so a half-changed
+        // replica is dropped.
+        let taken = catch_unwind(AssertUnwindSafe(|| {
+            self.take_with(link, document, replica, sighting, now)
+        }));
+        match taken {
+            Ok(Ok(Some(replica))) => {
+                self.replicas.put(document.clone(), replica, self.committed);
+            }
+            Ok(Ok(None)) => {}
+            Ok(Err(error)) => return Err(error),
+            Err(_) => self.spoilt(link, document, "it made the document library panic", now),
+        }
+        Ok(())
+    }
+
+    /// Takes a document's replica out of the cache, or builds one; `None` where building fails.
+    fn replica(
+        &mut self,
+        document: &DocumentKey,
+        now: Instant,
+    ) -> Result<Option<Replica>, ReadError> {
+        if let Some(replica) = self.replicas.take(document) {
+            return Ok(Some(replica));
+        }
+        let stored = self.journal.stored_document(&self.org, &self.app, document)?;
+        match chunks::guarded(|| Replica::load(stored)) {
+            Ok(replica) => Ok(Some(replica)),
+            Err(error) => {
+                self.hold(document, &error.to_string(), now);
+                Ok(None)
+            }
+        }
+    }
+
+    /// Releases the answers that waited for `ticket`. Every item up to that ticket is journalled or
+    /// was reported as failed.
+    pub(crate) fn committed(&mut self, ticket: u64) {
+        self.committed = self.committed.max(ticket);
+        while let Some(answer) = self.waiting.take(self.committed) {
+            self.answers.push(answer);
+        }
+    }
+
+    /// Puts a document that can't be journalled on hold, with an alarm.
+    pub(crate) fn failed(&mut self, document: &DocumentKey, reason: &str, now: Instant) {
+        self.hold(document, reason, now);
+    }
+
+    /// Drops a replica that differs from the committed state, and closes the links that use the
+    /// document.
+    pub(crate) fn diverged(&mut self, document: &DocumentKey) {
+        self.replicas.take(document);
+        let involved: Vec<LinkId> = self
+            .links
+            .iter()
+            .filter(|(_, state)| state.exchanges.contains_key(document))
+            .map(|(link, _)| *link)
+            .collect();
+        self.forget_exchanges(document);
+        self.settled_first = self.newest_ticket;
+        self.closing.extend(involved);
+    }
+
+    /// Takes the next item for the pipeline, in order.
+    pub(crate) fn next_item(&mut self) -> Option<Item> {
+        let item = self.items.pop_front()?;
+        self.items_bytes -= item.bytes;
+        Some(item)
+    }
+
+    /// Whether items are waiting for the pipeline.
+    pub(crate) fn has_items(&self) -> bool {
+        !self.items.is_empty()
+    }
+
+    /// Whether further sightings may be processed now.
+    pub(crate) fn has_room(&self) -> bool {
+        self.committed >= self.settled_first
+            && self.items.len() < ITEMS_LEFT_MAX
+            && self.items_bytes < ITEMS_LEFT_BYTES_MAX
+    }
+
+    /// Takes the answers that may be sent.
+    pub(crate) fn take_answers(&mut self) -> Vec<Answer> {
+        std::mem::take(&mut self.answers)
+    }
+
+    /// Takes the links that must be closed.
+    pub(crate) fn take_closing(&mut self) -> Vec<LinkId> {
+        std::mem::take(&mut self.closing)
+    }
+
+    /// Whether any answer waits for a commit.
+    #[cfg(test)]
+    pub(crate) fn waits(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    /// Returns the replica's JSON, `None` where it isn't in memory.
+    #[cfg(test)]
+    pub(crate) fn replica_json(&mut self, document: &DocumentKey) -> Option<String> {
+        let replica = self.replicas.take(document)?;
+        let text = peat_gateway_mesh::json::document(replica.document()).to_string();
+        self.replicas.put(document.clone(), replica, self.committed);
+        Some(text)
+    }
+
+    /// Returns the replica, or `None` where it must not be kept.
+    fn take_with(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        mut replica: Replica,
+        sighting: Sighting,
+        now: Instant,
+    ) -> Result<Option<Replica>, ReadError> {
+        let Some(device) = self.links.get(&link).map(|state| state.peer) else {
+            return Ok(Some(replica));
+        };
+        let origin = |transport| Origin { link, device, document, transport, now };
+        let is_kept = match sighting {
+            Sighting::Tombstone { deleted_by, payload, .. } => {
+                let hash = event::tombstone_hash(&payload);
+                if self.is_new(document, EventKind::Tombstone, hash, &mut replica)? {
+                    replica.delete();
+                    self.holdings.supersede(document);
+                    self.forget_exchanges(document);
+                    let event = event::of_tombstone(&payload, deleted_by);
+                    self.enqueue(link, document, &mut replica, vec![event]);
+                }
+                Ok(true)
+            }
+            Sighting::Snapshot { payload, .. } => self
+                .take_snapshot(origin(Transport::Snapshot), &mut replica, &payload)
+                .map(|()| true),
+            Sighting::Sync { payload, is_listed, .. } => {
+                self.complete(document, &mut replica)?;
+                let transport = self.holdings.of(document, device).transport;
+                self.take_sync(origin(transport), &mut replica, &payload, is_listed)
+            }
+            Sighting::Malformed(_) => Ok(true),
+        };
+        match is_kept {
+            Ok(is_kept) => Ok(is_kept.then_some(replica)),
+            Err(VersionError::Read(error)) => Err(error),
+            Err(VersionError::Absorb(error)) => {
+                self.spoilt(link, document, &error.to_string(), now);
+                Ok(None)
+            }
+        }
+    }
+
+    /// Sends an answer now, or keeps it until `ticket` is committed.
+    fn answer_when_committed(&mut self, ticket: u64, answer: Answer) {
+        if ticket <= self.committed {
+            self.answers.push(answer);
+        } else {
+            self.waiting.keep(ticket, answer);
+        }
+    }
+
+    /// Gives events to the pipeline in pieces that fit a command, and the replica their newest ticket.
+    fn enqueue(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        replica: &mut Replica,
+        mut events: Vec<NewEvent>,
+    ) {
+        *self.news.entry(link).or_default() += events.len() as u64;
+        if !events.is_empty() && !replica.is_deleted() {
+            self.recheck_changed(link, document, Instant::now());
+        }
+        let too_deep = self.update_gaps(link, document, replica, &events).then_some(true);
+        match self.journal.version() >= PEAT_NODE_FROM {
+            true => events.iter_mut().for_each(|event| event.too_deep = too_deep),
+            false => events.iter_mut().for_each(|event| event.wrapping = None),
+        }
+        self.metrics.changes_observed.inc_by(events.len() as u64);
+        let sender = self.links.get(&link).map(|state| state.peer);
+        if !events.is_empty() && !replica.is_diverged() {
+            // As `apply` will.
+            replica.versions.holders = Vec::from_iter(sender);
+        }
+        for (events, bytes) in pieces(events) {
+            self.newest_ticket += 1;
+            replica.newest_ticket = self.newest_ticket;
+            self.items_bytes += bytes;
+            self.items.push_back(Item {
+                app: self.app.clone(),
+                document: document.clone(),
+                ticket: self.newest_ticket,
+                sender,
+                events,
+                bytes,
+            });
+        }
+    }
+
+    fn is_new(
+        &self,
+        document: &DocumentKey,
+        kind: EventKind,
+        hash: Hash32,
+        replica: &mut Replica,
+    ) -> Result<bool, ReadError> {
+        let id = event_id(&self.org, &self.app, document, kind, &hash);
+        if replica.has_event(&id) || self.journal.knows_event(&self.org, &self.app, &id)? {
+            return Ok(false);
+        }
+        Ok(replica.note_event(id))
+    }
+}

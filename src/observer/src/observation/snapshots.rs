@@ -1,0 +1,85 @@
+//! Snapshots: the whole documents that nodes send in latest-only collections.
+
+use std::time::Instant;
+
+use peat_gateway_state::ids::DocumentKey;
+use peat_gateway_state::space::ReadError;
+
+use super::Observation;
+use super::latest::LARGE_BYTES;
+use super::versions::{Origin, VersionError};
+use crate::document::replica::Replica;
+use crate::document::{chunks, event};
+use crate::journal::Journal;
+use crate::sighting::Sighting;
+
+impl<J: Journal> Observation<J> {
+    /// Returns when the next deferred snapshot may be read; `None` if there is none.
+    pub(crate) fn rests_until(&self) -> Option<Instant> {
+        self.latest.due()
+    }
+
+    /// Processes the next deferred snapshot, if one is due.
+    ///
+    /// # Errors
+    /// As [`Observation::take`].
+    pub(crate) fn take_rested(&mut self, now: Instant) -> Result<(), ReadError> {
+        if self.latest.due().is_some_and(|due| due <= now)
+            && let Some((link, document, payload)) = self.latest.take()
+        {
+            let key = document.as_str().to_owned();
+            let sighting = Sighting::Snapshot { key, payload, is_listed: false };
+            self.take_about(link, &document, sighting, now)?;
+        }
+        Ok(())
+    }
+
+    /// Whether a snapshot is the current version of a document that isn't diverged. Only the heads
+    /// are read, because nodes often resend unchanged documents.
+    pub(super) fn is_current(
+        &self,
+        document: &DocumentKey,
+        saved: &[u8],
+    ) -> Result<bool, ReadError> {
+        let Some(heads) = chunks::heads(saved) else { return Ok(false) };
+        if let Some(replica) = self.replicas.peek(document) {
+            return Ok(!replica.is_diverged() && heads.iter().all(|head| replica.holds(head)));
+        }
+        let head = self.journal.document_head(&self.org, &self.app, document)?;
+        Ok(head.is_some_and(|head| {
+            !head.deleted && head.divergence.is_none() && head.heads == event::sorted(&heads)
+        }))
+    }
+
+    pub(super) fn take_snapshot(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        payload: &[u8],
+    ) -> Result<(), VersionError> {
+        let Origin { link, document, now, .. } = origin;
+        replica.trim(self.committed);
+        let announced = chunks::heads(payload);
+        if let Some(heads) = &announced
+            && !self.take_heads(origin, replica, heads)?
+        {
+            self.metrics.snapshots_known.inc();
+            return Ok(());
+        }
+        let began = Instant::now();
+        let version = match chunks::document(payload) {
+            Ok(received) => Replica::of(received),
+            Err(error) => {
+                self.refuse(link, document, &error, now);
+                return Ok(());
+            }
+        };
+        if announced.is_some() || self.take_heads(origin, replica, &version.heads())? {
+            self.take_version(origin, replica, version)?;
+        }
+        if payload.len() >= LARGE_BYTES {
+            self.latest.has_read(began.elapsed(), Instant::now());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,235 @@
+//! Devices that enrol over the mesh protocol get the same decisions as over HTTP.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use ed25519_dalek::{Signer as _, SigningKey};
+use peat_gateway_cluster::Consistency;
+use peat_gateway_control::enrollment::certificates::Revoking;
+use peat_gateway_control::enrollment::proof::{Proof, Purpose, statement};
+use peat_gateway_control::enrollment::requests::Approval;
+use peat_gateway_control::enrollment::tokens::NewToken;
+use peat_gateway_control::enrollment::{Admission, Applicant};
+use peat_gateway_control::formations::NewFormation;
+use peat_gateway_control::memory::Memory;
+use peat_gateway_control::{Call, Caller, Error, Kind, Service, Settings, refusals};
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_keys::{Kek, Keyring};
+use peat_gateway_mesh::admission::Enroll as _;
+use peat_gateway_mesh::certificate::Tier;
+use peat_gateway_mesh::enrollment::{Application, Decision, EnrollmentError, EnrollmentRequest};
+use peat_gateway_state::command::QuotaChanges;
+use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::record::{self, EnrollmentPolicy};
+use tokio_util::sync::CancellationToken;
+use zeroize::Zeroizing;
+
+use crate::link::admission::Desk;
+
+/// A gateway with one formation.
+struct Gateway {
+    service: Service,
+    desk: Desk,
+}
+
+fn call() -> Call {
+    Call {
+        caller: Caller::Admin,
+        source: "127.0.0.1".to_owned(),
+        request_id: "test".to_owned(),
+        idempotency: None,
+        reason: None,
+        consistency: Consistency::default(),
+    }
+}
+
+fn key(device: u8) -> SigningKey {
+    SigningKey::from_bytes(&[device; 32])
+}
+
+fn public(device: u8) -> PublicKey {
+    PublicKey(key(device).verifying_key().to_bytes())
+}
+
+fn address(device: u8) -> SocketAddr {
+    SocketAddr::from(([192, 0, 2, device], 11204))
+}
+
+impl Gateway {
+    async fn start(policy: EnrollmentPolicy, quotas: QuotaChanges) -> Self {
+        let keyring = Keyring::local(Kek::from_bytes(&[9; 32]));
+        let service = Service::over(Arc::new(Memory::start()), keyring, Settings::default());
+        service.create_organization(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
+        let new = NewFormation {
+            app_id: "alpha".to_owned(),
+            enrollment_policy: policy,
+            static_peers: Vec::new(),
+            enrollment: None,
+        };
+        let formation = service.create_formation(&call(), "acme", new).await.unwrap().value;
+        let desk = Desk {
+            service: service.clone(),
+            org: formation.org_id,
+            app: formation.app_id,
+            mesh_id: formation.mesh_id,
+        };
+        Self { service, desk }
+    }
+
+    /// Returns a token for one key.
+    async fn token(&self) -> String {
+        let new = NewToken {
+            app_id: "alpha".to_owned(),
+            label: "for one".to_owned(),
+            max_uses: Some(1),
+            expires_at: None,
+            tier: record::Tier::Edge,
+            permissions: 0,
+            certificate_validity_ms: None,
+        };
+        let made = self.service.create_token(&call(), "acme", new).await.unwrap().value;
+        made.secret.unwrap().as_str().to_owned()
+    }
+
+    fn application(&self, device: u8, token: &str) -> Application {
+        Application {
+            mesh_id: self.desk.mesh_id.clone(),
+            node_id: format!("unit-{device}"),
+            requested_tier: Tier::Edge,
+            token: Zeroizing::new(token.as_bytes().to_vec()),
+            timestamp_ms: unix_ms(),
+        }
+    }
+
+    async fn decides(&self, device: u8, application: Application) -> Decision {
+        let request = EnrollmentRequest::sign(application, &key(device)).unwrap();
+        self.desk.enroll(request, Some(address(device))).await.decision
+    }
+
+    /// Enrols a device over the mesh protocol, and returns the decision.
+    async fn asked(&self, device: u8, token: &str) -> Decision {
+        self.decides(device, self.application(device, token)).await
+    }
+
+    /// Enrols a device as the HTTP route does, and returns the result.
+    async fn asked_over_http(&self, device: u8, token: &str) -> Result<Admission, Error> {
+        let (node_id, timestamp_ms) = (format!("unit-{device}"), unix_ms());
+        let text = statement(Purpose::Enroll, "acme", "alpha", timestamp_ms, &node_id);
+        let signature = key(device).sign(text.as_bytes()).to_bytes();
+        let applicant = Applicant {
+            org: "acme".to_owned(),
+            app: "alpha".to_owned(),
+            key: public(device),
+            node_id,
+            tier: Some(record::Tier::Edge),
+            token: Some(Zeroizing::new(token.to_owned())).filter(|token| !token.is_empty()),
+            vouching: Default::default(),
+            source: address(device).ip().to_string(),
+            request_id: "test".to_owned(),
+        };
+        let proof = Proof { timestamp_ms, signature };
+        self.service.enroll_with_proof(applicant, &proof).await.map(|reply| reply.value)
+    }
+}
+
+#[tokio::test]
+async fn in_a_strict_formation_a_device_waits_for_an_operator_and_learns_what_was_decided() {
+    let gateway = Gateway::start(EnrollmentPolicy::Strict, QuotaChanges::default()).await;
+    let service = &gateway.service;
+    assert_eq!(gateway.asked(1, "").await, Decision::Pending);
+    assert_eq!(gateway.asked(2, "").await, Decision::Pending);
+    // Asking over the mesh and over HTTP makes one request.
+    assert!(matches!(gateway.asked_over_http(1, "").await, Ok(Admission::Waiting(_))));
+    let waiting = service.enrollment_requests(&call(), "acme", "alpha", None, 10).await.unwrap();
+    assert_eq!(waiting.value.items.len(), 2);
+
+    let (first, second) = (public(1).to_string(), public(2).to_string());
+    let approval = Approval { node_id: "unit-1".to_owned(), ..Approval::default() };
+    service.approve_enrollment(&call(), "acme", "alpha", &first, approval).await.unwrap();
+    let told = gateway.asked(1, "").await;
+    let Decision::Approved { certificate, formation_secret: Some(_) } = told else {
+        panic!("{told:?}")
+    };
+    let Ok(Admission::Enrolled(enrolled)) = gateway.asked_over_http(1, "").await else {
+        panic!("it isn't enrolled over HTTP")
+    };
+    assert_eq!(certificate.encode(), enrolled.certificate.encoded);
+
+    let reason = "not ours".to_owned();
+    service.deny_enrollment(&call(), "acme", "alpha", &second, reason.clone()).await.unwrap();
+    assert_eq!(gateway.asked(2, "").await, Decision::Denied { reason });
+}
+
+#[tokio::test]
+async fn a_used_up_token_and_a_revoked_key_are_refused_in_the_same_words_as_over_http() {
+    let gateway = Gateway::start(EnrollmentPolicy::Controlled, QuotaChanges::default()).await;
+    let token = gateway.token().await;
+    let told = gateway.asked(1, &token).await;
+    assert!(matches!(told, Decision::Approved { .. }), "{told:?}");
+    let refused = gateway.asked_over_http(2, &token).await.map(drop).unwrap_err();
+    assert_eq!(refused.code, "token_refused");
+    assert_eq!(gateway.asked(2, &token).await, Decision::Denied { reason: refused.detail });
+
+    let (service, lost) = (&gateway.service, Revoking::default());
+    service.revoke_certificate(&call(), "acme", "alpha", "unit-1", lost).await.unwrap();
+    let refused = gateway.asked_over_http(1, &token).await.map(drop).unwrap_err();
+    assert_eq!(refused.code, "key_revoked");
+    assert_eq!(gateway.asked(1, &token).await, Decision::Revoked { reason: refused.detail });
+}
+
+#[tokio::test]
+async fn where_a_quota_is_full_a_device_is_told_to_ask_again() {
+    for quotas in [
+        QuotaChanges { max_enrollments_per_hour: Some(1), ..QuotaChanges::default() },
+        QuotaChanges { max_peers_per_formation: Some(1), ..QuotaChanges::default() },
+    ] {
+        let gateway = Gateway::start(EnrollmentPolicy::Open, quotas).await;
+        let told = gateway.asked(1, "").await;
+        assert!(matches!(told, Decision::Approved { .. }), "{told:?}");
+        let refused = gateway.asked_over_http(2, "").await.map(drop).unwrap_err();
+        assert_eq!(refused.kind, Kind::TooMany, "{refused}");
+        assert_eq!(gateway.asked(2, "").await, Decision::Pending, "{refused}");
+    }
+}
+
+#[tokio::test]
+async fn who_says_what_is_not_true_is_soon_not_heard_and_stands_in_the_audit_log() {
+    let gateway = Gateway::start(EnrollmentPolicy::Open, QuotaChanges::default()).await;
+    for _ in 0..10 {
+        let elsewhere =
+            Application { mesh_id: "00000000".to_owned(), ..gateway.application(1, "") };
+        let told = gateway.decides(1, elsewhere).await;
+        assert!(matches!(told, Decision::Denied { .. }), "{told:?}");
+        let late = Application { timestamp_ms: 1, ..gateway.application(1, "") };
+        let told = gateway.decides(1, late).await;
+        assert!(matches!(told, Decision::Denied { .. }), "{told:?}");
+    }
+    for _ in 0..5 {
+        for why in [EnrollmentError::BadSignature, EnrollmentError::Truncated { field: "tier" }] {
+            gateway.desk.refused(&why, Some(address(1)));
+        }
+    }
+    assert_eq!(gateway.asked(1, "").await, Decision::Pending);
+    let told = gateway.asked(2, "").await;
+    assert!(matches!(told, Decision::Approved { .. }), "{told:?}");
+
+    let stopped = CancellationToken::new();
+    stopped.cancel();
+    refusals::record(gateway.service.clone(), stopped).await;
+    let written =
+        gateway.service.audit(&call(), None, Default::default(), 100).await.unwrap().value.entries;
+    let counts: BTreeMap<_, _> = written
+        .iter()
+        .filter(|entry| entry.target == "peat/enroll/1 acme/alpha")
+        .map(|entry| (entry.result.as_str(), (entry.actor.source.as_str(), entry.count)))
+        .collect();
+    let expected = [
+        ("malformed_request", ("192.0.2.1", 5)),
+        ("mesh_id_mismatch", ("192.0.2.1", 10)),
+        ("proof_out_of_time", ("192.0.2.1", 10)),
+        ("proof_refused", ("192.0.2.1", 5)),
+        ("too_many_attempts", ("192.0.2.1", 1)),
+    ];
+    assert_eq!(counts, BTreeMap::from(expected));
+}

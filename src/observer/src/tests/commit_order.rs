@@ -1,0 +1,207 @@
+//! Through the real pipeline, a mesh node gets an answer only after its changes are committed.
+
+use std::time::Instant;
+
+use automerge::sync::{State, SyncDoc};
+use automerge::transaction::Transactable;
+use automerge::{ActorId, Automerge, ROOT};
+use peat_gateway_state::ids::OrgId;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use super::bench::{Bench, LINK, PATIENCE, app, device, key, written};
+use super::fake_journal::Mode;
+use crate::document::replica::materialize;
+use crate::journal::Journal;
+use crate::journal::compaction;
+use crate::journal::pipeline::Notice;
+use crate::sighting::Sighting;
+
+#[tokio::test]
+async fn no_answer_is_given_while_the_commit_is_pending() {
+    let mut bench = Bench::new();
+    bench.journal.set_mode(Mode::Blocks);
+    bench.push("docs:a", &written(3));
+    bench.submit().await;
+    tokio::task::yield_now().await;
+    assert!(bench.answered().is_empty() && bench.observation.waits());
+    assert!(bench.notices_in.try_recv().is_err(), "nothing is settled");
+    bench.journal.set_mode(Mode::Decides);
+    bench.settled().await;
+    assert_eq!(bench.answered(), ["docs:a"]);
+}
+
+#[tokio::test]
+async fn an_answer_waits_for_what_other_links_brought() {
+    let mut bench = Bench::new();
+    let mut document = written(2);
+    bench.observation.connect(2, device(2));
+    bench.push("docs:a", &document);
+    bench.journal.set_mode(Mode::Blocks);
+    bench.submit().await;
+    // The other link announces the same heads, which aren't committed yet.
+    document.set_actor(ActorId::random());
+    let announcement = document.generate_sync_message(&mut State::new()).unwrap();
+    let payload = announcement.encode().into();
+    let sighting = Sighting::Sync { key: "docs:a".into(), payload, is_listed: false };
+    bench.observation.take(2, sighting, Instant::now()).unwrap();
+    assert!(bench.answered().is_empty());
+    bench.journal.set_mode(Mode::Decides);
+    bench.settled().await;
+    assert_eq!(bench.observation.take_answers().len(), 2);
+}
+
+#[tokio::test]
+async fn an_unknown_outcome_ends_the_pipeline_without_an_answer() {
+    let mut bench = Bench::new();
+    bench.journal.set_mode(Mode::Unknown);
+    bench.push("docs:a", &written(1));
+    bench.submit().await;
+    let ended = timeout(PATIENCE, &mut bench.pipeline).await.unwrap().unwrap();
+    assert!(ended.is_err());
+    assert!(bench.notices_in.try_recv().is_err() && bench.answered().is_empty());
+}
+
+#[tokio::test]
+async fn a_full_journal_delays_answers_and_loses_nothing() {
+    let mut bench = Bench::new();
+    bench.journal.set_mode(Mode::Full);
+    bench.push("docs:a", &written(4));
+    bench.submit().await;
+    let waited = timeout(PATIENCE, async {
+        while bench.proposer.metrics.journal_waits.get() < 2 {
+            tokio::task::yield_now().await;
+        }
+    });
+    waited.await.expect("the pipeline tries again");
+    assert!(bench.answered().is_empty());
+    bench.journal.set_mode(Mode::Decides);
+    bench.settled().await;
+    assert_eq!(bench.answered(), ["docs:a"]);
+    assert_eq!(bench.journal.hashes(&app(), &key("docs:a")).len(), 4);
+}
+
+#[tokio::test]
+async fn a_document_over_its_quota_is_left_unanswered_and_others_go_on() {
+    let mut bench = Bench::new();
+    bench.journal.set_mode(Mode::OverQuota(key("docs:b")));
+    for name in ["docs:a", "docs:b", "docs:c"] {
+        bench.push(name, &written(2));
+    }
+    bench.submit().await;
+    let mut failures = 0;
+    let mut answers = Vec::new();
+    while answers.len() < 2 {
+        let seen = bench.settled().await;
+        failures += seen.iter().filter(|notice| matches!(notice, Notice::Failed(..))).count();
+        answers.extend(bench.answered());
+    }
+    assert_eq!(answers, ["docs:a", "docs:c"]);
+    assert_eq!(failures, 1);
+    assert_eq!(bench.proposer.metrics.documents_unanswered.get(), 1);
+    bench.push("docs:b", &written(1));
+    assert!(!bench.observation.has_items(), "it is left alone for a while");
+}
+
+#[tokio::test]
+async fn a_change_over_one_mebibyte_travels_in_parts() {
+    let mut bench = Bench::new();
+    let mut document = Automerge::new();
+    document
+        .transact::<_, _, automerge::AutomergeError>(|tx| tx.put(ROOT, "big", "x".repeat(3 << 20)))
+        .unwrap();
+    bench.push("docs:big", &document);
+    bench.submit().await;
+    bench.settled().await;
+    assert_eq!(bench.answered(), ["docs:big"]);
+    assert!(bench.journal.stored.lock().unwrap().parts.len() > 3);
+    assert_eq!(bench.journal.hashes(&app(), &key("docs:big")).len(), 1);
+}
+
+#[tokio::test]
+async fn a_change_over_the_limit_leaves_its_document_unanswered() {
+    let mut bench = Bench::new();
+    let mut document = Automerge::new();
+    document
+        .transact::<_, _, automerge::AutomergeError>(|tx| tx.put(ROOT, "big", "x".repeat(17 << 20)))
+        .unwrap();
+    bench.push("docs:big", &document);
+    bench.push("docs:a", &written(1));
+    bench.submit().await;
+    bench.settled().await;
+    assert_eq!(bench.answered(), ["docs:a"]);
+    assert_eq!(bench.proposer.metrics.documents_unanswered.get(), 1);
+}
+
+#[tokio::test]
+async fn a_replica_that_diverged_is_rebuilt_and_its_links_close() {
+    let mut bench = Bench::new();
+    bench.push("docs:a", &written(2));
+    bench.observation.diverged(&key("docs:a"));
+    assert_eq!(bench.observation.take_closing(), [LINK]);
+    assert!(bench.answered().is_empty() && !bench.observation.waits());
+}
+
+#[tokio::test]
+async fn frames_without_sense_are_counted_and_close_the_link_in_the_end() {
+    let mut bench = Bench::new();
+    for _ in 0..100 {
+        let sighting = Sighting::Sync {
+            key: "docs:a".into(),
+            payload: vec![1, 2, 3].into(),
+            is_listed: false,
+        };
+        bench.observation.take(LINK, sighting, Instant::now()).unwrap();
+    }
+    assert!(bench.observation.take_closing().is_empty());
+    let sighting =
+        Sighting::Snapshot { key: "docs:a".into(), payload: vec![4].into(), is_listed: false };
+    bench.observation.take(LINK, sighting, Instant::now()).unwrap();
+    assert_eq!(bench.observation.take_closing(), [LINK]);
+    assert_eq!(bench.proposer.metrics.frames_malformed.get(), 101);
+}
+
+#[tokio::test]
+async fn a_deleted_history_takes_no_late_changes_and_its_tombstone_is_journalled_once() {
+    let mut bench = Bench::new();
+    let tombstone = || Sighting::Tombstone {
+        key: "docs:a".into(),
+        deleted_by: "node-a".into(),
+        payload: b"tombstone".as_slice().into(),
+    };
+    let mut document = written(2);
+    bench.push("docs:a", &document);
+    bench.observation.take(LINK, tombstone(), Instant::now()).unwrap();
+    bench.observation.take(LINK, tombstone(), Instant::now()).unwrap();
+    document.empty_commit(automerge::transaction::CommitOptions::default());
+    bench.push("docs:a", &document);
+    bench.submit().await;
+    bench.settled().await;
+    let stored = bench.journal.stored.lock().unwrap();
+    assert_eq!(stored.events.len(), 3, "two changes and one tombstone");
+    drop(stored);
+    bench.observation.take(LINK, tombstone(), Instant::now()).unwrap();
+    assert!(!bench.observation.has_items());
+}
+
+#[tokio::test]
+async fn a_long_history_is_compacted_to_the_same_document() {
+    let mut bench = Bench::new();
+    let document = written(600);
+    bench.push("docs:a", &document);
+    bench.submit().await;
+    while !bench.observation.take_answers().iter().any(|answer| answer.document == key("docs:a")) {
+        bench.settled().await;
+    }
+    let (due, queue) = mpsc::channel(4);
+    due.send((app(), key("docs:a"))).await.unwrap();
+    due.send((app(), key("docs:a"))).await.unwrap();
+    drop(due);
+    compaction::run(bench.proposer.clone(), queue, CancellationToken::new()).await;
+    assert_eq!(bench.journal.stored.lock().unwrap().compactions, 1, "the second time it isn't due");
+    let org = OrgId::from_trusted("acme");
+    let stored = bench.journal.stored_document(&org, &app(), &key("docs:a")).unwrap().unwrap();
+    assert!(stored.changes.is_empty());
+    assert_eq!(materialize(&stored).unwrap().get_heads(), document.get_heads());
+}

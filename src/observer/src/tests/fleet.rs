@@ -1,0 +1,286 @@
+//! A fixture: devices that write, merge and delete one document, and an observer that they report to.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use automerge::sync::{Message, State, SyncDoc};
+use automerge::transaction::Transactable;
+use automerge::{ActorId, Automerge, AutomergeError, ROOT, ReadDoc as _};
+use peat_gateway_mesh::json;
+use peat_gateway_state::Outcome;
+use peat_gateway_state::command::{
+    AppendChanges, DocumentBatch, EventBody, RowForm, SequencedEvent,
+};
+use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::record::EventKind;
+use prometheus::Registry;
+use serde_json::Value;
+
+use super::bench::{app, device, key};
+use super::fake_journal::FakeJournal;
+use crate::answer::LinkId;
+use crate::document::replica::materialize;
+use crate::document::stored::StoredDocument;
+use crate::journal::Journal;
+use crate::metrics::Metrics;
+use crate::observation::Observation;
+use crate::observation::versions::Transport;
+use crate::sighting::Sighting;
+
+const KEY: &str = "cells:alpha";
+/// Number of messages after which an exchange must have ended.
+const MESSAGES_MAX: usize = 100;
+
+#[derive(Default)]
+pub(super) struct Device {
+    pub document: Option<Automerge>,
+    pub link: Option<LinkId>,
+    sync: State,
+}
+
+pub(super) struct Fleet {
+    pub devices: Vec<Device>,
+    transport: Transport,
+    journal: FakeJournal,
+    observation: Observation<FakeJournal>,
+    now: Instant,
+    /// Numbers links, actors and tombstones.
+    counter: u64,
+}
+
+fn org() -> OrgId {
+    OrgId::from_trusted("acme")
+}
+
+fn observe(journal: &FakeJournal) -> Observation<FakeJournal> {
+    Observation::new(org(), app(), journal.clone(), Metrics::register(&Registry::new()).unwrap())
+}
+
+impl Fleet {
+    /// Creates devices that are all offline.
+    pub(super) fn new(devices: usize, transport: Transport) -> Self {
+        let journal = FakeJournal::new();
+        Self {
+            devices: (0..devices).map(|_| Device::default()).collect(),
+            transport,
+            observation: observe(&journal),
+            journal,
+            now: Instant::now(),
+            counter: 0,
+        }
+    }
+
+    pub(super) fn connect(&mut self, at: usize) {
+        self.disconnect(at);
+        self.counter += 1;
+        self.observation.connect(self.counter, device(at as u8));
+        self.devices[at].link = Some(self.counter);
+        self.report(at, true);
+    }
+
+    pub(super) fn disconnect(&mut self, at: usize) {
+        if let Some(link) = self.devices[at].link.take() {
+            self.observation.disconnect(link);
+        }
+    }
+
+    /// Starts a new leader, to which no device is connected yet.
+    pub(super) fn fail_over(&mut self) {
+        self.observation = observe(&self.journal);
+        self.devices.iter_mut().for_each(|device| device.link = None);
+    }
+
+    /// Writes a value on top of the device's history.
+    pub(super) fn update(&mut self, at: usize, value: &str) {
+        self.counter += 1;
+        let document = self.devices[at].document.get_or_insert_default();
+        // The actor decides conflicts, so its order must not follow the order of the writes.
+        let actor = self.counter.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
+        document.set_actor(ActorId::from(actor.as_slice()));
+        document.transact::<_, _, AutomergeError>(|tx| tx.put(ROOT, "v", value)).unwrap();
+        self.report(at, false);
+    }
+
+    /// Writes a value as a new history.
+    pub(super) fn recreate(&mut self, at: usize, value: &str) {
+        self.devices[at].document = None;
+        self.update(at, value);
+    }
+
+    /// Deletes the document on every device, and has one of them send the tombstone.
+    pub(super) fn delete(&mut self, at: usize) {
+        let Some(link) = self.devices[at].link else { return };
+        self.devices.iter_mut().for_each(|device| device.document = None);
+        self.counter += 1;
+        let payload = self.counter.to_be_bytes().to_vec().into();
+        self.deliver(
+            link,
+            Sighting::Tombstone { key: KEY.into(), deleted_by: "a".into(), payload },
+        );
+    }
+
+    /// Replaces a device's version with another device's.
+    pub(super) fn copy(&mut self, from: usize, to: usize) {
+        if let Some(document) = self.devices[from].document.clone() {
+            self.devices[to].document = Some(document);
+            self.report(to, false);
+        }
+    }
+
+    /// Merges a device's version into another device's, as the peat-mesh library does.
+    pub(super) fn merge(&mut self, from: usize, to: usize) {
+        if let Some(mut document) = self.devices[from].document.clone() {
+            self.devices[to].document.get_or_insert_default().merge(&mut document).unwrap();
+            self.report(to, false);
+        }
+    }
+
+    /// Whether two devices have a change in common.
+    pub(super) fn shares_history(&self, one: usize, other: usize) -> bool {
+        let (Some(one), Some(other)) = (&self.devices[one].document, &self.devices[other].document)
+        else {
+            return false;
+        };
+        one.get_changes(&[]).iter().any(|change| other.get_change_by_hash(&change.hash()).is_some())
+    }
+
+    /// Lets time pass, and delivers the observer's probes until it has none left.
+    pub(super) fn settle(&mut self) {
+        for round in 0.. {
+            assert!(round < 10, "the observer keeps probing");
+            self.now += Duration::from_secs(3);
+            self.journal.stored.lock().unwrap().modified_at.clear();
+            let mut is_quiet = true;
+            for at in 0..self.devices.len() {
+                let Some(link) = self.devices[at].link else { continue };
+                for probe in self.observation.due_probes(link, self.now, false) {
+                    is_quiet = false;
+                    self.exchange(at, VecDeque::from([probe.payload]));
+                }
+            }
+            if is_quiet {
+                return;
+            }
+        }
+    }
+
+    fn report(&mut self, at: usize, is_listed: bool) {
+        let Device { document: Some(document), link: Some(link), sync } = &mut self.devices[at]
+        else {
+            return;
+        };
+        *sync = State::new();
+        let (link, key) = (*link, KEY.to_owned());
+        let sighting = match self.transport {
+            Transport::Snapshot => {
+                Sighting::Snapshot { key, payload: document.save().into(), is_listed }
+            }
+            Transport::Sync => {
+                let payload = document.generate_sync_message(sync).unwrap().encode().into();
+                Sighting::Sync { key, payload, is_listed }
+            }
+        };
+        let responses = self.deliver(link, sighting);
+        self.exchange(at, responses);
+    }
+
+    /// Passes messages between a device and the observer until both are silent.
+    fn exchange(&mut self, at: usize, mut to_device: VecDeque<bytes::Bytes>) {
+        for _ in 0..MESSAGES_MAX {
+            let Device { document: Some(document), link: Some(link), sync } = &mut self.devices[at]
+            else {
+                return;
+            };
+            let Some(payload) = to_device.pop_front() else { return };
+            document.receive_sync_message(sync, Message::decode(&payload).unwrap()).unwrap();
+            if let Some(message) = document.generate_sync_message(sync) {
+                let (link, payload) = (*link, message.encode().into());
+                let sighting = Sighting::Sync { key: KEY.into(), payload, is_listed: false };
+                to_device.extend(self.deliver(link, sighting));
+            }
+        }
+        panic!("the device and the observer never stop talking");
+    }
+
+    /// Passes a message to the observer, commits its events, and returns its responses.
+    fn deliver(&mut self, link: LinkId, sighting: Sighting) -> VecDeque<bytes::Bytes> {
+        self.observation.take(link, sighting, self.now).unwrap();
+        while let Some(item) = self.observation.next_item() {
+            let events = item.events.into_iter().map(SequencedEvent::Inline).collect();
+            let batch =
+                DocumentBatch { app_id: app(), document: key(KEY), events, sender: item.sender };
+            let outcome = self.journal.append(&AppendChanges {
+                fence: self.journal.fence(),
+                org_id: org(),
+                batches: vec![batch],
+                rows: RowForm::Shared,
+            });
+            assert!(matches!(outcome, Outcome::Appended { known: 0, .. }), "{outcome:?}");
+            self.observation.committed(item.ticket);
+        }
+        self.observation.take_answers().into_iter().map(|answer| answer.payload).collect()
+    }
+
+    fn stored(&self) -> StoredDocument {
+        self.journal.stored_document(&org(), &app(), &key(KEY)).unwrap().unwrap_or_default()
+    }
+
+    /// Returns the value that the gateway shows; null if there is no document.
+    pub(super) fn shown(&self) -> Value {
+        json::document(&materialize(&self.stored()).unwrap())["v"].clone()
+    }
+
+    /// Returns the value that a device holds; null if it has no document.
+    pub(super) fn held(&self, at: usize) -> Value {
+        self.devices[at]
+            .document
+            .as_ref()
+            .map_or(Value::Null, |one| json::document(one)["v"].clone())
+    }
+
+    pub(super) fn is_diverged(&self) -> bool {
+        !self.stored().versions.alternatives.is_empty()
+    }
+
+    /// Returns the value that a consumer has after it replays every event.
+    pub(super) fn replayed(&self) -> Value {
+        let mut value = Value::Null;
+        for (_, _, event) in &self.journal.stored.lock().unwrap().events {
+            let patches: Value = serde_json::from_slice(&event.patches).unwrap();
+            match event.kind() {
+                EventKind::Tombstone => value = Value::Null,
+                EventKind::Snapshot => value = patches["v"].clone(),
+                EventKind::Change => {
+                    let puts = patches.as_array().unwrap().iter();
+                    if let Some(put) = puts.rev().find(|patch| patch["action"] == "put") {
+                        value = put["value"].clone();
+                    }
+                }
+            }
+        }
+        value
+    }
+
+    /// Returns the `versions` field of each event that has one.
+    pub(super) fn summaries(&self) -> Vec<Value> {
+        let stored = self.journal.stored.lock().unwrap();
+        let summaries = stored.events.iter().filter_map(|(_, _, event)| match &event.body {
+            EventBody::Versions { summary, .. } => Some(serde_json::from_str(summary).unwrap()),
+            _ => None,
+        });
+        summaries.collect()
+    }
+
+    /// Whether a value appears in the patches or versions of any event.
+    pub(super) fn was_delivered(&self, value: &str) -> bool {
+        let quoted = format!("\"{value}\"");
+        if self.summaries().iter().any(|summary| summary.to_string().contains(&quoted)) {
+            return true;
+        }
+        let stored = self.journal.stored.lock().unwrap();
+        stored
+            .events
+            .iter()
+            .any(|event| String::from_utf8_lossy(&event.2.patches).contains(&quoted))
+    }
+}

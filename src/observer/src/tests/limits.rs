@@ -1,0 +1,101 @@
+//! An oversized change is ignored on the link that brought it, and delays no other link or document.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Instant;
+
+use automerge::transaction::Transactable;
+use automerge::{ActorId, AutoCommit, Automerge, ObjType, ROOT};
+use peat_gateway_mesh::frame::{Frame, FrameKind};
+use tokio::sync::Semaphore;
+
+use super::bench::{Bench, LINK, app, device, everything, key, written};
+use crate::formation::observe;
+use crate::link::connection::Arrival;
+use crate::sighting::Sighting;
+
+/// A document whose second change has more patches than the journal takes: each names a long key.
+fn outgrown() -> (Automerge, Automerge) {
+    let mut document = AutoCommit::new();
+    let map = document.put_object(ROOT, "k".repeat(2 << 20), ObjType::Map).unwrap();
+    document.commit();
+    let before = Automerge::load(&document.save()).unwrap();
+    for at in 0..20 {
+        document.put(&map, format!("{at}"), at).unwrap();
+    }
+    (before, Automerge::load(&document.save()).unwrap())
+}
+
+#[tokio::test]
+async fn changes_with_endless_patches_are_left_alone_and_the_document_s_other_nodes_go_on() {
+    let mut bench = Bench::new();
+    let (before, after) = outgrown();
+    bench.push("docs:a", &after);
+    bench.submit().await;
+    bench.settled().await;
+    assert!(bench.answered().is_empty());
+    assert_eq!(bench.journal.hashes(&app(), &key("docs:a")).len(), 1, "the first change is small");
+    assert_eq!(bench.proposer.metrics.documents_unanswered.get(), 1);
+    bench.push("docs:a", &after);
+    assert!(!bench.observation.has_items(), "the link is left alone for a while");
+
+    // Another node lacks the oversized change, and adds a small change.
+    bench.observation.connect(2, device(2));
+    let mut other = before.with_actor(ActorId::random());
+    other.transact::<_, _, automerge::AutomergeError>(|tx| tx.put(ROOT, "n", 1)).unwrap();
+    bench.say(2, "docs:a", everything(&other));
+    bench.submit().await;
+    bench.settled().await;
+    assert_eq!(bench.answered(), ["docs:a"]);
+    assert_eq!(bench.journal.hashes(&app(), &key("docs:a")).len(), 2);
+}
+
+#[tokio::test]
+async fn a_document_that_is_left_alone_can_be_deleted() {
+    let mut bench = Bench::new();
+    bench.push("docs:a", &outgrown().1);
+    let tombstone = Sighting::Tombstone {
+        key: "docs:a".into(),
+        deleted_by: "node-a".into(),
+        payload: b"tombstone".as_slice().into(),
+    };
+    bench.observation.take(LINK, tombstone, Instant::now()).unwrap();
+    bench.submit().await;
+    bench.settled().await;
+    bench.settled().await;
+    let stored = bench.journal.stored.lock().unwrap();
+    assert_eq!(stored.events.len(), 2, "a change and a tombstone");
+}
+
+#[tokio::test]
+async fn frames_wait_in_order_while_much_is_left_for_the_pipeline() {
+    let mut bench = Bench::new();
+    let shares = Arc::new(Semaphore::new(100));
+    let mut frames = VecDeque::new();
+    for at in 0..20 {
+        let mut document = written(1);
+        document
+            .transact::<_, _, automerge::AutomergeError>(|tx| {
+                tx.put(ROOT, "x", "x".repeat(5 << 20))
+            })
+            .unwrap();
+        let payload = everything(&document).encode().into();
+        let frame = Frame { key: format!("docs:{at}"), kind: FrameKind::DeltaSync, payload };
+        let share = Arc::clone(&shares).try_acquire_owned().unwrap();
+        frames.push_back(Arrival::Frame { link: LINK, frame, is_listed: false, share });
+    }
+    let metrics = bench.proposer.metrics.clone();
+    let mut seen = Vec::new();
+    let mut rounds = 0;
+    while !frames.is_empty() {
+        observe(&mut bench.observation, &mut frames, &metrics).unwrap();
+        assert_eq!(shares.available_permits(), 100 - frames.len());
+        while let Some(item) = bench.observation.next_item() {
+            seen.push(item.document.to_string());
+        }
+        rounds += 1;
+    }
+    assert!(rounds > 1, "all was taken at once");
+    seen.dedup();
+    assert_eq!(seen, (0..20).map(|at| format!("docs:{at}")).collect::<Vec<_>>());
+}

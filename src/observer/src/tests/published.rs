@@ -1,0 +1,255 @@
+//! The running observer against nodes with the habits of published ones, over QUIC on loopback.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use peat_gateway_mesh::dialect::Dialect;
+use peat_gateway_mesh::endpoint::PeerAddress;
+use peat_gateway_mesh::identity;
+use peat_gateway_mesh::node::habits::{Habits, PeatMesh, PeatProtocol};
+use peat_gateway_mesh::node::{MeshNode, NodeConfig};
+use peat_gateway_state::ids::DocumentKey;
+use tokio::time::{Instant, sleep};
+
+use super::fake_journal::{FakeJournal, Mode, SECRET};
+use super::observer::{Observer, PATIENCE, app, node, org, put, static_peer};
+use crate::document::replica::materialize;
+use crate::journal::Journal as _;
+
+/// More documents than a node may have streams open, and than a former queue of answers held.
+const BACKLOG: u64 = 3_000;
+/// How soon a write must arrive that its device didn't push.
+const SUPPRESSED_WRITE_LIMIT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+fn peat_mesh(dialect: Dialect) -> Habits {
+    Habits::PeatMesh(PeatMesh { dialect, pushes: true, ..PeatMesh::default() })
+}
+
+fn put_all(node: &MeshNode, documents: u64) {
+    for number in 0..documents {
+        // Every third document is in a latest-only collection.
+        let collection = if number % 3 == 0 { "platforms" } else { "docs" };
+        put(node, format!("{collection}:{number}"), number);
+    }
+}
+
+async fn wait(what: &str, condition: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !condition() {
+        assert!(began.elapsed() < PATIENCE, "{what} did not come about");
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backlog_larger_than_all_queues_arrives_and_its_progress_is_shown() {
+    let node = node("node-a", |config| config.habits = peat_mesh(Dialect::Versioned)).await;
+    put_all(&node, BACKLOG);
+    let journal = FakeJournal::new();
+    journal.set_mode(Mode::Blocks);
+    let observer = Observer::start(journal, vec![static_peer("node-a", &node)]);
+    let behind =
+        || observer.peers.connected(&org(), &app()).first().map(|peer| peer.documents_behind);
+    wait("a node that is behind", || behind() > Some(0)).await;
+    observer.journal.set_mode(Mode::Decides);
+    observer.holds(&node, "a large backlog").await;
+    wait("the end of the backlog", || behind() == Some(0)).await;
+    assert_eq!(observer.metrics.links_unanswered.get(), 0, "one link was enough");
+    observer.stop().await;
+    node.stop().await;
+}
+
+/// Returns the field `n` of one document, without materializing all the others.
+fn number_in(observer: &Observer, key: &str) -> Option<u64> {
+    let key = DocumentKey::from_trusted(key);
+    let stored = observer.journal.stored_document(&org(), &app(), &key).unwrap()?;
+    peat_gateway_mesh::json::content(&materialize(&stored).ok()?)["n"].as_u64()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn write_that_a_device_suppresses_arrives_within_seconds() {
+    let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
+    let observer = Observer::start_at(bind, FakeJournal::new(), Vec::new());
+    let gateway =
+        PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };
+    let habits = PeatMesh { pushes: true, polls: false, ..PeatMesh::default() };
+    let node = node("node-a", |config| {
+        config.habits = Habits::PeatMesh(habits);
+        config.peers = vec![gateway];
+    })
+    .await;
+    put_all(&node, 300);
+    observer.holds(&node, "the backlog").await;
+
+    for key in ["docs:twice", "platforms:twice"] {
+        // A busy machine may stretch the 50 ms beyond the device's cooldown.
+        for attempt in 0.. {
+            assert!(attempt < 10, "the device pushed every second write of {key}");
+            let last = 2 * attempt + 1;
+            put(&node, key.into(), last - 1);
+            sleep(Duration::from_millis(50)).await;
+            put(&node, key.into(), last);
+            let written = Instant::now();
+            wait(key, || number_in(&observer, key) == Some(last)).await;
+            let delay = written.elapsed();
+            assert!(delay <= SUPPRESSED_WRITE_LIMIT, "{key} arrived after {delay:?}");
+            if delay > Duration::from_secs(2) {
+                break;
+            }
+            sleep(Duration::from_millis(200)).await;
+        }
+    }
+    observer.stop().await;
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn device_that_dials_keeps_its_link_whoever_leads() {
+    let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
+    let journal = FakeJournal::new();
+    let first = Observer::start_at(bind, journal.clone(), Vec::new());
+    let gateway =
+        PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };
+    let habits = PeatProtocol { wraps_documents: true, ..PeatProtocol::default() };
+    let adapt = |config: &mut NodeConfig| {
+        config.habits = Habits::PeatProtocol(habits);
+        config.peers = vec![gateway];
+    };
+    let device = node("device", adapt).await;
+    put(&device, "reports:0".into(), 0);
+    let arrives = async |observer: &Observer, number: u64| {
+        let key = format!("reports:{number}");
+        wait(&key, || {
+            let documents = observer.documents();
+            documents.get(&key).is_some_and(|report| report["fields"]["n"] == number)
+        })
+        .await;
+    };
+    arrives(&first, 0).await;
+    wait("the device to be remembered", || !journal.stored.lock().unwrap().peers.is_empty()).await;
+    first.stop().await;
+
+    // The next leader knows the device's address, and that it must not call there.
+    let next = Observer::start_at(bind, journal, Vec::new());
+    put(&device, "reports:1".into(), 1);
+    arrives(&next, 1).await;
+    for number in 2..12 {
+        put(&device, format!("reports:{number}"), number);
+        arrives(&next, number).await;
+        assert_eq!(device.status().links, 1, "the device lost its link");
+    }
+    next.stop().await;
+    device.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_that_authenticate_otherwise_are_joined_if_they_are_named() {
+    let mut nodes = Vec::new();
+    for (name, dialect) in [
+        ("node-new", Dialect::Versioned),
+        ("node-old", Dialect::Unversioned),
+        ("node-open", Dialect::Keyless),
+    ] {
+        let node = node(name, |config| config.habits = peat_mesh(dialect)).await;
+        put(&node, format!("docs:{name}"), 1);
+        nodes.push((name, node));
+    }
+    let peers = nodes.iter().map(|(name, node)| static_peer(name, node)).collect();
+    let observer = Observer::start(FakeJournal::new(), peers);
+    wait("a document of each node", || observer.documents().len() == nodes.len()).await;
+    assert_eq!(observer.metrics.nodes_refused.get(), 0);
+    observer.stop().await;
+    for (_, node) in nodes {
+        node.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn whoever_waits_for_an_answer_to_its_challenge_gets_none_unless_an_operator_named_it() {
+    let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
+    let observer = Observer::start_at(bind, FakeJournal::new(), Vec::new());
+    let gateway =
+        PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };
+    // The node calls, says nothing, and would accept a call.
+    let adapt = |config: &mut NodeConfig| {
+        config.habits = peat_mesh(Dialect::Unversioned);
+        config.peers = vec![gateway];
+    };
+    let node = node("node-old", adapt).await;
+    put(&node, "docs:old".into(), 1);
+    wait("the node to be counted", || observer.metrics.nodes_refused.get() == 1).await;
+    assert!(observer.documents().is_empty() && node.status().links == 0, "a stranger was called");
+
+    let peer = static_peer("node-old", &node);
+    observer.formations.send_modify(|all| all[0].static_peers = vec![peer]);
+    observer.holds(&node, "once an operator has named it").await;
+    observer.stop().await;
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_with_another_secret_is_counted_until_it_is_gone() {
+    let config = NodeConfig::new("stranger", "alpha", [1; 32].into());
+    let stranger = MeshNode::start(config).await.unwrap();
+    let PeerAddress { id, sockets } = stranger.address();
+    let observer = Observer::start(FakeJournal::new(), vec![format!("{id}@{}", sockets[0])]);
+    wait("the node to be counted", || observer.metrics.nodes_refused.get() == 1).await;
+    observer.formations.send_modify(|all| all[0].static_peers.clear());
+    wait("the node to be forgotten", || observer.metrics.nodes_refused.get() == 0).await;
+    observer.stop().await;
+    stranger.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mesh_where_nothing_happens_costs_its_nodes_next_to_nothing() {
+    let habits = PeatMesh { pushes: true, polls: false, ..PeatMesh::default() };
+    let node = node("node-a", |config| config.habits = Habits::PeatMesh(habits)).await;
+    put_all(&node, 300);
+    let observer = Observer::start(FakeJournal::new(), vec![static_peer("node-a", &node)]);
+    observer.holds(&node, "everything").await;
+    let mut quiet = node.status();
+    loop {
+        // Longer than the delay of the probes that follow the last change.
+        sleep(Duration::from_millis(3500)).await;
+        let before = std::mem::replace(&mut quiet, node.status());
+        if before == quiet {
+            break;
+        }
+    }
+    // The backlog is followed by one more request for all documents, which may fall into the first period.
+    for period in 0.. {
+        for _ in 0..3 {
+            let before = node.status().bytes_received;
+            wait("a question about one document", || node.status().bytes_received > before).await;
+        }
+        let before = std::mem::replace(&mut quiet, node.status());
+        let (stored, sent) = (quiet.stored - before.stored, quiet.bytes_sent - before.bytes_sent);
+        if stored <= 5 && sent < 10_000 {
+            break;
+        }
+        assert!(period == 0, "stored {stored} documents, sent {sent} bytes");
+    }
+    observer.stop().await;
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_that_offers_everything_again_and_again_doesn_t_give_the_gateway_up() {
+    // The node tolerates more failures than by default, because the machine may be busy.
+    let habits = PeatMesh { pushes: true, failures_max: 30, ..PeatMesh::default() };
+    let node = node("node-a", |config| config.habits = Habits::PeatMesh(habits)).await;
+    put_all(&node, 150);
+    let observer = Observer::start(FakeJournal::new(), vec![static_peer("node-a", &node)]);
+    observer.holds(&node, "everything").await;
+    let offered = node.status().pushed;
+    wait("three rounds of offers", || {
+        assert_eq!(node.status().blocked_peers, 0, "{}", node.status());
+        node.status().pushed >= offered + 300
+    })
+    .await;
+    put(&node, "docs:new".into(), 1);
+    observer.holds(&node, "what is new").await;
+    observer.stop().await;
+    node.stop().await;
+}

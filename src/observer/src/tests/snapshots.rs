@@ -1,0 +1,155 @@
+//! Documents that nodes send whole: what is loaded, what is journalled, and what becomes of deleted ones.
+
+use std::time::Instant;
+
+use automerge::transaction::Transactable;
+use automerge::{ActorId, Automerge, AutomergeError, ROOT};
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::command::EventBody;
+use peat_gateway_state::record::EventKind;
+
+use super::bench::{Bench, LINK, app, key, written};
+use crate::sighting::Sighting;
+
+const KEY: &str = "platforms:unit-1";
+
+/// Makes a change as published nodes do: each has an actor of its own.
+fn change(document: &mut Automerge, value: i64) {
+    document.set_actor(ActorId::random());
+    document.transact::<_, _, AutomergeError>(|tx| tx.put(ROOT, "n", value)).unwrap();
+}
+
+fn show(bench: &mut Bench, payload: Vec<u8>) {
+    let sighting =
+        Sighting::Snapshot { key: KEY.into(), payload: payload.into(), is_listed: false };
+    bench.observation.take(LINK, sighting, Instant::now()).unwrap();
+}
+
+async fn journal(bench: &mut Bench) {
+    bench.submit().await;
+    bench.settled().await;
+}
+
+/// Returns the last event's stored bytes, and what consumers see of it.
+fn last_event(bench: &Bench) -> (EventBody, String) {
+    let stored = bench.journal.stored.lock().unwrap();
+    let (_, _, event) = stored.events.last().expect("an event");
+    assert_eq!(event.kind(), EventKind::Snapshot);
+    (event.body.clone(), String::from_utf8(event.patches.clone()).unwrap())
+}
+
+#[tokio::test]
+async fn document_whose_history_grows_is_journalled_by_what_is_new() {
+    let mut bench = Bench::new();
+    let mut document = written(200);
+    show(&mut bench, document.save());
+    journal(&mut bench).await;
+    assert!(matches!(last_event(&bench).0, EventBody::Snapshot { .. }));
+    for value in 1000..1010 {
+        change(&mut document, value);
+        show(&mut bench, document.save());
+        journal(&mut bench).await;
+        let (body, content) = last_event(&bench);
+        let EventBody::Extension { hashes, changes, .. } = body else { panic!("{body:?}") };
+        assert_eq!((hashes.len(), content), (1, format!("{{\"n\":{value}}}")));
+        assert!(changes.len() < 200, "{} bytes for one change", changes.len());
+    }
+    assert_eq!(bench.journal.hashes(&app(), &key(KEY)).len(), 210);
+}
+
+#[tokio::test]
+async fn document_that_is_known_by_its_heads_is_not_loaded_whoever_leads() {
+    let mut bench = Bench::new();
+    let mut document = written(3);
+    let old = document.save();
+    change(&mut document, 9);
+    show(&mut bench, document.save());
+    journal(&mut bench).await;
+    for payload in [document.save(), old.clone()] {
+        // The heads identify the document, so the damaged bytes after them are never read.
+        let mut torn = payload.clone();
+        let end = torn.len() - 20;
+        torn[end..].fill(0);
+        show(&mut bench, torn);
+    }
+    let metrics = &bench.proposer.metrics;
+    assert_eq!((metrics.snapshots_known.get(), metrics.frames_malformed.get()), (2, 0));
+    assert!(!bench.observation.has_items());
+
+    let mut next = Bench::over(bench.journal.clone());
+    show(&mut next, old);
+    assert_eq!(next.proposer.metrics.snapshots_known.get(), 1);
+}
+
+#[tokio::test]
+async fn deleted_document_that_a_node_still_has_is_there_again() {
+    let mut bench = Bench::new();
+    let document = written(3);
+    show(&mut bench, document.save());
+    journal(&mut bench).await;
+    let tombstone = Sighting::Tombstone {
+        key: KEY.into(),
+        deleted_by: "node-b".into(),
+        payload: b"tombstone".as_slice().into(),
+    };
+    bench.observation.take(LINK, tombstone.clone(), Instant::now()).unwrap();
+    journal(&mut bench).await;
+    let deleted_at = |bench: &Bench, time: u64| {
+        let mut stored = bench.journal.stored.lock().unwrap();
+        stored.modified_at.insert((app(), key(KEY)), time);
+    };
+
+    // The node may not have heard of the deletion yet.
+    deleted_at(&bench, unix_ms());
+    show(&mut bench, document.save());
+    assert!(!bench.observation.has_items());
+    // The node has had time to hear of the deletion.
+    deleted_at(&bench, unix_ms() - 60_000);
+    show(&mut bench, document.save());
+    journal(&mut bench).await;
+    assert_eq!(last_event(&bench).1, "{\"n\":2}");
+    let is_deleted =
+        |bench: &Bench| bench.journal.stored.lock().unwrap().documents[&(app(), key(KEY))].deleted;
+    assert!(!is_deleted(&bench));
+    // Nodes resend their documents and tombstones for ever.
+    let events = bench.journal.stored.lock().unwrap().events.len();
+    show(&mut bench, document.save());
+    bench.observation.take(LINK, tombstone, Instant::now()).unwrap();
+    assert!(!bench.observation.has_items() && !is_deleted(&bench));
+    assert_eq!(bench.journal.stored.lock().unwrap().events.len(), events);
+}
+
+#[tokio::test]
+async fn json_that_stands_in_one_field_is_what_sinks_get() {
+    let mut bench = Bench::new();
+    let mut document = Automerge::new();
+    let json = br#"{"name": "alpha", "position": [48.1, 11.5]}"#;
+    document.transact::<_, _, AutomergeError>(|tx| tx.put(ROOT, "data", json.to_vec())).unwrap();
+    bench.push("reports:1", &document);
+    show(&mut bench, document.save());
+    bench.submit().await;
+    bench.settled().await;
+    let stored = bench.journal.stored.lock().unwrap();
+    let patches: Vec<serde_json::Value> = stored
+        .events
+        .iter()
+        .map(|event| serde_json::from_slice(&event.2.patches).unwrap())
+        .collect();
+    let content: serde_json::Value = serde_json::from_slice(json).unwrap();
+    let whole = serde_json::json!([{
+        "action": "put", "path": [], "value": content, "stored_in": "data"
+    }]);
+    assert_eq!(patches, [whole, content]);
+}
+
+#[tokio::test]
+async fn tombstone_that_is_known_takes_no_place_among_the_replicas() {
+    let mut bench = Bench::new();
+    let payload = b"tombstone".as_slice().into();
+    let tombstone = Sighting::Tombstone { key: KEY.into(), deleted_by: "node-b".into(), payload };
+    bench.observation.take(LINK, tombstone.clone(), Instant::now()).unwrap();
+    journal(&mut bench).await;
+    let mut next = Bench::over(bench.journal.clone());
+    next.observation.take(LINK, tombstone, Instant::now()).unwrap();
+    assert_eq!(next.observation.replica_json(&key(KEY)), None);
+}
