@@ -123,7 +123,7 @@ impl Metrics {
 /// The name of a method that some route has, and "other" for all that a client may make up.
 pub(super) fn known(method: &Method) -> &str {
     match *method {
-        Method::GET | Method::HEAD | Method::POST | Method::PATCH | Method::DELETE => {
+        Method::GET | Method::HEAD | Method::POST | Method::PUT | Method::PATCH | Method::DELETE => {
             method.as_str()
         }
         _ => "other",

@@ -23,6 +23,13 @@ pub(super) fn protected() -> Vec<(String, String)> {
     served
 }
 
+#[test]
+fn metrics_and_audit_targets_name_the_method_of_every_route() {
+    for (method, path) in protected() {
+        assert_eq!(metrics::known(&method.parse().unwrap()), method, "{path}");
+    }
+}
+
 #[tokio::test]
 async fn every_protected_route_needs_the_token() {
     let gateway = Gateway::with_acme().await;
