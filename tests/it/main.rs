@@ -19,6 +19,7 @@ mod backup_schedule;
 mod bad_input;
 mod bench;
 mod certificates;
+mod ci_scripts;
 mod compat;
 mod completeness;
 mod delivery;
