@@ -1,9 +1,9 @@
-//! Answers that the observation hands to the links, to be sent to mesh nodes.
+//! Replies that the observation passes to the links for delivery to devices.
 
 use bytes::Bytes;
 use peat_gateway_state::ids::DocumentKey;
 
-/// A connection to a mesh node, numbered by the formation.
+/// Identifies a connection to a device within its formation.
 pub(super) type LinkId = u64;
 
 /// A sync message about one document, addressed to one link.
@@ -16,11 +16,11 @@ pub(super) struct Answer {
     pub urgency: Urgency,
 }
 
-/// How soon an answer is sent.
+/// The priority with which a reply is sent.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Urgency {
-    /// The node has something for us, or waits to hear that we have it.
+    /// The device has changes that the gateway needs, or is waiting for an ack.
     Now,
-    /// The node has nothing new; it may like to know that we have everything.
+    /// The device has nothing new. The reply is an optional ack that the gateway is up to date.
     Courtesy,
 }

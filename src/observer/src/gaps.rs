@@ -284,7 +284,7 @@ impl FormationGaps {
         self.update(|tracked| tracked.gaps.get_mut(&reason)?.remove(&(None, device)));
     }
 
-    /// Notes that the formation's endpoint is open.
+    /// Records that the formation's endpoint is open.
     pub(super) fn opened(&self) {
         self.update(|tracked| {
             tracked.gaps.remove(&GapReason::FormationUnavailable);
@@ -292,7 +292,7 @@ impl FormationGaps {
         });
     }
 
-    /// Notes that a device was admitted. It now resends everything, so gaps that don't recur are fixed.
+    /// Records that a device was admitted. It resends everything, so gaps that don't recur are fixed.
     pub(super) fn connected(&self, device: PublicKey) {
         let now = Instant::now();
         self.update(|tracked| {
@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn documents_that_devices_still_owe_mean_catching_up() {
+    fn documents_outstanding_from_devices_mean_catching_up() {
         let (all, gaps, tracked) = formation();
         assert_eq!(report_after(&all, LISTING_TIME).status, CompletenessStatus::Unknown);
         gaps.opened();

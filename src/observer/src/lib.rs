@@ -1,17 +1,18 @@
-//! The observer: turns what mesh nodes send into journalled events, and answers only what is committed.
+//! The observer: turns messages from devices into journal events, and acknowledges only committed changes.
 //!
 //! ```text
-//!  active formations ──► organization ──┬─► pipeline ──► journal (one ordered way per organisation)
+//!  active formations ──► organization ──┬─► pipeline ──► journal (one ordered stream per organization)
 //!                                       ├─► compaction
 //!                                       └─► formation ──► endpoint, dialing ──► connection per link
 //!                                              │
-//!                             frame ─► sighting ─► observation ─┬─► events, in order ──► pipeline
-//!                                                               └─► answer, held until committed ──► link
+//!                             frame ─► messages ─► observation ─┬─► events, in order ──► pipeline
+//!                                                               └─► reply, held until committed ──► link
 //! ```
 //!
-//! Only the leader observes, under its epoch. The observer relays no change, tombstone or snapshot, and asks about no
-//! document that a node hasn't mentioned. Its only writes into a mesh are the gateway's certificate and revocations.
-//! Answers are built from the committed state (ADR 0003), so the next leader goes on where this one ended.
+//! Only the leader observes, fenced by its epoch. The observer never relays changes, tombstones or snapshots,
+//! and never requests a document that the device hasn't mentioned. Its only writes to a mesh are the gateway's
+//! certificate and revocations. Replies are built from the committed state (ADR 0003), so the next leader
+//! resumes where this one stopped.
 
 mod answer;
 mod document;
@@ -53,15 +54,15 @@ pub use link::troubles::Troubles;
 pub use metrics::Metrics;
 pub use observer::Observer;
 
-/// How long closing may take after shutdown; what is left is dropped.
+/// Timeout for closing connections at shutdown. Tasks that are still running are then aborted.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long to wait before the formations are read again after that failed.
+/// Delay before retrying a failed read of the active formations.
 const REREAD_DELAY: Duration = Duration::from_millis(500);
 
-/// Observes every active formation until `work.shutdown` is cancelled; returns when all connections closed.
+/// Observes every active formation until `work.shutdown` is canceled and all connections have closed.
 ///
-/// A formation that can't be observed (its genesis can't be opened, no UDP port is free) is tried again and
-/// holds up no other. Returns within two seconds after shutdown.
+/// A formation that fails to open (its genesis can't be decrypted, or no UDP port is free) is retried without
+/// blocking the others. Returns within two seconds after shutdown.
 pub async fn run(work: LeaderWork, observer: Observer) {
     let mut changes = work.handle.changes();
     let mut organizations: BTreeMap<OrgId, Observed> = BTreeMap::new();
@@ -77,14 +78,14 @@ pub async fn run(work: LeaderWork, observer: Observer) {
                     seen = Some(newest);
                 }
                 Err(error) => {
-                    tracing::error!(%error, "could not read which formations to observe; trying on");
+                    tracing::error!(%error, "failed to read active formations; retrying");
                     reread = true;
                 }
             }
         }
         tokio::select! {
             () = work.shutdown.cancelled() => break,
-            // Every write moves some counter, but only a change of formations needs a new read.
+            // Every write advances some counter, but only a change to formations requires a new read.
             changed = changes.wait_for(|now| now.formations != newest) => if changed.is_err() { break },
             () = tokio::time::sleep(REREAD_DELAY), if reread => {}
             Some(_) = tasks.join_next() => {}
@@ -95,7 +96,7 @@ pub async fn run(work: LeaderWork, observer: Observer) {
     }
     let closed = timeout(SHUTDOWN_TIMEOUT, async { while tasks.join_next().await.is_some() {} });
     if closed.await.is_err() {
-        tracing::warn!("closing the connections to mesh nodes took too long; dropping them");
+        tracing::warn!("timed out closing connections to devices; dropping them");
         tasks.abort_all();
     }
 }
@@ -105,7 +106,7 @@ struct Observed {
     close: CancellationToken,
 }
 
-/// Tells each organisation its active formations; begins and ends organisations.
+/// Sends each organization its active formations, and starts and stops organization tasks as needed.
 fn reconcile(
     organizations: &mut BTreeMap<OrgId, Observed>,
     tasks: &mut JoinSet<()>,

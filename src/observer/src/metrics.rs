@@ -8,35 +8,35 @@ use super::gaps::Gaps;
 /// Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Metrics {
-    /// Frames received, entries of batches counted singly.
+    /// Frames received, with each batch entry counted individually.
     pub frames: IntCounter,
-    /// Frames of kinds that the observer has no use for.
+    /// Frames of types that the observer ignores.
     pub frames_ignored: IntCounter,
     /// Frames with a malformed payload.
     pub frames_malformed: IntCounter,
     /// Changes, snapshots and tombstones that were new to the observer.
     pub changes_observed: IntCounter,
-    /// Events that the cluster journalled.
+    /// Events that the cluster journaled.
     pub changes_journalled: IntCounter,
-    /// Events that the cluster had already.
+    /// Events that the cluster already had.
     pub changes_known: IntCounter,
     /// Snapshots that were skipped because their heads were already known.
     pub snapshots_known: IntCounter,
-    /// Answers to sync messages that the observer has made.
+    /// Replies to sync messages that the observer has generated.
     pub answers: IntCounter,
-    /// Times a document was left unanswered: over a quota, too large, or damaged.
+    /// Times a document was put on hold because it was over a quota, too large, or corrupt.
     pub documents_unanswered: IntCounter,
-    /// Connections to mesh nodes.
+    /// Open connections to devices.
     pub links: IntGauge,
-    /// Connections that were closed because the node didn't answer.
+    /// Connections that were closed because the device didn't respond.
     pub links_unanswered: IntCounter,
-    /// Documents that connected nodes have and the cluster hasn't yet, as of a moment ago.
+    /// Documents that connected devices have and the cluster doesn't have yet. May be slightly stale.
     pub documents_behind: IntGauge,
-    /// Mesh nodes that were reached and can't be joined.
+    /// Devices that are reachable but that the gateway can't connect to.
     pub nodes_refused: IntGauge,
     /// Formations that are observed.
     pub formations: IntGauge,
-    /// Times everything of an organisation was closed and begun again because an outcome was unknown.
+    /// Times an organization's observer restarted because the outcome of a proposal was unknown.
     pub restarts: IntCounter,
     /// Times a batch had to wait because the journal was full or the cluster had no leader.
     pub journal_waits: IntCounter,
@@ -48,7 +48,7 @@ impl Metrics {
     /// Creates the metrics and adds them to the registry.
     ///
     /// # Errors
-    /// The registry already has metrics of these names.
+    /// The registry already has metrics with these names.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let counter = |name: &str, help: &str| -> Result<IntCounter, prometheus::Error> {
             let counter = IntCounter::new(name, help)?;
@@ -62,14 +62,14 @@ impl Metrics {
         };
         Ok(Self {
             gaps: Gaps::default(),
-            frames: counter("peat_mesh_frames_total", "Frames received from mesh nodes.")?,
+            frames: counter("peat_mesh_frames_total", "Frames received from devices.")?,
             frames_ignored: counter(
                 "peat_mesh_frames_ignored_total",
-                "Frames received of kinds that the observer has no use for.",
+                "Received frames of types that the observer ignores.",
             )?,
             frames_malformed: counter(
                 "peat_mesh_frames_malformed_total",
-                "Frames received whose payload could not be used.",
+                "Received frames with a malformed payload.",
             )?,
             changes_observed: counter(
                 "peat_mesh_changes_observed_total",
@@ -77,42 +77,42 @@ impl Metrics {
             )?,
             changes_journalled: counter(
                 "peat_mesh_changes_journalled_total",
-                "Observed events that the cluster journalled.",
+                "Observed events that the cluster journaled.",
             )?,
             changes_known: counter(
                 "peat_mesh_changes_known_total",
-                "Observed events that the cluster had already.",
+                "Observed events that the cluster already had.",
             )?,
             snapshots_known: counter(
                 "peat_mesh_snapshots_known_total",
-                "Whole documents received that brought nothing, as their heads told.",
+                "Received document snapshots that were skipped because their heads were already known.",
             )?,
-            answers: counter("peat_mesh_answers_total", "Sync answers made for mesh nodes.")?,
+            answers: counter("peat_mesh_answers_total", "Sync replies generated for devices.")?,
             documents_unanswered: counter(
                 "peat_mesh_documents_unanswered_total",
-                "Times a document was left unanswered: over a quota, too large, or damaged.",
+                "Times a document was put on hold because it was over a quota, too large, or corrupt.",
             )?,
-            links: gauge("peat_mesh_links", "Connections to mesh nodes.")?,
+            links: gauge("peat_mesh_links", "Open connections to devices.")?,
             links_unanswered: counter(
                 "peat_mesh_links_unanswered_total",
-                "Connections that were closed and made anew because the mesh node didn't answer.",
+                "Connections that were closed and reopened because the device did not respond.",
             )?,
             documents_behind: gauge(
                 "peat_mesh_documents_behind",
-                "Documents that connected mesh nodes have and the cluster hasn't yet.",
+                "Documents that connected devices have and the cluster does not have yet.",
             )?,
             nodes_refused: gauge(
                 "peat_mesh_nodes_refused",
-                "Mesh nodes that were reached and can't be joined; the log and /health say why.",
+                "Reachable devices that the gateway cannot connect to. See the log or /health for the reason.",
             )?,
-            formations: gauge("peat_mesh_formations", "Formations that are observed.")?,
+            formations: gauge("peat_mesh_formations", "Formations being observed.")?,
             restarts: counter(
                 "peat_mesh_restarts_total",
-                "Times an organisation's observation began again because an outcome was unknown.",
+                "Times an organization's observer restarted because the outcome of a proposal was unknown.",
             )?,
             journal_waits: counter(
                 "peat_mesh_journal_waits_total",
-                "Times a batch had to wait because the journal was full or no leader was there.",
+                "Times a batch had to wait because the journal was full or the cluster had no leader.",
             )?,
         })
     }

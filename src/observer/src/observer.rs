@@ -7,19 +7,19 @@ use super::link::ports::Ports;
 use super::link::troubles::Troubles;
 use super::metrics::Metrics;
 
-/// A gateway node as the observer of meshes. Made once for the process, so it outlasts each leadership. Cheap to clone.
+/// A gateway node's observer state. Created once per process, so it survives leader changes. Cheap to clone.
 #[derive(Clone)]
 pub struct Observer {
-    /// The gateway's node name in every mesh, from which its endpoint id is derived.
+    /// The gateway's node name in every mesh, from which its endpoint ID is derived.
     pub node_name: String,
     /// The observer's counters and gauges.
     pub metrics: Metrics,
-    /// Filled with the connected mesh nodes, while this node leads.
+    /// The connected devices. Populated only while this node is the leader.
     pub peers: Peers,
-    /// The UDP port that each formation had last, and gets again when this node leads again.
+    /// The UDP port that each formation last used, which it reuses if this node becomes leader again.
     pub ports: Ports,
-    /// Mesh nodes that can't be joined.
+    /// Devices that the gateway can't connect to.
     pub troubles: Troubles,
-    /// Decides about devices that enrol over a mesh, and knows where formations listen.
+    /// Handles enrollment over the mesh protocol, and provides the formations' listen addresses.
     pub service: Service,
 }

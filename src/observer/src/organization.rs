@@ -1,7 +1,7 @@
-//! The observed formations of one organisation: one pipeline, one compactor, a task per formation.
+//! Observes one organization's formations, with one pipeline, one compactor, and a task per formation.
 //!
-//! When an outcome is unknown, all of it is closed and begun again from the committed state: the nodes
-//! then send again what the cluster lacks, and nothing was answered that isn't committed.
+//! If the outcome of a proposal is unknown, all tasks are stopped and restarted from the committed state.
+//! Only committed changes were acknowledged, so the devices resend whatever the cluster lacks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,14 +20,14 @@ use super::journal::pipeline::{self, QUEUE_ITEMS_MAX};
 use super::journal::proposer::{Broken, Proposer};
 use super::observer::Observer;
 
-/// First wait before everything begins again; doubles while it keeps breaking.
+/// Initial backoff before restarting the organization's tasks. Doubles while failures continue.
 const RESTART_DELAY_MIN: Duration = Duration::from_millis(200);
-/// The longest pause before the organisation's observation begins again.
+/// Maximum backoff before restarting the organization's tasks.
 const RESTART_DELAY_MAX: Duration = Duration::from_secs(5);
-/// How long all tasks may take to close before they are dropped.
+/// Timeout for the tasks to stop before they are aborted.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// The context in which one organisation's formations are observed.
+/// The context in which one organization's formations are observed.
 #[derive(Clone)]
 pub(super) struct Organization<J> {
     pub proposer: Proposer<J>,
@@ -35,7 +35,7 @@ pub(super) struct Organization<J> {
 }
 
 impl<J: Journal> Organization<J> {
-    /// Observes the formations that `formations` names, until `shutdown` or until the sender is gone.
+    /// Observes the formations in `formations` until `shutdown` is canceled or the sender is dropped.
     pub(super) async fn run(
         self,
         mut formations: watch::Receiver<Vec<Formation>>,
@@ -52,7 +52,7 @@ impl<J: Journal> Organization<J> {
                     }
                     tracing::warn!(
                         org = %self.proposer.org, %error,
-                        "the outcome of a batch isn't known; closing all connections and beginning again"
+                        "outcome of a batch is unknown; closing all connections and restarting"
                     );
                     self.proposer.metrics.restarts.inc();
                 }
@@ -67,7 +67,7 @@ impl<J: Journal> Organization<J> {
         }
     }
 
-    /// Runs all of the organisation's tasks once, until shutdown or a failure.
+    /// Runs all of the organization's tasks once, until shutdown or a failure.
     async fn observe(
         &self,
         formations: &mut watch::Receiver<Vec<Formation>>,
@@ -150,7 +150,7 @@ impl<J: Journal> Organization<J> {
             tasks.spawn(async move {
                 let _ended = ended.drop_guard();
                 if let Some(before) = before {
-                    // The previous task must first release the UDP port, which devices know.
+                    // The previous task must first release the UDP port that devices expect.
                     before.cancelled().await;
                 }
                 formation::run(around, formation).await
@@ -162,7 +162,7 @@ impl<J: Journal> Organization<J> {
 struct Observed {
     identity: Identity,
     close: CancellationToken,
-    /// Cancelled when its task has ended.
+    /// Canceled when its task has exited.
     ended: CancellationToken,
 }
 

@@ -1,4 +1,4 @@
-//! Splits received frames into sightings, each about one document.
+//! Splits received frames into per-document messages.
 
 use bytes::Bytes;
 use peat_gateway_mesh::batch::SyncBatch;
@@ -7,35 +7,34 @@ use peat_gateway_mesh::tombstone::Tombstone;
 
 use super::metrics::Metrics;
 
-/// A mesh node's message about one document.
+/// A device's message about one document.
 #[derive(Clone, Debug)]
 pub(super) enum Sighting {
     /// An Automerge sync message.
     Sync {
-        /// The document's key, not checked.
+        /// The document's key, not yet validated.
         key: String,
-        /// The encoded sync message, not yet checked.
+        /// The encoded sync message, not yet validated.
         payload: Bytes,
-        /// Whether the message came in a list of several documents: the node doesn't wait for an
-        /// answer.
+        /// Whether the message was part of a list of documents, in which case the device expects no reply.
         is_listed: bool,
     },
     /// A whole saved document.
     Snapshot {
-        /// The document's key, not checked.
+        /// The document's key, not yet validated.
         key: String,
         /// Automerge's saved form.
         payload: Bytes,
         /// Whether the document came in a list of several documents.
         is_listed: bool,
     },
-    /// A tombstone, which says that the document was deleted.
+    /// A tombstone, which marks the document as deleted.
     Tombstone {
-        /// The document's key, not checked.
+        /// The document's key, not yet validated.
         key: String,
-        /// The node that deleted the document.
+        /// The device that deleted the document.
         deleted_by: String,
-        /// The tombstone in the form in which it travels alone.
+        /// The tombstone in its standalone wire encoding.
         payload: Bytes,
     },
     /// A malformed frame, with the reason.
@@ -54,13 +53,13 @@ impl Sighting {
     }
 }
 
-/// Splits a frame or batch into sightings. Frames of unused kinds are counted and dropped.
+/// Splits a frame or batch into document messages. Frames of unused types are counted and dropped.
 pub(super) fn sightings(frame: Frame, is_listed: bool, metrics: &Metrics) -> Vec<Sighting> {
     if frame.kind != FrameKind::SyncBatch {
         return single(frame, is_listed, metrics);
     }
     match SyncBatch::decode(&frame.payload) {
-        // A batch within a batch is no valid entry; `single` ignores it.
+        // A nested batch is not a valid entry; `single` ignores it.
         Ok(batch) => {
             let is_listed = batch.entries.len() > 1;
             batch.entries.into_iter().flat_map(|entry| single(entry, is_listed, metrics)).collect()
@@ -99,7 +98,7 @@ fn single(frame: Frame, is_listed: bool, metrics: &Metrics) -> Vec<Sighting> {
     }
 }
 
-/// The identity of a tombstone is its payload, so one from a batch is written as it would travel alone.
+/// A tombstone is identified by its payload, so one from a batch is re-encoded in standalone form.
 fn from_batch(tombstone: Tombstone) -> Sighting {
     match tombstone.encode() {
         Ok(payload) => Sighting::Tombstone {

@@ -1,4 +1,4 @@
-//! The observer against stock Automerge peers, recorded captures and real connections.
+//! Tests the observer against stock Automerge peers, recorded captures and real connections.
 #![expect(clippy::print_stdout, reason = "a failing test shows its seed or capture")]
 
 mod admission;

@@ -1,8 +1,8 @@
-//! The Automerge chunks of a sync message or a saved document, checked before Automerge reads them.
+//! Validates the Automerge chunks of a sync message or a saved document before Automerge reads them.
 //!
-//! A V1 message carries a list of change chunks; a V2 message one blob of chunks that follow one
-//! another, whole documents among them. Chunk: 4 magic bytes, 4 checksum bytes, 1 type byte, the
-//! body's length in LEB128, the body. (Automerge binary format, “Chunk header”)
+//! A V1 message carries a list of change chunks. A V2 message carries one blob of concatenated chunks, which
+//! may include whole documents. A chunk consists of 4 magic bytes, 4 checksum bytes, 1 type byte, the body's
+//! length in LEB128, and the body. (Automerge binary format, “Chunk header”)
 
 mod allowance;
 mod body;
@@ -40,22 +40,22 @@ impl ChunkType {
             1 => Ok(Self::Change),
             2 => Ok(Self::CompressedChange),
             3 => Ok(Self::Bundle),
-            _ => Err(ChunkError::Framing("a chunk's type is unknown")),
+            _ => Err(ChunkError::Framing("unknown chunk type")),
         }
     }
 }
 
-/// Why bytes are refused as Automerge chunks.
+/// Why bytes were rejected as Automerge chunks.
 #[derive(Debug, Error)]
 pub(crate) enum ChunkError {
-    /// The framing is wrong.
-    #[error("could not split the message into chunks: {0}")]
+    /// The framing is invalid.
+    #[error("failed to split the message into chunks: {0}")]
     Framing(&'static str),
-    /// A chunk's body is wrong.
-    #[error("could not decode a chunk: {0}")]
+    /// A chunk's body is invalid.
+    #[error("failed to decode a chunk: {0}")]
     Body(String),
-    /// Reading the chunks would take too much memory or time. The sender made no mistake, so an
-    /// operator must be told.
+    /// Decoding the chunks would take too much memory or time. The sender did nothing wrong, so this must
+    /// be reported to an operator.
     #[error("what a node sent unfolds to {0}")]
     TooLarge(&'static str),
 }
@@ -79,7 +79,7 @@ pub(crate) fn changes_of(message: &Message) -> Result<Vec<Change>, ChunkError> {
     Ok(found)
 }
 
-/// Returns the changes in `blob` in the order in which they stand; a document's in causal order.
+/// Returns the changes in `blob` in order of appearance. A document chunk's changes are in causal order.
 fn changes(blob: &[u8], allowance: &mut Allowance) -> Result<Vec<Change>, ChunkError> {
     let mut found = Vec::new();
     let mut rest = blob;
@@ -115,7 +115,7 @@ pub(crate) fn heads(saved: &[u8]) -> Option<Vec<ChangeHash>> {
     heads.chunks_exact(columns::HASH_BYTES as usize).map(|hash| hash.try_into().ok()).collect()
 }
 
-/// Decodes the bytes of one journal event: a run of change chunks.
+/// Decodes the bytes of one journal event, which are concatenated change chunks.
 pub(crate) fn stored_changes(mut stored: &[u8]) -> Result<Vec<Change>, ChunkError> {
     let mut changes = Vec::new();
     while !stored.is_empty() {
@@ -140,11 +140,11 @@ pub(crate) fn document(saved: &[u8]) -> Result<Automerge, ChunkError> {
 /// input.
 pub(crate) fn guarded<T, E: Display>(read: impl FnOnce() -> Result<T, E>) -> Result<T, ChunkError> {
     let read = catch_unwind(AssertUnwindSafe(read))
-        .map_err(|_| ChunkError::Body("it made the document library panic".to_owned()))?;
+        .map_err(|_| ChunkError::Body("Automerge panicked on the input".to_owned()))?;
     read.map_err(|error| ChunkError::Body(error.to_string()))
 }
 
-/// Takes the first chunk and charges it to the allowance. For a deflated change, also returns the
+/// Consumes the first chunk and charges it to the decoding budget. For a deflated change, also returns the
 /// inflated body.
 fn measured<'a>(
     rest: &mut &'a [u8],
@@ -161,11 +161,11 @@ fn measured<'a>(
     Ok((chunk, inflated))
 }
 
-/// Splits the first chunk off, and returns what follows too.
+/// Returns the first chunk and the remaining bytes.
 fn split(bytes: &[u8]) -> Result<(Chunk<'_>, &[u8]), ChunkError> {
     let mut rest = bytes;
     if columns::take(&mut rest, MAGIC.len() as u64)? != MAGIC {
-        return Err(ChunkError::Framing("a chunk doesn't begin with the magic bytes"));
+        return Err(ChunkError::Framing("missing magic bytes at the start of a chunk"));
     }
     let checksum = columns::take(&mut rest, 4)?;
     let kind = ChunkType::parse(columns::take(&mut rest, 1)?[0])?;

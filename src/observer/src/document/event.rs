@@ -72,8 +72,7 @@ pub(crate) fn of_change(
     }
 }
 
-/// Returns the event of a whole document; `hashes` names the changes that the cluster may not know
-/// yet.
+/// Returns a snapshot event. `hashes` lists the changes that the cluster may not know yet.
 pub(crate) fn of_snapshot(
     document: &Automerge,
     hash: Hash32,
@@ -114,7 +113,8 @@ fn heads(document: &Automerge) -> Vec<Hash32> {
     document.get_heads().iter().map(|head| Hash32(head.0)).collect()
 }
 
-/// Returns the event that records who holds which version; `content` is that of the current version, `document`.
+/// Returns the event that records which device holds which version. `content` is the content of the current
+/// version, `document`.
 pub(crate) fn of_versions(
     (document, content): (&Automerge, String),
     hashes: Vec<Hash32>,
@@ -154,8 +154,8 @@ pub(crate) fn snapshot_hash(heads: &[ChangeHash]) -> Hash32 {
     Hash32(hasher.finalize().into())
 }
 
-/// Returns the change hash for an event whose heads may have had an event before, such as a return
-/// to an earlier version. `apply` and consumers would drop an event whose id they have seen.
+/// Returns a unique change hash, for an event whose heads may match an earlier event's, such as a revert to
+/// an earlier version. `apply` and consumers would drop an event with a duplicate ID.
 pub(crate) fn unique_hash() -> Hash32 {
     Hash32(Sha256::digest(ulid::Ulid::generate().to_bytes()).into())
 }

@@ -1,4 +1,4 @@
-//! One Automerge document: checks what mesh nodes send of it, keeps its replica, and makes its events.
+//! Per-document logic: validates input from devices, maintains the replica, and builds events.
 
 pub(super) mod chunks;
 pub(super) mod event;

@@ -8,11 +8,11 @@
 pub(crate) enum Relation {
     /// It has new changes, and none in common with the current version: a write or a stale copy.
     Unrelated,
-    /// It contains the current version and ends in a single change, so somebody wrote on top of it.
+    /// It contains the current version and has a single head, so it was written on top of it.
     Successor,
     /// It merges the current version with changes that are new to the gateway.
     MergeWithNew,
-    /// It has nothing new, or only a part of the current version. Nobody wrote it as it is.
+    /// It has nothing new, or only part of the current version. No device wrote it in this form.
     Recombination,
 }
 
@@ -30,7 +30,7 @@ pub(crate) enum Position {
     Superseded,
 }
 
-/// The facts about a reported version that has a history of its own.
+/// The inputs to the rule for a reported version that has a separate history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Report {
     pub relation: Relation,
@@ -47,7 +47,7 @@ pub(crate) struct Report {
     pub has_same_content: bool,
 }
 
-/// What becomes of a reported version.
+/// The outcome for a reported version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
     /// It supersedes the current version.

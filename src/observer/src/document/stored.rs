@@ -1,13 +1,13 @@
-//! A document as the committed state holds it.
+//! A document as stored in the committed state.
 
 use peat_gateway_state::record::Divergence;
 
-/// A document as it is committed.
+/// A committed document.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StoredDocument {
-    /// The saved form; empty where there is none.
+    /// The saved form, or empty if there is none.
     pub base: Vec<u8>,
-    /// Raw changes after the base, in document order; one event's may be several chunks.
+    /// Raw changes after the base, in document order. One event's changes may span several chunks.
     pub changes: Vec<Vec<u8>>,
     /// Whether a tombstone is its newest event.
     pub deleted: bool,
@@ -15,6 +15,6 @@ pub(crate) struct StoredDocument {
     pub document_sequence: u64,
     /// The recorded holders of the current version, and the alternatives if the document is diverged.
     pub versions: Divergence,
-    /// Bytes of the base and of the changes after it.
+    /// Total size of the base and the changes after it, in bytes.
     pub bytes: u64,
 }

@@ -12,7 +12,7 @@ use crate::metrics::Metrics;
 use crate::observation::Observation;
 use crate::sighting::{Sighting, sightings};
 
-/// Drops the saved documents that were followed by a newer one of the same node.
+/// Drops snapshots that are superseded by a later snapshot of the same document on the same link.
 pub(super) fn keep_newest_states(frames: &mut VecDeque<Arrival>) {
     let mut seen = HashSet::new();
     let mut kept = VecDeque::with_capacity(frames.len());

@@ -1,4 +1,4 @@
-//! A formation's open links: hands out the observation's answers, and does what each link's vigil asks for.
+//! A formation's open links. Dispatches the observation's replies and runs the link monitors' actions.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,9 +19,9 @@ use crate::link::vigil::{Care, PushCheck, Signs, Vigil};
 use crate::observation::Observation;
 use crate::observer::Observer;
 
-/// How often the log and the state are told how far a formation is behind its nodes.
+/// How often a formation's lag behind its devices is logged and written to the state.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
-/// A formation that is at least this many documents behind says so in the log.
+/// Minimum lag, in documents, that is logged.
 const BEHIND_NOTED: u64 = 100;
 
 /// A device that still has this many documents to send isn't probed for suppressed writes.
@@ -30,7 +30,7 @@ const CATCHING_UP_MIN: u64 = 100;
 /// The open links, as other tasks see them.
 pub(super) type Roster = HashMap<LinkId, Ours>;
 
-/// The links whose nodes are to be asked about single documents.
+/// The links whose devices are due for a probe or reminder about individual documents.
 #[derive(Default)]
 pub(super) struct Inquiries {
     questioned: Vec<LinkId>,
@@ -42,26 +42,26 @@ pub(super) struct Inquiries {
 struct OpenLink {
     ours: Ours,
     vigil: Vigil,
-    /// Whether answers were left out since the node was asked for everything.
+    /// Whether replies were dropped since the last full sync request.
     left_out: bool,
-    /// The announcement of the gateway's certificate that this node was last sent.
+    /// The last announcement of the gateway's certificate that was sent to this device.
     told: Option<Bytes>,
 }
 
-/// The open links of one formation. Dropping the value takes the links out of the gauges.
+/// The open links of one formation. Dropping the value subtracts the links from the gauges.
 pub(super) struct Links {
     observer: Observer,
     org: OrgId,
     app: AppId,
     open: HashMap<LinkId, OpenLink>,
     roster: watch::Sender<Roster>,
-    /// The gateway's certificate, where nodes demand one.
+    /// The gateway's certificate, if devices require one.
     announcement: watch::Receiver<Option<Frame>>,
-    /// Documents that the nodes have and that aren't journalled yet.
+    /// The number of documents that devices have and that aren't journaled yet.
     behind: u64,
     /// When `behind` was last reported.
     behind_noted: Instant,
-    /// Wakes the task that writes the connected nodes into the state.
+    /// Wakes the task that writes the connected devices to the state.
     peers_changed: Arc<Notify>,
 }
 
@@ -100,7 +100,7 @@ impl Links {
         self.peers_changed.notify_one();
     }
 
-    /// Removes a link that has ended.
+    /// Removes a closed link.
     pub(super) fn remove(&mut self, link: LinkId) {
         self.roster.send_modify(|roster| drop(roster.remove(&link)));
         self.observer.peers.remove(&self.org, &self.app, link);
@@ -110,7 +110,8 @@ impl Links {
         }
     }
 
-    /// Sends the observation's answers, tells the vigils of news, and closes the links that the observation gave up.
+    /// Sends the observation's replies, reports new changes to the link monitors, and closes the links that
+    /// the observation wants closed.
     pub(super) fn hand_out<J: Journal>(&mut self, observation: &mut Observation<J>) {
         for Answer { link, document, payload, urgency } in observation.take_answers() {
             if let Some(open) = self.open.get(&link) {
@@ -125,13 +126,14 @@ impl Links {
         }
         for link in observation.take_closing() {
             if let Some(open) = self.open.get(&link) {
-                tracing::info!(app = %self.app, "closing a link to a mesh node");
+                tracing::info!(app = %self.app, "closing link to device");
                 open.ours.close.close(GivenUp::Confused);
             }
         }
     }
 
-    /// Asks nodes for everything where that is due, and gives up silent links. Returns work for [`Links::inquire`].
+    /// Sends the full sync requests that are due and closes unresponsive links. Returns work for
+    /// [`Links::inquire`].
     pub(super) fn care<J: Journal>(
         &mut self,
         observation: &mut Observation<J>,
@@ -192,7 +194,7 @@ impl Links {
             .then_some(due)
     }
 
-    /// Questions and reminds nodes. Blocks where documents have to be read.
+    /// Sends probes and reminders to devices. Blocks if documents have to be read.
     ///
     /// # Errors
     /// The committed state can't be read.
@@ -222,7 +224,7 @@ impl Links {
         Ok(())
     }
 
-    /// Reports how many documents the formation is behind its nodes.
+    /// Reports the formation's lag behind its devices, in documents.
     fn note_behind(&mut self, behind: u64) {
         let before = std::mem::replace(&mut self.behind, behind);
         self.observer.metrics.documents_behind.add(behind as i64 - before as i64);
@@ -231,11 +233,11 @@ impl Links {
             return;
         }
         self.behind_noted = Instant::now();
-        // The number also goes into the state, for the other nodes of the cluster to show.
+        // The lag is also written to the state, so that the other nodes of the cluster can report it.
         self.peers_changed.notify_one();
         if before.max(behind) >= BEHIND_NOTED {
             let (org, app) = (&self.org, &self.app);
-            tracing::info!(%org, %app, documents = behind, "documents of mesh nodes still to come");
+            tracing::info!(%org, %app, documents = behind, "documents left to sync from devices");
         }
     }
 }

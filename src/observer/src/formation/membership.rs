@@ -1,5 +1,5 @@
-//! Enforces membership: ends the links of nodes that are no longer admitted, and tells the other
-//! nodes of revocations.
+//! Enforces membership: closes the links of devices that are no longer admitted, and announces revocations
+//! to the other devices.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -19,22 +19,23 @@ use crate::link::connection::{GivenUp, Ours};
 use crate::link::troubles::FormationTroubles;
 use crate::link::twins::{Twins, Use};
 
-/// How often the access of connected nodes is checked: a revocation must take effect within a second.
+/// How often connected devices' access is checked. A revocation must take effect within a second.
 const ACCESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A formation's revocations, encoded as the documents that the mesh protocol defines for them.
 #[derive(Default)]
 struct Revocations {
-    /// The newest revocation at the time when the list was read.
+    /// The revocation counter at the time the list was read.
     known: Option<u64>,
     subjects: BTreeSet<PublicKey>,
     /// The encoded revocations, in the order in which they became known.
     frames: Vec<Frame>,
-    /// How many of the frames each open link was sent.
+    /// The number of frames already sent on each open link.
     told: HashMap<LinkId, usize>,
 }
 
-/// Watches over one formation's links. Runs beside the observation, so that a large document delays no revocation.
+/// Enforces membership on one formation's links. Runs concurrently with the observation, so that a large
+/// document can't delay a revocation.
 pub(super) struct Membership<J> {
     journal: J,
     place: (OrgId, AppId),
@@ -58,7 +59,7 @@ impl<J: Journal> Membership<J> {
         Self { journal, place, access, troubles, roster, twins, revocations }
     }
 
-    /// Checks the links again and again. Returns only when the committed state can't be read.
+    /// Checks the links periodically. Returns only if the committed state can't be read.
     pub(super) async fn enforce(mut self) -> Broken {
         let mut checks = interval(ACCESS_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -71,7 +72,7 @@ impl<J: Journal> Membership<J> {
         }
     }
 
-    /// Checks that every connected node is still admitted.
+    /// Checks that every connected device is still admitted.
     async fn check_access(&mut self, links: &Roster) -> Result<(), Broken> {
         if links.is_empty() {
             return Ok(());
@@ -95,7 +96,7 @@ impl<J: Journal> Membership<J> {
         self.tell_revocations(links).await
     }
 
-    /// Tells each connected node of the revocations that it wasn't told of yet.
+    /// Sends each connected device the revocations that it hasn't been sent yet.
     async fn tell_revocations(&mut self, links: &Roster) -> Result<(), Broken> {
         let (org, app) = self.place.clone();
         let (journal, known) = (self.journal.clone(), self.revocations.known);

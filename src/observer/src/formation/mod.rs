@@ -1,9 +1,9 @@
-//! One observed formation: opens its endpoint, starts its tasks, and ends them together.
+//! Observes one formation: opens its endpoint, starts its tasks, and stops them together.
 //!
 //! ```text
-//!  dialing ──► a task per link ──arrivals──► observing ──jobs──► the organisation's pipeline
+//!  dialing ──► a task per link ──arrivals──► observing ──jobs──► the organization's pipeline
 //!                    ▲  ▲                     │   │  ▲                       │
-//!                    │  └──answers, questions─┘   │  └────────notices────────┘
+//!                    │  └──replies, probes────┘   │  └────────notices────────┘
 //!                    └──closes, revocations── membership ◄─ the open links
 //! ```
 
@@ -40,17 +40,17 @@ use observing::Observing;
 use opening::begin;
 pub(crate) use surroundings::Surroundings;
 
-/// How often the connected nodes are written into the state.
+/// How often the connected devices are written to the state.
 const REMEMBER_INTERVAL: Duration = Duration::from_secs(60);
-/// How long new connections are collected before their peers are remembered in the state.
+/// How long new connections are batched before their devices are written to the state.
 const REMEMBER_DELAY: Duration = Duration::from_secs(1);
-/// How long closing may take.
+/// Timeout for closing the endpoint.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Observes a formation until `shutdown`.
 ///
 /// # Errors
-/// The committed state can't be read: everything of the organisation begins again.
+/// The committed state can't be read. All of the organization's tasks must restart.
 pub(crate) async fn run<J: Journal>(
     around: Surroundings<J>,
     formation: Formation,
@@ -71,7 +71,7 @@ pub(crate) async fn run<J: Journal>(
     for peer in nameless {
         tracing::warn!(
             %org, %app, peer,
-            "a static peer can't be dialled without its name or endpoint id; write name@host:port"
+            "cannot dial a static peer without its name or endpoint ID; use name@host:port"
         );
     }
     tracing::info!(
@@ -105,7 +105,7 @@ pub(crate) async fn run<J: Journal>(
         endpoint.id(),
     );
     let mut entrance = Entrance::new(arrivals);
-    // Documents count too, because a leader may have died before it remembered its peers.
+    // Documents count too, because a leader may have crashed before it persisted its peers.
     if !remembered.is_empty() || formation.documents > 0 {
         entrance.note_failover();
     }
@@ -140,7 +140,7 @@ pub(crate) async fn run<J: Journal>(
         ended = &mut observing => ended.unwrap_or_else(|error| Err(Broken(error.to_string()))),
         broken = membership.enforce() => {
             links_shutdown.cancel();
-            // The observation must have ended before its peers are cleared. The first failure is the one to report.
+            // The observation must stop before its peers are cleared. Only the first failure is reported.
             drop(observing.await);
             Err(broken)
         }
@@ -148,22 +148,22 @@ pub(crate) async fn run<J: Journal>(
     links_shutdown.cancel();
     troubles.clear();
     around.observer.peers.clear(&org, &app);
-    // Closing doesn't wait long for silent nodes, because the next leader dials them anyway.
+    // Closing doesn't wait long for unresponsive devices, because the next leader dials them anyway.
     let dialing_goes_on = dialing.abort_handle();
     let closing = timeout(CLOSE_TIMEOUT, async {
         endpoint.close().await;
         drop((dialing.await, remembering.await));
     });
     if closing.await.is_err() {
-        // The dialling task also holds the endpoint, and would keep the port bound.
+        // The dialing task also holds the endpoint, and would keep the port bound.
         dialing_goes_on.abort();
-        tracing::debug!(%org, %app, "closing the connections took too long");
+        tracing::debug!(%org, %app, "timed out closing connections");
     }
     metrics.formations.dec();
     outcome
 }
 
-/// Writes the connected nodes into the state: soon after one came or left, and regularly.
+/// Writes the connected devices to the state, periodically and shortly after one connects or disconnects.
 async fn remember<J: Journal>(
     proposer: Proposer<J>,
     app: AppId,

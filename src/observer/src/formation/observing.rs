@@ -1,7 +1,7 @@
-//! The task that owns a formation's observation: frames in, jobs and answers out.
+//! The task that owns a formation's observation. It consumes frames and produces jobs and replies.
 //!
-//! The task waits on the runtime, and moves to a blocking thread for each piece of [`Work`]. So an idle formation
-//! costs no thread, and Automerge holds up no other task.
+//! The task waits on the async runtime and moves to a blocking thread for each unit of [`Work`]. An idle
+//! formation therefore uses no thread, and Automerge never blocks other tasks.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -21,16 +21,16 @@ use crate::journal::proposer::{Broken, blocking};
 use crate::link::connection::Arrival;
 use crate::observation::Observation;
 
-/// Frames that are taken in one go on a blocking thread.
+/// Maximum number of frames per batch on a blocking thread.
 const FRAMES_AT_ONCE_MAX: usize = 64;
-/// How often all links are looked after.
+/// How often the link monitors run.
 const CARE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Work that reads the disk or runs Automerge.
 enum Work {
-    /// Take these frames, after the saved documents that have waited for their turn.
+    /// Process these frames, after any deferred snapshot that is due.
     Frames(VecDeque<Arrival>),
-    /// Make questions and reminders for mesh nodes.
+    /// Build probes and reminders for devices.
     Inquiries(Inquiries),
 }
 
@@ -41,10 +41,10 @@ pub(super) struct Observing<J> {
     observation: Observation<J>,
     links: Links,
     arrivals: mpsc::Receiver<Arrival>,
-    /// Arrivals that had to wait for room, and are handled before new ones.
+    /// Arrivals that were delayed by backpressure. They are handled before new ones.
     backlog: VecDeque<Arrival>,
     growth: Growth,
-    /// Goes with each job, for the pipeline's notices about the job.
+    /// Attached to each job, so that the pipeline can send notices about it.
     notify: mpsc::Sender<Notice>,
     notices: mpsc::Receiver<Notice>,
     rounds: Interval,
@@ -90,20 +90,21 @@ impl<J: Journal> Observing<J> {
         Ok(())
     }
 
-    /// Does everything that is quick, until work for a blocking thread is due; `None` at shutdown.
+    /// Handles non-blocking work until work for a blocking thread is due. Returns `None` at shutdown.
     async fn wait_for_work(&mut self) -> Option<Work> {
         let jobs = self.around.jobs.clone();
         loop {
             self.links.hand_out(&mut self.observation);
             let has_room = self.observation.has_room();
             let rested = self.observation.rests_until().filter(|_| has_room);
-            // Notices come first: they free the room that arrivals wait for, and the pipeline waits until they are taken.
+            // Notices have priority: they free the capacity that arrivals wait for, and the pipeline blocks
+            // until they are received.
             tokio::select! {
                 biased;
                 () = self.around.shutdown.cancelled() => return None,
                 Some(notice) = self.notices.recv() => self.note(notice),
                 permit = jobs.reserve(), if self.observation.has_items() => {
-                    // A closed queue means that the organisation is being closed.
+                    // A closed queue means that the organization is shutting down.
                     let permit = permit.ok()?;
                     if let Some(item) = self.observation.next_item() {
                         permit.send(Job { item, notices: self.notify.clone() });
@@ -154,7 +155,7 @@ impl<J: Journal> Observing<J> {
         }
     }
 
-    /// Takes an arrival and the arrivals right behind it: opens and closes links, and returns the frames.
+    /// Processes an arrival and those queued after it. Opens and closes links, and returns the frames.
     fn gather(&mut self, first: Arrival) -> VecDeque<Arrival> {
         let mut next = Some(first);
         let mut frames = VecDeque::new();
@@ -165,7 +166,7 @@ impl<J: Journal> Observing<J> {
                     self.links.add(link, peer, *ours, *vigil);
                 }
                 Arrival::Closed { .. } if !frames.is_empty() => {
-                    // What the node sent before the link closed is handled first.
+                    // Frames that the device sent before the link closed are handled first.
                     self.backlog.push_front(arrival);
                     break;
                 }
@@ -187,7 +188,7 @@ impl<J: Journal> Observing<J> {
     }
 }
 
-/// Waits until a time; for ever where there is none.
+/// Sleeps until `time`, or indefinitely if it is `None`.
 async fn sleep_until(time: Option<Instant>) {
     match time {
         Some(time) => tokio::time::sleep_until(time.into()).await,

@@ -1,4 +1,4 @@
-//! Opening a formation: its genesis, and the UDP port at which devices know it.
+//! Opens a formation: decrypts its genesis and binds the UDP port that its devices expect.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -15,14 +15,15 @@ use zeroize::Zeroizing;
 use super::surroundings::Surroundings;
 use crate::journal::Journal;
 
-/// First wait before a formation that could not begin is tried again; doubles.
+/// Initial backoff before retrying a formation that failed to open. Doubles with each attempt.
 const BEGIN_DELAY_MIN: Duration = Duration::from_millis(200);
-/// The longest pause before another attempt to open the formation.
+/// Maximum backoff before retrying a formation that failed to open.
 const BEGIN_DELAY_MAX: Duration = Duration::from_secs(5);
-/// How long a formation that begins again waits for the port that it had.
+/// How long a restarting formation waits for its previous port.
 const PORT_PATIENCE: Duration = Duration::from_secs(10);
 
-/// Opens the genesis and the endpoint, trying until it works; `None` at shutdown. Logs each new reason once.
+/// Decrypts the genesis and binds the endpoint, retrying until both succeed. Logs each new error once.
+/// Returns `None` at shutdown.
 pub(super) async fn begin<J: Journal>(
     around: &Surroundings<J>,
     formation: &Formation,
@@ -40,7 +41,7 @@ pub(super) async fn begin<J: Journal>(
             Err(reason) => {
                 gaps.record(GapReason::FormationUnavailable, None, None, &reason);
                 if last_reason.as_ref() != Some(&reason) {
-                    tracing::error!(%org, %app, reason, "a formation can't be observed; trying on");
+                    tracing::error!(%org, %app, reason, "failed to open formation; retrying");
                     last_reason = Some(reason);
                 }
             }
@@ -68,7 +69,8 @@ async fn open<J: Journal>(
     Ok((endpoint, key, secret))
 }
 
-/// Opens the endpoint: at the formation's own port, where ports are fixed; else at the one that it had last, or at any.
+/// Binds the endpoint to the formation's assigned port if ports are fixed. Otherwise prefers the port that
+/// it last used, and falls back to any port.
 async fn bind<J: Journal>(
     around: &Surroundings<J>,
     formation: &Formation,
@@ -97,9 +99,10 @@ async fn bind<J: Journal>(
         }
     }
     match at(bind.port()).await {
-        // Until the cluster's version gives each formation a port: the first takes the configured one, others any.
+        // Until the cluster version assigns each formation a port, the first formation binds the configured
+        // port and the others bind any port.
         Err(error) if bind.port() != 0 => {
-            tracing::debug!(%error, "the configured UDP port is taken; choosing one");
+            tracing::debug!(%error, "configured UDP port is in use; binding an ephemeral port");
             at(0).await
         }
         bound => bound,

@@ -1,4 +1,4 @@
-//! The handles that an organisation passes to each of its formations.
+//! The handles that an organization passes to each of its formations.
 
 use peat_gateway_state::ids::{AppId, DocumentKey};
 use tokio::sync::mpsc;
@@ -8,7 +8,7 @@ use crate::journal::pipeline::Job;
 use crate::journal::proposer::Proposer;
 use crate::observer::Observer;
 
-/// A formation's access to its organisation's journal, and its shutdown signal.
+/// A formation's access to its organization's journal, and its shutdown signal.
 #[derive(Clone)]
 pub(crate) struct Surroundings<J> {
     pub observer: Observer,

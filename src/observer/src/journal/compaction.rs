@@ -1,4 +1,4 @@
-//! Replacing a document's many changes by one saved form, in the background, one document at a time.
+//! Compacts a document's changes into one saved form. Runs in the background, one document at a time.
 
 use std::collections::HashMap;
 
@@ -17,19 +17,20 @@ use crate::document::replica::materialize;
 const CHANGES_MAX: usize = 256;
 /// A document with more bytes of changes after its base is compacted.
 const CHANGE_BYTES_MAX: usize = 1 << 20;
-/// Documents that wait to be compacted. At the limit one is left out until it has grown again.
+/// Maximum number of documents queued for compaction. At the limit, a document is skipped until it grows
+/// again.
 pub(crate) const QUEUE_MAX: usize = 64;
-/// Documents whose growth is counted per formation. At the limit counting begins again.
+/// Maximum number of documents per formation whose growth is tracked. At the limit, all counts are reset.
 const COUNTED_MAX: usize = 10_000;
 
-/// Counts how documents grow, to look closely only at documents that may be due.
+/// Tracks document growth, so that only likely candidates for compaction are loaded.
 #[derive(Default)]
 pub(crate) struct Growth {
     counts: HashMap<DocumentKey, (usize, usize)>,
 }
 
 impl Growth {
-    /// Notes journalled events; returns whether the document should be looked at.
+    /// Records journaled events. Returns whether the document should be checked for compaction.
     pub(crate) fn note(&mut self, document: &DocumentKey, events: usize, bytes: usize) -> bool {
         if self.counts.len() >= COUNTED_MAX {
             self.counts.clear();
@@ -45,7 +46,7 @@ impl Growth {
     }
 }
 
-/// Compacts the documents that arrive, where they are due, until the queue closes or `shutdown`.
+/// Compacts queued documents that are due, until the queue closes or `shutdown` is canceled.
 pub(crate) async fn run<J: Journal>(
     proposer: Proposer<J>,
     mut queue: mpsc::Receiver<(AppId, DocumentKey)>,
@@ -55,7 +56,7 @@ pub(crate) async fn run<J: Journal>(
         let compacted = shutdown.run_until_cancelled(compact(&proposer, &app, &document)).await;
         if let Some(Err(reason)) = compacted {
             // Nothing is lost: the document stays uncompacted, and is due again after further growth.
-            tracing::warn!(org = %proposer.org, %app, %document, reason, "could not compact a document");
+            tracing::warn!(org = %proposer.org, %app, %document, reason, "failed to compact document");
         }
     }
 }
@@ -85,7 +86,7 @@ async fn compact<J: Journal>(
     let Some((through, saved)) = saved else { return Ok(()) };
     if saved.len() > STAGED_BYTES_MAX {
         return Err(format!(
-            "it has {} bytes as a whole, and {STAGED_BYTES_MAX} may be stored at once; its changes stay",
+            "the compacted document has {} bytes, over the limit of {STAGED_BYTES_MAX}; keeping its changes",
             saved.len()
         ));
     }

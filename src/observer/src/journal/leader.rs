@@ -1,4 +1,4 @@
-//! The cluster as the leader's observer uses it.
+//! Connects the leader's observer to the cluster.
 
 use peat_gateway_cluster::ProposeError;
 use peat_gateway_host::clock::unix_ms;
@@ -15,11 +15,12 @@ use super::Journal;
 use super::standing::{self, Standing};
 use crate::document::stored::StoredDocument;
 
-/// Revoked keys of a formation that mesh nodes are told of. Each is a document in the mesh; beyond, a new formation is due.
+/// Maximum number of revoked keys per formation that are announced to devices. Each is a document in the
+/// mesh. Beyond this limit, a new formation should be created.
 const REVOCATIONS_TOLD_MAX: usize = 10_000;
 
-/// The leader's journal: proposes commands as leader work, and reads the locally applied state,
-/// which includes every successful proposal.
+/// The leader's journal. Proposes commands as a leader task and reads the locally applied state, which
+/// includes every successful proposal.
 #[derive(Clone)]
 pub(crate) struct LeaderJournal {
     pub(crate) work: LeaderWork,

@@ -22,25 +22,25 @@ use standing::Standing;
 /// Reads the committed state and proposes commands. The leader uses [`leader::LeaderJournal`];
 /// tests have their own implementation.
 ///
-/// Reads may block on the disk, so they are called from blocking threads only. What an `Ok` outcome
-/// of [`Journal::propose`] reported is seen by every later read.
+/// Reads may block on the disk, so they are called from blocking threads only. Once [`Journal::propose`]
+/// returns `Ok`, its outcome is visible to every later read.
 pub(crate) trait Journal: Clone + Send + Sync + 'static {
     /// Returns the fence that every command of this leader carries.
     fn fence(&self) -> Fence;
 
-    /// Returns the actor that the audit log names for the observer's commands.
+    /// Returns the actor that the audit log records for the observer's commands.
     fn actor(&self) -> Actor;
 
-    /// The cluster's version.
+    /// Returns the cluster version.
     fn version(&self) -> u16;
 
-    /// Proposes a command of leader work; see [`ProposeError`] for what a failure means.
+    /// Proposes a command as a leader task. See [`ProposeError`] for the meaning of each failure.
     fn propose(
         &self,
         command: Command,
     ) -> impl Future<Output = Result<Outcome, ProposeError>> + Send;
 
-    /// Reads a document, `None` where nothing of it is committed.
+    /// Reads a document. Returns `None` if nothing has been committed for it.
     fn stored_document(
         &self,
         org: &OrgId,
@@ -84,13 +84,13 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
         hashes: &[Hash32],
     ) -> Result<bool, ReadError>;
 
-    /// Whether a snapshot or tombstone of this event id is committed.
+    /// Whether a snapshot or tombstone with this event ID is committed.
     fn knows_event(&self, org: &OrgId, app: &AppId, event_id: &Hash32) -> Result<bool, ReadError>;
 
-    /// Returns the mesh nodes of a formation that were met before.
+    /// Returns the formation's previously seen devices.
     fn remembered_peers(&self, org: &OrgId, app: &AppId) -> Result<Vec<Peer>, ReadError>;
 
-    /// Judges a mesh node's key by the formation's certificates; `own` is the gateway's key.
+    /// Checks a device's key against the formation's certificates. `own` is the gateway's key.
     fn standing(
         &self,
         org: &OrgId,
@@ -100,7 +100,8 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
         is_connected: bool,
     ) -> Result<Standing, ReadError>;
 
-    /// Returns a formation's revoked keys, with a number that moves with each revocation; `None` where it is still `known`.
+    /// Returns a formation's revoked keys, with a counter that advances on each revocation. Returns `None` if
+    /// the counter still equals `known`.
     fn revocations(
         &self,
         org: &OrgId,
@@ -108,7 +109,7 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
         known: Option<u64>,
     ) -> Result<Option<(u64, Vec<Revocation>)>, ReadError>;
 
-    /// Decrypts a formation's genesis. The error is a reason for the log.
+    /// Decrypts a formation's genesis. The error is a message for the log.
     fn genesis(
         &self,
         org: &OrgId,

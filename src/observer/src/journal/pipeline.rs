@@ -1,15 +1,15 @@
-//! Writes one organisation's events into the journal, in order.
+//! Writes one organization's events to the journal, in order.
 //!
 //! ```text
 //!  formation ─┐
-//!  formation ─┼─► bounded queue ──► group ──► stage what is large ──► AppendChanges ──► notices
+//!  formation ─┼─► bounded queue ──► group ──► stage large events ───► AppendChanges ──► notices
 //!  formation ─┘                       ▲             one proposal in flight      │
 //!                                     └────────── meanwhile others queue ◄──────┘
 //! ```
 //!
-//! One proposal at a time keeps the order without any sequence numbers: an event's ancestors are
-//! already committed, or come earlier in the same command. What queues while a proposal is in
-//! flight goes into the next one, so batches grow with the load and nothing waits for a timer.
+//! Having only one proposal in flight preserves order without sequence numbers: an event's ancestors are
+//! either already committed or earlier in the same command. Items that queue up in the meantime go into the
+//! next proposal, so batches grow with the load and no timer is needed.
 
 use peat_gateway_control::completeness::GapReason;
 use peat_gateway_state::command::{
@@ -25,30 +25,30 @@ use super::Journal;
 use super::proposer::{Broken, Proposer};
 use crate::document::event;
 
-/// Most events of one item, and of one command.
+/// Maximum number of events per item and per command.
 pub(crate) const ITEM_EVENTS_MAX: usize = 500;
-/// Most bytes of one item with more than one event, and of one command; half of what an envelope may have.
+/// Maximum size of a command, and of an item with more than one event. Half of the envelope size limit.
 pub(crate) const ITEM_BYTES_MAX: usize = 512 << 10;
-/// Most items that queue for the pipeline. At the limit formations wait, which holds back their
-/// nodes.
+/// Maximum number of items queued for the pipeline. At the limit, formations block, which applies
+/// backpressure to their devices.
 pub(crate) const QUEUE_ITEMS_MAX: usize = 64;
-/// Most notices that queue for a formation. At the limit the pipeline waits.
+/// Maximum number of notices queued for a formation. At the limit, the pipeline blocks.
 pub(crate) const NOTICES_MAX: usize = 64;
 
 /// Consecutive events of one document: the pipeline's unit of work.
 #[derive(Clone, Debug)]
 pub(crate) struct Item {
-    /// The formation in whose mesh the document lives.
+    /// The formation that the document belongs to.
     pub app: AppId,
     /// The document that all events of the item belong to.
     pub document: DocumentKey,
-    /// The item's place among the formation's items.
+    /// The item's sequence number within the formation.
     pub ticket: u64,
     /// The events in the document's order; never empty.
     pub events: Vec<NewEvent>,
     /// The approximate size of the events in a command.
     pub bytes: usize,
-    /// The mesh node that sent the events.
+    /// The device that sent the events.
     pub sender: Option<PublicKey>,
 }
 
@@ -63,19 +63,19 @@ pub(crate) struct Job {
 /// The pipeline's report to a formation about submitted items.
 #[derive(Clone, Debug)]
 pub(crate) enum Notice {
-    /// All of this formation's items up to the ticket are settled: journalled, or their documents reported.
+    /// All of this formation's items up to this ticket are finished: either journaled or reported as failed.
     Settled(u64),
-    /// The document can't be journalled, for the given reason.
+    /// The document can't be journaled, for the given reason.
     Failed(DocumentKey, String),
-    /// The document's events build on something that isn't committed.
+    /// The document's events depend on a change that isn't committed.
     Diverged(DocumentKey),
-    /// Events of the document were journalled, so the document may be due for compaction.
+    /// Events of the document were journaled, so the document may be due for compaction.
     Journalled {
         /// The document that grew.
         document: DocumentKey,
-        /// The number of events that were journalled.
+        /// The number of events that were journaled.
         events: usize,
-        /// The approximate size of the journalled events.
+        /// The approximate size of the journaled events.
         bytes: usize,
     },
 }
@@ -98,7 +98,7 @@ pub(crate) fn pieces(events: Vec<NewEvent>) -> Vec<(Vec<NewEvent>, usize)> {
     pieces
 }
 
-/// Settles jobs in order until the queue is closed or `shutdown` is cancelled.
+/// Processes jobs in order until the queue is closed or `shutdown` is canceled.
 ///
 /// # Errors
 /// See [`Broken`].
@@ -127,8 +127,8 @@ fn group(first: Job, queue: &mut mpsc::Receiver<Job>) -> Vec<Job> {
     let mut bytes = first.item.bytes;
     let mut events = first.item.events.len();
     let mut group = vec![first];
-    // An item that would go over the bounds can't be put back, so the group ends a whole item below them:
-    // at most half of an envelope and an item that is itself within the other half, or is staged.
+    // An item that would exceed the limits can't be put back, so the group leaves room for a whole item.
+    // The group fills at most half of an envelope, and its last item fits in the other half or is staged.
     while bytes < ITEM_BYTES_MAX / 2 && events < ITEM_EVENTS_MAX {
         let Ok(job) = queue.try_recv() else { break };
         bytes += job.item.bytes.min(ITEM_BYTES_MAX);
@@ -143,13 +143,13 @@ struct Pipeline<J> {
 }
 
 impl<J: Journal> Pipeline<J> {
-    /// Journals a group, and tells its formations.
+    /// Journals a group and notifies its formations.
     async fn settle(&self, jobs: Vec<Job>) -> Result<(), Broken> {
         let items: Vec<&Item> = jobs.iter().map(|job| &job.item).collect();
         let together = self.append(&items).await?;
         for (at, job) in jobs.iter().enumerate() {
             let verdict = match &together {
-                // The refusal doesn't name the document at fault, so each item is proposed alone.
+                // The rejection doesn't identify the offending document, so each item is proposed alone.
                 Err(_) if jobs.len() > 1 => self.append(&[&job.item]).await?,
                 verdict => verdict.clone(),
             };
@@ -195,7 +195,7 @@ impl<J: Journal> Pipeline<J> {
         }
     }
 
-    /// Proposes items as one command, waiting while the cluster can't take it.
+    /// Proposes items as one command, retrying while the cluster can't accept it.
     async fn append(&self, items: &[&Item]) -> Result<Result<(), Refusal>, Broken> {
         let mut batches: Vec<DocumentBatch> = Vec::new();
         let names_senders = self.proposer.journal.version() >= IDENTITY_FROM;
@@ -231,7 +231,7 @@ impl<J: Journal> Pipeline<J> {
             batches,
             rows: RowForm::Shared,
         });
-        // Together the items may be larger than all the room that a small quota ever has.
+        // Combined, the items may be too large to ever fit in a small quota.
         match self.proposer.propose_or_yield(&command, items.len() > 1).await? {
             Outcome::Refused(refusal) => Ok(Err(refusal)),
             Outcome::Appended { known, .. } => {
@@ -241,7 +241,7 @@ impl<J: Journal> Pipeline<J> {
                 metrics.changes_journalled.inc_by((count as u64).saturating_sub(known));
                 Ok(Ok(()))
             }
-            other => Err(Broken(format!("the state answered a batch with {other:?}"))),
+            other => Err(Broken(format!("unexpected outcome for a batch: {other:?}"))),
         }
     }
 
@@ -263,6 +263,6 @@ impl<J: Journal> Pipeline<J> {
 async fn notify(job: &Job, notice: Notice) {
     // A closed formation has dropped its receiver.
     if job.notices.send(notice).await.is_err() {
-        tracing::debug!(app = %job.item.app, "a closed formation missed a notice");
+        tracing::debug!(app = %job.item.app, "dropped a notice for a closed formation");
     }
 }

@@ -1,5 +1,5 @@
-//! Proposes one organisation's leader work. Retries a command that certainly had no effect, and
-//! gives up when the outcome is unknown.
+//! Proposes one organization's commands on the leader. Retries a command that is known to have had no
+//! effect, and fails if the outcome is unknown.
 
 use std::time::Duration;
 
@@ -14,19 +14,20 @@ use sha2::{Digest, Sha256};
 use super::Journal;
 use crate::metrics::Metrics;
 
-/// First wait after nothing happened because the journal was full or no leader was there; doubles.
+/// Initial backoff after a proposal had no effect because the journal was full or there was no leader.
+/// Doubles with each attempt.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(20);
-/// The longest pause before a command is proposed again.
+/// Maximum backoff before a command is proposed again.
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
 
-/// The outcome of a proposal is unknown, the committed state can't be read, or this node leads no more.
+/// The outcome of a proposal is unknown, the committed state can't be read, or this node lost leadership.
 ///
-/// Everything of the organisation must be closed and begun again from the committed state.
+/// All of the organization's tasks must be stopped and restarted from the committed state.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("could not journal a batch: {0}")]
+#[error("failed to journal a batch: {0}")]
 pub(crate) struct Broken(pub String);
 
-/// Runs work that reads the disk or documents on a blocking thread, where the work holds up no other task.
+/// Runs work that reads the disk or documents on a blocking thread, so that it doesn't stall other tasks.
 ///
 /// # Errors
 /// The committed state can't be read, or the work panicked.
@@ -39,10 +40,10 @@ pub(crate) async fn blocking<T: Send + 'static>(
         .map_err(|error| Broken(error.to_string()))
 }
 
-/// Proposes the observer's commands for one organisation, with retries.
+/// Proposes the observer's commands for one organization, with retries.
 #[derive(Clone)]
 pub(crate) struct Proposer<J> {
-    /// The organisation whose journal the commands write.
+    /// The organization whose journal the commands write to.
     pub org: OrgId,
     /// The interface for reads and proposals.
     pub journal: J,
@@ -51,10 +52,10 @@ pub(crate) struct Proposer<J> {
 }
 
 impl<J: Journal> Proposer<J> {
-    /// Stages data that is too large for one command; returns the id and the number of parts.
+    /// Stages data that is too large for one command. Returns its ID and the number of parts.
     ///
     /// # Errors
-    /// As [`Proposer::propose`]; a refusal is the inner error.
+    /// Same as [`Proposer::propose`]. A rejection is returned as the inner error.
     pub(crate) async fn stage(
         &self,
         app: &AppId,
@@ -81,7 +82,7 @@ impl<J: Journal> Proposer<J> {
         Ok(Ok((id, parts)))
     }
 
-    /// Proposes until the cluster decides; while the journal is full, that may be long.
+    /// Retries a proposal until the cluster returns an outcome. This can take long while the journal is full.
     ///
     /// # Errors
     /// See [`Broken`].
@@ -89,7 +90,8 @@ impl<J: Journal> Proposer<J> {
         self.propose_or_yield(command, false).await
     }
 
-    /// As [`Proposer::propose`]. With `is_divisible`, a full journal's refusal is returned instead of waited out.
+    /// Like [`Proposer::propose`], but if `is_divisible` is set, returns a journal-full rejection instead of
+    /// retrying.
     ///
     /// # Errors
     /// See [`Broken`].

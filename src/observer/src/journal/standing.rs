@@ -1,4 +1,4 @@
-//! Whether a formation's committed certificates admit a mesh node's key.
+//! Decides whether a formation's committed certificates admit a device's key.
 
 use peat_gateway_state::command::ACCESS_FROM;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
@@ -6,35 +6,35 @@ use peat_gateway_state::query;
 use peat_gateway_state::record::MeshAccess;
 use peat_gateway_state::space::{ReadError, Reader};
 
-/// Whether a formation's certificates admit a mesh node's key, and if not, why.
+/// A device's admission status: whether the formation's certificates admit its key, and if not, why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// The node may have a link.
+    /// The device may connect.
     Admitted,
-    /// The node has no certificate, and may have a link nevertheless.
+    /// The device has no certificate, but may connect anyway.
     AdmittedUncertified,
     /// The key's certificate was revoked, or the node that signed it was ejected.
     Revoked,
     /// The key's certificate has expired.
     Expired,
-    /// The key was never certified, and the formation demands a certificate.
+    /// The key was never certified, and the formation requires a certificate.
     Uncertified,
 }
 
 impl Standing {
-    /// Whether the node may have a link.
+    /// Whether the device may connect.
     pub(crate) fn is_admitted(self) -> bool {
         matches!(self, Self::Admitted | Self::AdmittedUncertified)
     }
 
-    /// Returns advice for the operator about a refused node; `None` for an admitted node.
+    /// Returns advice for the operator about a rejected device, or `None` for an admitted device.
     pub(crate) fn advice(self) -> Option<&'static str> {
         match self {
             Self::Admitted | Self::AdmittedUncertified => None,
             Self::Revoked => {
-                Some("its certificate was revoked; if that was a mistake, enrol it with a new key")
+                Some("its certificate was revoked; if that was a mistake, enroll it with a new key")
             }
-            Self::Expired => Some("its certificate has expired; enrol it again"),
+            Self::Expired => Some("its certificate has expired; enroll it again"),
             Self::Uncertified => Some(
                 "it has no certificate, and the formation requires one: enroll it (`token create`), certify a peat-node \
                  by name (`certificate certify`), or admit devices without certificates (`formation update --mesh-access secret`)",
@@ -43,7 +43,7 @@ impl Standing {
     }
 }
 
-/// Judges a key by a formation's committed certificates, at the given cluster version and time
+/// Checks a key against a formation's committed certificates, at the given cluster version and time
 /// (Unix ms).
 pub(crate) fn judge(
     reader: &dyn Reader,
@@ -93,7 +93,7 @@ pub(crate) fn judge(
     })
 }
 
-/// Whether a formation has certified anybody but the gateway.
+/// Whether a formation has certified any key other than the gateway's.
 fn has_certified(
     reader: &dyn Reader,
     org: &OrgId,

@@ -1,9 +1,9 @@
-//! Which mesh nodes a formation takes changes from: its certificates decide, and a revocation ends
-//! links that are up.
+//! Decides which devices a formation accepts changes from, based on its certificates. A revocation also
+//! closes established links.
 //!
 //! ```text
-//!   a node connects, or is about to be dialled ──┐
-//!   every half second, all whose links are up ───┴─► Access ──► certificates and revocations, as committed
+//!   a device connects or is about to be dialed ──┐
+//!   every half second, all connected devices ────┴─► Access ──► committed certificates and revocations
 //! ```
 
 use std::net::SocketAddr;
@@ -20,7 +20,7 @@ use crate::journal::standing::Standing;
 
 type Judge = dyn Fn(PublicKey, bool) -> Result<Standing, ReadError> + Send + Sync;
 
-/// Decides which mesh nodes may have a link to one formation. Cheap to clone.
+/// Decides which devices may connect to one formation. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Access {
     judge: Arc<Judge>,
@@ -46,12 +46,12 @@ impl Access {
         Self { judge, troubles, service, place }
     }
 
-    /// Whether a node may have a link. A refusal is reported, and a state that can't be read admits nobody.
+    /// Returns whether a device may connect, and reports a rejection. Denies access if the state can't be read.
     pub(crate) async fn admits(&self, peer: EndpointId, address: Option<SocketAddr>) -> bool {
         let standing = match self.standings(vec![peer], false).await {
             Ok(standings) => standings.first().map(|(_, standing)| *standing),
             Err(error) => {
-                tracing::error!(%peer, error, "could not read whether a mesh node may connect; it may not");
+                tracing::error!(%peer, error, "failed to read the device's admission status; denying access");
                 None
             }
         };
@@ -61,7 +61,7 @@ impl Access {
         standing.is_some_and(Standing::is_admitted)
     }
 
-    /// Judges several nodes, on a blocking thread. `are_connected` is set for nodes that already have a link.
+    /// Checks several devices on a blocking thread. `are_connected` is set if they already have a link.
     ///
     /// # Errors
     /// The state can't be read.
@@ -81,7 +81,7 @@ impl Access {
         judged.map_err(|error| error.to_string())
     }
 
-    /// Reports a node that isn't admitted, in this gateway's health and in the audit log.
+    /// Reports a rejected device in this gateway's health status and in the audit log.
     pub(crate) fn tell(&self, peer: EndpointId, standing: Standing, address: Option<SocketAddr>) {
         let Some(advice) = standing.advice() else { return };
         self.troubles.refused(peer, advice);

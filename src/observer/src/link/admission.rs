@@ -1,4 +1,4 @@
-//! Enrolment in the mesh's own protocol: devices that reach the gateway's endpoint in a formation.
+//! Enrollment over the mesh protocol, for devices that connect to the gateway's endpoint in a formation.
 //!
 //! ```text
 //!   device ── peat/enroll/1 ──► endpoint of the formation ──► Desk ──┐
@@ -22,7 +22,7 @@ use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::outcome::code;
 use zeroize::Zeroizing;
 
-/// Answers the devices that want to join one formation.
+/// Handles enrollment requests for one formation.
 pub(crate) struct Desk {
     pub(crate) service: Service,
     pub(crate) org: OrgId,
@@ -62,7 +62,7 @@ impl Enroll for Desk {
     }
 }
 
-/// Names a device's address as the API does.
+/// Formats a device's address the same way as the API.
 fn source(from: Option<SocketAddr>) -> String {
     from.map_or_else(String::new, |from| from.ip().to_canonical().to_string())
 }
@@ -72,7 +72,7 @@ impl Desk {
         let application = request.application();
         self.check(application)
             .inspect_err(|_| self.service.device_refused(source, self.org.as_str()))?;
-        // A token that isn't UTF-8 is refused like an unknown token.
+        // A token that isn't UTF-8 is rejected like an unknown token.
         let token = String::from_utf8_lossy(&application.token).into_owned();
         let applicant = Applicant {
             org: self.org.as_str().to_owned(),
@@ -100,7 +100,7 @@ impl Desk {
         }
     }
 
-    /// Checks the fields that only the mesh's enrolment protocol has.
+    /// Validates the fields that are specific to the mesh enrollment protocol.
     fn check(&self, application: &Application) -> Result<(), Error> {
         if application.mesh_id != self.mesh_id {
             let detail =
@@ -110,20 +110,20 @@ impl Desk {
         proof::check_time(application.timestamp_ms, unix_ms())
     }
 
-    /// Turns an error into the device's answer. Devices stop asking after a denial, so a temporary
-    /// error is answered as pending.
+    /// Converts an error to the response for the device. Devices stop retrying after a denial, so a transient
+    /// error is returned as pending.
     fn refusal(&self, error: &Error, source: &str) -> Decision {
         let reason = error.detail.clone();
         match error.kind {
             Kind::Internal | Kind::UnknownOutcome => {
                 let (org, app) = (&self.org, &self.app);
                 let error: &dyn std::error::Error = error;
-                tracing::error!(%org, %app, error, "a device could not be enrolled");
+                tracing::error!(%org, %app, error, "failed to enroll device");
                 return Decision::Pending;
             }
-            // The gateway is at fault, so the device should ask again.
+            // The gateway is at fault, so the device should retry.
             Kind::Unavailable | Kind::NoSpace => return Decision::Pending,
-            // A refusal by `apply` already has an audit entry.
+            // A rejection by `apply` already has an audit entry.
             _ if error.audited => {}
             _ => self.audit(source, &error.code),
         }
@@ -134,7 +134,7 @@ impl Desk {
         }
     }
 
-    /// Counts a refusal for the audit log.
+    /// Counts a rejection for the audit log.
     fn audit(&self, source: &str, code: &str) {
         let target = format!("peat/enroll/1 {}/{}", self.org, self.app);
         self.service.refusals().count(source, &Caller::Anonymous, target, code.to_owned());

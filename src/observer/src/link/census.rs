@@ -1,18 +1,19 @@
-//! Counts the different documents that a mesh node names on a link.
+//! Counts the distinct documents that a device mentions on a link.
 
 use std::collections::HashSet;
 use std::hash::BuildHasher as _;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Most documents that are counted, about 1 MiB. The vigil's pause is at its longest well below this number.
+/// Maximum number of documents counted, about 1 MiB. The link monitor's full sync interval reaches its
+/// maximum well below this number.
 const DOCUMENTS_MAX: usize = 100_000;
 
-/// Hashes of document keys. The link's reader adds keys, and the vigil's owner counts them.
+/// Hashes of document keys. The link's reader adds keys, and the link monitor's owner reads the count.
 #[derive(Default)]
 pub(super) struct Census(Mutex<HashSet<u64>>);
 
 impl Census {
-    /// Notes the key of a frame.
+    /// Records a frame's document key.
     pub(super) fn note(&self, key: &str) {
         let mut hashes = self.hashes();
         if hashes.len() < DOCUMENTS_MAX {
@@ -21,12 +22,12 @@ impl Census {
         }
     }
 
-    /// Returns the number of different keys since the last restart.
+    /// Returns the number of distinct keys since the last reset.
     pub(super) fn count(&self) -> u64 {
         self.hashes().len() as u64
     }
 
-    /// Counts from zero again, so that deleted documents drop out.
+    /// Resets the count, so that deleted documents are no longer included.
     pub(super) fn restart(&self) {
         *self.hashes() = HashSet::new();
     }

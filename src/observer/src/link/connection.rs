@@ -1,4 +1,5 @@
-//! The tasks of one connection: one reads into the formation, one writes from its outbox. Neither waits for the other.
+//! The tasks of one connection. One forwards received frames to the formation, and the other sends frames
+//! from the outbox. Neither blocks the other.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -24,14 +25,14 @@ use super::vigil::{Signs, Vigil};
 use crate::answer::LinkId;
 use crate::sighting::Sighting;
 
-/// Payload bytes of one formation's frames that were read and not yet taken; then its links wait.
+/// Maximum payload bytes of a formation's received but unprocessed frames. At the limit, its links block.
 pub(crate) const IN_FLIGHT_BYTES_MAX: usize = 128 << 20;
 /// The unit in which the bytes of waiting frames are counted, because a semaphore has 32-bit
 /// requests.
 const PERMIT_BYTES: usize = 1 << 10;
-/// Events of all links that wait for the formation; then its links wait.
+/// Maximum number of link events queued for the formation. At the limit, its links block.
 pub(crate) const ARRIVALS_MAX: usize = 128;
-/// Close code of a link that the observer gives up.
+/// Close code for a link that the observer closes.
 const CLOSE_CODE: u32 = 0;
 
 /// An event on a link, passed to the formation. A frame's permit reserves its memory.
@@ -40,11 +41,11 @@ pub(crate) enum Arrival {
     Connected { link: LinkId, peer: ConnectedPeer, ours: Box<Ours>, vigil: Box<Vigil> },
     /// A frame arrived. `is_listed` is set if the frame was part of a batch.
     Frame { link: LinkId, frame: Frame, is_listed: bool, share: OwnedSemaphorePermit },
-    /// The remaining sightings of a partly processed frame.
+    /// The remaining document messages of a partly processed frame.
     Begun { link: LinkId, said: VecDeque<Sighting>, share: OwnedSemaphorePermit },
     /// Received bytes could not be decoded as a frame.
     Malformed { link: LinkId, reason: String },
-    /// The link has ended.
+    /// The link has closed.
     Closed { link: LinkId },
 }
 
@@ -54,14 +55,14 @@ pub(crate) struct Ours {
     pub(crate) outbox: Outbox,
     pub(crate) close: Closer,
     pub(crate) pulse: Pulse,
-    /// The endpoint id of the mesh node at the other end.
+    /// The endpoint ID of the remote device.
     pub(crate) id: EndpointId,
     pub(crate) address: Option<SocketAddr>,
     pub(crate) began: Instant,
 }
 
 impl Ours {
-    /// Returns the link's key, address and times, for the detection of copied keys.
+    /// Returns the link's key, address and timestamps, for duplicate key detection.
     pub(crate) fn shows(&self) -> Use {
         let heard = self.pulse.heard();
         Use { key: self.id, address: self.address, began: self.began, heard }
@@ -71,13 +72,13 @@ impl Ours {
 /// Why the formation closed a link.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum GivenUp {
-    /// The node sent malformed frames, or a replica diverged from the committed state.
+    /// The device sent malformed frames, or a replica diverged from the committed state.
     Confused,
-    /// The node didn't answer.
+    /// The device didn't respond.
     Unanswered,
-    /// Nothing was ever heard of the node.
+    /// Nothing was ever received from the device.
     Unheard,
-    /// The node is no longer admitted.
+    /// The device is no longer admitted.
     Refused,
 }
 
@@ -89,7 +90,7 @@ pub(crate) struct Closer {
 }
 
 impl Closer {
-    /// Closes the link; the first reason counts.
+    /// Closes the link. Only the first reason is kept.
     pub(crate) fn close(&self, why: GivenUp) {
         self.why.get_or_init(|| why);
         self.token.cancel();
@@ -106,9 +107,9 @@ pub(crate) struct Pulse {
 
 #[derive(Default)]
 struct Beats {
-    /// When the node was last heard, in ms since the link began, plus one; 0 means never.
+    /// Time of the last received frame, in ms since the link opened, plus one. 0 means never.
     heard: AtomicU64,
-    /// Frames that the node sent by themselves, not in a list.
+    /// The number of frames that the device sent individually, outside of a list.
     frames: AtomicU64,
     /// Whether a received frame is waiting for the formation.
     waits: AtomicBool,
@@ -125,11 +126,10 @@ impl Pulse {
         self.inner.heard.store(elapsed + 1, Ordering::Relaxed);
     }
 
-    /// Returns the link's current activity for the vigil.
+    /// Returns the link's current activity for the link monitor.
     pub(crate) fn signs(&self, left_out: bool, owes: bool, answers: u64) -> Signs {
         if self.inner.waits.load(Ordering::Relaxed) {
-            // The gateway isn't reading while it is busy, so that time doesn't count as the node's
-            // silence.
+            // The gateway doesn't read while it is busy, so that time doesn't count as device inactivity.
             self.beat();
         }
         Signs {
@@ -144,18 +144,18 @@ impl Pulse {
         }
     }
 
-    /// Notes that the node is asked for everything: its documents are counted anew.
+    /// Records that a full sync was requested, which resets the device's document count.
     pub(crate) fn expect_list(&self) {
         self.inner.census.restart();
     }
 
-    /// Returns when something last came from the node.
+    /// Returns when the device last sent anything.
     fn heard(&self) -> Option<Instant> {
         let elapsed_ms = self.inner.heard.load(Ordering::Relaxed).checked_sub(1)?;
         Some(self.began + Duration::from_millis(elapsed_ms))
     }
 
-    /// Returns how many documents the node has listed that haven't been looked at.
+    /// Returns the number of documents that the device has listed and that haven't been processed yet.
     pub(crate) fn entries_left(&self) -> u64 {
         self.sender.entries_left()
     }
@@ -186,8 +186,8 @@ impl Entrance {
         self.failover = Some(Instant::now());
     }
 
-    /// Serves a link until its end or `shutdown`. Returns the reason where the formation gave the
-    /// link up. `renews` says whether a link on which nothing is ever heard is worth making anew.
+    /// Serves a link until it closes or `shutdown` is canceled. Returns the reason if the formation closed it.
+    /// `renews` is set if a link that never receives anything should be reconnected.
     pub(crate) async fn serve(
         &self,
         link: Link,
@@ -205,8 +205,8 @@ impl Entrance {
         let sender = link.sender();
         let (outbox, pulse) = (Outbox::default(), Pulse::new(sender.clone()));
         let close = Closer { token: shutdown.child_token(), why: Arc::default() };
-        // Devices with peat-protocol don't forget connections, and offer a document to all their peers whenever
-        // somebody asks for it.
+        // Devices that use peat-protocol don't lose track of connections, and they offer a document to all
+        // their peers whenever any peer requests it.
         let questions = link.dialect() != Dialect::Named;
         let vigil = Box::new(Vigil::new(Instant::now(), questions, renews).after(self.failover));
         let ours = Box::new(Ours {
@@ -225,14 +225,14 @@ impl Entrance {
             () = close.token.cancelled() => {}
             () = self.read(number, link, &pulse) => {}
             error = write(&sender, &outbox) => {
-                tracing::debug!(%error, "a link to a mesh node can't be written to");
+                tracing::debug!(%error, "failed to write to device link");
             }
         }
         match close.why.get() {
             Some(GivenUp::Refused) => refuse(&sender),
             _ => sender.close(CLOSE_CODE, ""),
         }
-        // Sending fails only if the formation has already ended.
+        // Sending fails only if the formation has already stopped.
         let told = self.arrivals.send(Arrival::Closed { link: number }).await;
         drop(told);
         close.why.get().copied()
@@ -266,7 +266,7 @@ impl Entrance {
     }
 }
 
-/// Closes the link of a node that isn't admitted, with the mesh protocol's own close code.
+/// Closes the link of a rejected device, with the close code that the mesh protocol defines for it.
 pub(crate) fn refuse(sender: &LinkSender) {
     sender.close(CLOSE_CERTIFICATE_REQUIRED, "certificate required");
 }
@@ -275,7 +275,7 @@ pub(crate) fn refuse(sender: &LinkSender) {
 async fn write(sender: &LinkSender, outbox: &Outbox) -> SendError {
     loop {
         match sender.send(outbox.pop().await).await {
-            // An old node that doesn't know the request stops the stream; others may read one frame only.
+            // An old device that doesn't support the request stops the stream. Others may read only one frame.
             Ok(()) | Err(SendError::Stopped | SendError::Frame(_)) => {}
             Err(error) => return error,
         }

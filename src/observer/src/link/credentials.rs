@@ -1,11 +1,11 @@
-//! The gateway's certificate in a mesh whose nodes demand one.
+//! The gateway's certificate in a mesh whose devices require one.
 //!
 //! ```text
-//!   a node refuses us: "certificate required" ──► the cluster certifies our key ──► every other node is told,
-//!                                                                                   and tells the one that refused
+//!   a device rejects the gateway ──► the cluster certifies ──► the other devices receive the certificate
+//!   ("certificate required")         the gateway's key         and relay it to the rejecting device
 //! ```
 //!
-//! The certificate is written into a mesh only where some node demands one.
+//! The certificate is written to a mesh only if some device requires one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,13 +20,13 @@ use peat_gateway_state::record::Certificate;
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
-/// Time for a certificate to spread through the mesh, before a further refusal triggers another
+/// Time allowed for a certificate to propagate through the mesh before another rejection triggers a new
 /// check.
 const SPREADING: Duration = Duration::from_secs(30);
-/// Pause after the certificate could not be made.
+/// Delay before retrying after the certificate could not be issued.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// The certificate to tell nodes of, once there is one. Cheap to clone.
+/// The certificate to announce to devices, once it exists. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct OwnCertificate {
     announcement: watch::Sender<Option<Frame>>,
@@ -38,17 +38,17 @@ impl OwnCertificate {
         Self { announcement: watch::Sender::new(None), demanded: Arc::default() }
     }
 
-    /// Notes that a node refused us for want of a certificate.
+    /// Records that a device rejected the gateway because it has no certificate.
     pub(crate) fn is_demanded(&self) {
         self.demanded.notify_one();
     }
 
-    /// Subscribes to the frame that announces the certificate to mesh nodes.
+    /// Subscribes to the frame that announces the certificate to devices.
     pub(crate) fn announcement(&self) -> watch::Receiver<Option<Frame>> {
         self.announcement.subscribe()
     }
 
-    /// Looks for a certificate of `key`, and makes one when a node demands it. Runs until it is dropped.
+    /// Looks up the certificate for `key`, and issues one when a device requires it. Runs until dropped.
     pub(crate) async fn keep(
         self,
         service: Service,
@@ -60,7 +60,7 @@ impl OwnCertificate {
         match service.own_certificate(org, app, key).await {
             Ok(Some(certificate)) => self.announce(&certificate),
             Ok(None) => {}
-            Err(error) => tracing::debug!(%error, "could not look for the gateway's certificate"),
+            Err(error) => tracing::debug!(%error, "failed to look up the gateway's certificate"),
         }
         loop {
             self.demanded.notified().await;
@@ -72,7 +72,7 @@ impl OwnCertificate {
                 Err(error) => {
                     tracing::warn!(
                         org, app, %error,
-                        "a mesh node demands a certificate of the gateway, and none could be made; trying on"
+                        "failed to issue the gateway certificate that a device requires; retrying"
                     );
                     sleep(RETRY_DELAY).await;
                 }
@@ -85,7 +85,7 @@ impl OwnCertificate {
             Ok(certificate) => {
                 self.announcement.send_replace(Some(announcement::announce(&certificate)));
             }
-            Err(error) => tracing::error!(%error, "the gateway's stored certificate is damaged"),
+            Err(error) => tracing::error!(%error, "the gateway's stored certificate is corrupt"),
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Keeping connections to the mesh nodes of a formation: static peers, and remembered peers that
-//! answer a call.
+//! Maintains connections to a formation's devices: static peers, and previously seen devices that accept
+//! incoming connections.
 //!
-//! A node that has connected to us by itself isn't dialled meanwhile: published nodes keep one connection of a peer,
-//! and may close or forget the one that works.
+//! A device isn't dialed while it has an inbound connection to the gateway. Released peat-mesh versions keep
+//! one connection per peer, and may close or lose track of the one that works.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
@@ -31,38 +31,38 @@ use super::connection::{Entrance, GivenUp, refuse};
 use super::credentials::OwnCertificate;
 use super::troubles::FormationTroubles;
 
-/// First wait before a node is dialled again; doubles.
+/// Initial backoff before redialing a device. Doubles with each attempt.
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(200);
-/// The longest pause before a node is dialled again.
+/// Maximum backoff before redialing a device.
 const REDIAL_DELAY_MAX: Duration = Duration::from_secs(5);
-/// The pause between closing a link and dialling the node again. Without the pause, the node may mistake the new
+/// Delay between closing a link and redialing the device. Without it, the device may mistake the new
 /// connection for the closed one.
 const FAREWELL: Duration = Duration::from_millis(500);
-/// How long the name of a node's host may take to be resolved.
+/// Timeout for resolving a device's hostname.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Most nodes that are reported for connecting without authenticating. Bounded, because anybody can
-/// connect.
+/// Maximum number of devices that are reported for connecting without authenticating. Bounded because
+/// anyone can connect.
 const SILENT_NAMED_MAX: usize = 64;
 
-/// A node to dial.
+/// A device to dial.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Target {
-    /// The node's possible addresses, as `host:port`.
+    /// The device's candidate addresses, as `host:port`.
     pub(crate) addresses: Vec<String>,
-    /// How the node authenticates, where that is known.
+    /// How the device authenticates, if known.
     pub(crate) dialect: Option<Dialect>,
-    /// Whether its endpoint id was derived from the formation's secret and its name.
+    /// Whether its endpoint ID was derived from the formation's secret and its name.
     pub(crate) is_named: bool,
 }
 
-/// Nodes to dial by endpoint id.
+/// Devices to dial, by endpoint ID.
 pub(crate) type Targets = BTreeMap<EndpointId, Target>;
 
-/// Returns the nodes to dial. A static peer is `name@host:port` or `<64 hex>@host:port`.
+/// Returns the devices to dial. A static peer is `name@host:port` or `<64 hex>@host:port`.
 ///
-/// Entries without a name or id are returned apart, because dialling needs an endpoint id. Devices
-/// with peat-protocol that connected by themselves aren't dialled: that would hold up their other
-/// callers.
+/// Entries without a name or ID are returned separately, because dialing requires an endpoint ID. Devices
+/// that use peat-protocol and initiated the connection aren't dialed, because that would block their other
+/// incoming connections.
 pub(crate) fn targets(
     static_peers: &[String],
     remembered: &[Peer],
@@ -77,7 +77,7 @@ pub(crate) fn targets(
             nameless.push(text.clone());
             continue;
         };
-        // 64 hex characters are an id; anything else is a name from which the id is derived.
+        // 64 hex characters are an ID. Anything else is a name from which the ID is derived.
         let (id, is_named) = match (name.len(), name.parse::<EndpointId>()) {
             (64, Ok(id)) => (id, false),
             _ => (identity::endpoint_id(secret, name), true),
@@ -109,7 +109,7 @@ fn from_record(dialect: PeerDialect) -> Dialect {
     }
 }
 
-/// The number of incoming links from each node. Cheap to clone.
+/// The number of incoming links from each device. Cheap to clone.
 #[derive(Clone, Default)]
 struct Callers(Arc<watch::Sender<HashMap<EndpointId, usize>>>);
 
@@ -125,7 +125,7 @@ impl Callers {
         Caller { callers: self.clone(), id }
     }
 
-    /// Waits until the node has no incoming link. Cancel-safe.
+    /// Waits until the device has no incoming link. Cancel-safe.
     async fn left(&self, id: EndpointId) {
         let mut links = self.0.subscribe();
         // The sender lives as long as `self`.
@@ -146,7 +146,7 @@ impl Drop for Caller {
     }
 }
 
-/// The state shared by a formation's dialling tasks. Cheap to clone.
+/// The state shared by a formation's dialing tasks. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Dialling {
     pub(crate) endpoint: MeshEndpoint,
@@ -158,8 +158,8 @@ pub(crate) struct Dialling {
     pub(crate) shutdown: CancellationToken,
 }
 
-/// Dials all targets and accepts incoming connections, until shutdown. Devices that aren't members
-/// go to `desk`.
+/// Dials all targets and accepts incoming connections until shutdown. Devices that aren't members are passed
+/// to `desk`, the enrollment handler.
 pub(crate) async fn run(dialling: Dialling, targets: Targets, desk: Arc<dyn Enroll>) {
     let callers = Callers::default();
     let mut tasks = JoinSet::new();
@@ -188,27 +188,27 @@ pub(crate) async fn run(dialling: Dialling, targets: Targets, desk: Arc<dyn Enro
                     drop(caller);
                 });
             }
-            // A mute peer is an old node that must be dialled, or a stranger. A dialled peer gets
-            // the answer to a challenge of its choice, which would let a stranger into the mesh. So
-            // only an operator can have the peer dialled.
+            // A peer that sends nothing is either an old device that must be dialed, or an outsider. A dialed
+            // peer receives the response to a challenge of its choice, which would let an outsider into the
+            // mesh. The peer is therefore dialed only if an operator configures it.
             Some(Err((_, error @ LinkError::Mute { peer, .. })))
                 if !dialled.contains(&peer) && silent.len() < SILENT_NAMED_MAX =>
             {
                 silent.insert(peer);
                 dialling.troubles.note(peer, &error);
             }
-            // Old nodes can only be dialed, so their own attempts always fail.
+            // Old devices can only be dialed, so their own attempts always fail.
             Some(Err((Some(peer), error))) if !matches!(error, LinkError::Mute { .. }) => {
                 dialling.troubles.handshake_failed(peer, &error);
             }
-            Some(Err((_, error))) => tracing::debug!(%error, "a mesh node could not be accepted"),
+            Some(Err((_, error))) => tracing::debug!(%error, "failed to accept device connection"),
         }
         while tasks.try_join_next().is_some() {}
     }
     while tasks.join_next().await.is_some() {}
 }
 
-/// Keeps one connection to one node, until shutdown.
+/// Maintains one connection to one device until shutdown.
 async fn dial(dialling: Dialling, callers: Callers, id: EndpointId, target: Target) {
     let shutdown = dialling.shutdown.clone();
     shutdown.run_until_cancelled(keep_dialling(dialling, callers, id, target)).await;
@@ -231,14 +231,14 @@ async fn keep_dialling(dialling: Dialling, callers: Callers, id: EndpointId, mut
                 let ended = dialling.entrance.serve(link, renews, &dialling.shutdown).await;
                 renews = ended != Some(GivenUp::Unheard);
                 if let Some(reason) = ended {
-                    tracing::info!(peer = %id, ?reason, "a link to a mesh node is made anew");
+                    tracing::info!(peer = %id, ?reason, "reconnecting to device");
                     sleep(FAREWELL).await;
                     continue;
                 }
             }
             Err(error) => {
                 if speaks_otherwise(&error) {
-                    // The node may have been exchanged for one of another kind.
+                    // The device may have been replaced by one of another kind.
                     target.dialect = None;
                 }
                 if matches!(error, LinkError::Refused { code, .. } if code == u64::from(CLOSE_CERTIFICATE_REQUIRED))
@@ -264,13 +264,13 @@ async fn connect(dialling: &Dialling, id: EndpointId, target: &Target) -> Result
     }
 }
 
-/// Whether a node responded with another endpoint ID than the one dialed. IDs are derived from the
+/// Whether a device responded with a different endpoint ID than the one dialed. IDs are derived from the
 /// secret, so this is how a named peer with the wrong secret fails. QUIC reports it only as text.
 fn has_other_identity(error: &LinkError) -> bool {
     matches!(error, LinkError::Connection(_)) && chain(error).contains("invalid peer certificate")
 }
 
-/// Whether the error suggests that the node speaks another dialect.
+/// Whether the error suggests that the device uses another protocol dialect.
 fn speaks_otherwise(error: &LinkError) -> bool {
     matches!(
         error,
@@ -283,14 +283,14 @@ fn speaks_otherwise(error: &LinkError) -> bool {
     )
 }
 
-/// Resolves addresses anew at each attempt: pods move.
+/// Resolves addresses on every attempt, because pod addresses change.
 async fn resolve(addresses: &[String]) -> Vec<SocketAddr> {
     let mut sockets = Vec::new();
     for address in addresses {
         match timeout(RESOLVE_TIMEOUT, lookup_host(address)).await {
             Ok(Ok(found)) => sockets.extend(found),
-            Ok(Err(error)) => tracing::debug!(%error, address, "could not resolve a mesh node"),
-            Err(_) => tracing::debug!(address, "resolving a mesh node took too long"),
+            Ok(Err(error)) => tracing::debug!(%error, address, "failed to resolve device address"),
+            Err(_) => tracing::debug!(address, "timed out resolving device address"),
         }
     }
     sockets
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_met_before_are_dialled_as_they_speak_and_devices_that_come_by_themselves_are_not() {
+    fn known_devices_are_dialed_in_their_dialect_except_inbound_peat_protocol_devices() {
         let secret = [7; 32];
         let id = |name: &str| identity::endpoint_id(&secret, name);
         let met = [
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn node_is_dialled_once_all_links_that_it_began_have_ended() {
+    async fn device_is_dialed_once_all_its_inbound_links_have_closed() {
         let callers = Callers::default();
         let id = identity::endpoint_id(&[1; 32], "node");
         let (first, second) = (callers.enter(id), callers.enter(id));

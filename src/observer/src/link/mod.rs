@@ -1,4 +1,4 @@
-//! Connections to mesh nodes: which nodes may connect, dialling, reading and writing, and watching for silence.
+//! Connections to devices: access control, dialing, reading and writing, and liveness monitoring.
 
 pub(super) mod access;
 pub(super) mod admission;

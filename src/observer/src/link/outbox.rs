@@ -1,9 +1,9 @@
-//! Answers on their way to one mesh node: one for each document, the newest.
+//! The outgoing queue for one device. Holds only the newest reply for each document.
 //!
-//! Reading from the node never waits for this queue. A published node answers our answers on streams of its own, and
-//! keeps ours open until it could; if we stopped reading because too much is to be sent, neither side could go on.
-//! So the queue has room for every document of a large mesh, and what is too much is left out: the node is asked for
-//! it again later.
+//! Reading from the device never blocks on this queue. Released peat-mesh versions respond to a reply on a
+//! stream of their own, and keep the gateway's stream open until that succeeds. If the gateway stopped reading
+//! because its queue was full, both sides would deadlock. The queue is therefore sized for every document of
+//! a large mesh. Replies that don't fit are dropped, and their documents are requested again later.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,25 +17,26 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::answer::Urgency;
 
-/// Documents that may have an answer waiting; further ones are left out.
+/// Maximum number of documents with a queued reply. Further replies are dropped.
 pub(crate) const ANSWERS_MAX: usize = 200_000;
-/// Bytes of waiting answers, their documents' names included; further ones are left out.
+/// Maximum total size of queued replies, including document keys. Further replies are dropped.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
-/// Most courtesy answers that are sent in a burst; later ones are paced.
+/// Maximum number of optional acks (`Urgency::Courtesy`) in the initial burst. Later ones are paced.
 const COURTESIES_AT_ONCE: u32 = 32;
-/// Pause between two courtesies after the first burst. Each makes a device store the document and push it again, which
-/// must leave most of its 100 pushes a second to real writes. A device that polls offers 100 documents every 5 s.
+/// Interval between optional acks after the initial burst. Each makes a device store the document and push it
+/// again, and most of its 100 pushes per second must remain available for real writes. A polling device offers
+/// 100 documents every 5 s.
 const COURTESY_INTERVAL: Duration = Duration::from_millis(25);
-/// Maximum number of queued courtesies; beyond it the oldest is dropped. It would be too late for a device that polls,
-/// and other devices don't need it.
+/// Maximum number of queued optional acks. Beyond it, the oldest is dropped: it would arrive too late for a
+/// polling device, and other devices don't need it.
 const COURTESIES_MAX: usize = 200;
-/// Queue length at which courtesies wait so long that the observation no longer recognizes their echoes. Devices offer
-/// whatever they store, so each confirmation would then cause another.
+/// Queue length at which optional acks wait so long that the observation no longer recognizes their echoes.
+/// Devices offer whatever they store, so each ack would then cause another.
 const COURTESIES_CONGESTED: usize = 40;
-/// How soon after a courtesy an offer of the same document is taken for its echo.
+/// Time after an optional ack during which an offer of the same document is treated as its echo.
 const ECHO_WINDOW: Duration = Duration::from_millis(500);
 
-/// The queue of frames for one mesh node, with a single reader. Cheap to clone.
+/// The queue of frames for one device, with a single reader. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Outbox {
     inner: Arc<Inner>,
@@ -47,20 +48,19 @@ struct Inner {
 }
 
 struct Queue {
-    /// Frames that are sent before any answer.
+    /// Frames that are sent before any reply.
     requests: VecDeque<Frame>,
     answers: HashMap<DocumentKey, (Bytes, Urgency)>,
     bytes: usize,
-    /// Documents with urgent answers, in order. An entry is stale if its answer is gone or has
-    /// changed urgency.
+    /// Documents with urgent replies, in order. An entry is stale if its reply is gone or has changed urgency.
     now: VecDeque<DocumentKey>,
     courtesies: VecDeque<DocumentKey>,
-    /// Courtesies that were sent from a congested queue, oldest first.
+    /// Optional acks that were sent from a congested queue, oldest first.
     echoing: VecDeque<(DocumentKey, Instant)>,
     courtesies_at_once: u32,
     next_courtesy: Instant,
     left_out: bool,
-    /// Frames that were taken so far.
+    /// The number of frames dequeued so far.
     taken: u64,
 }
 
@@ -83,7 +83,7 @@ impl Default for Outbox {
 }
 
 impl Outbox {
-    /// Queues a frame ahead of all answers.
+    /// Queues a frame ahead of all replies.
     pub(crate) fn request(&self, frame: Frame) {
         self.queue().requests.push_back(frame);
         self.inner.filled.notify_one();
@@ -94,8 +94,8 @@ impl Outbox {
         !self.queue().requests.is_empty()
     }
 
-    /// Queues a document's answer. A waiting answer for the same document is replaced, and the
-    /// higher urgency applies.
+    /// Queues a document's reply. It replaces any queued reply for the same document, and the higher urgency
+    /// applies.
     pub(crate) fn answer(&self, document: DocumentKey, payload: Bytes, urgency: Urgency) {
         let mut queue = self.queue();
         let is_echo = |(sent, at): &(_, Instant)| *sent == document && at.elapsed() < ECHO_WINDOW;
@@ -109,7 +109,7 @@ impl Outbox {
             queue.left_out = true;
             return;
         }
-        // An answer whose urgency is unchanged keeps its place in the queue.
+        // A reply whose urgency is unchanged keeps its position in the queue.
         if before != Some(urgency) {
             let line = match urgency {
                 Urgency::Now => &mut queue.now,
@@ -128,7 +128,7 @@ impl Outbox {
         self.inner.filled.notify_one();
     }
 
-    /// Waits for the next frame. One task at a time. Cancel-safe.
+    /// Waits for the next frame. Only one task may call this at a time. Cancel-safe.
     pub(crate) async fn pop(&self) -> Frame {
         loop {
             let next = self.queue().next(Instant::now());
@@ -138,18 +138,19 @@ impl Outbox {
                     return frame;
                 }
                 Next::Nothing => self.inner.filled.notified().await,
-                // Wake when the courtesy answer is due, or earlier for a new frame.
+                // Wake when the optional ack is due, or earlier for a new frame.
                 Next::Later(at) => drop(timeout_at(at, self.inner.filled.notified()).await),
             }
         }
     }
 
-    /// How many frames were taken so far.
+    /// Returns the number of frames dequeued so far.
     pub(crate) fn taken(&self) -> u64 {
         self.queue().taken
     }
 
-    /// Whether answers were left out since this was asked last, and the node can be asked for their documents again.
+    /// Returns whether replies were dropped and the queue has since drained, so that their documents can be
+    /// requested again. Resets the flag if so.
     pub(crate) fn take_left_out(&self) -> bool {
         let mut queue = self.queue();
         queue.now.is_empty() && std::mem::take(&mut queue.left_out)
@@ -162,7 +163,7 @@ impl Outbox {
 
 enum Next {
     Frame(Frame),
-    /// Only a courtesy answer is queued, and is due at this time.
+    /// Only an optional ack is queued, and it is due at this time.
     Later(Instant),
     Nothing,
 }
@@ -195,7 +196,7 @@ impl Queue {
         Next::Nothing
     }
 
-    /// Takes a document's answer, unless it has another urgency by now and stands in the other line.
+    /// Removes a document's reply, unless its urgency has changed and it is in the other queue.
     fn take(&mut self, document: DocumentKey, urgency: Urgency) -> Option<Frame> {
         let (_, present) = self.answers.get(&document)?;
         if *present != urgency {
@@ -228,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_has_one_answer_and_it_is_the_newest() {
+    fn only_the_newest_reply_per_document_is_queued() {
         let outbox = Outbox::default();
         outbox.answer(key(1), "old".into(), Urgency::Courtesy);
         outbox.answer(key(2), "other".into(), Urgency::Now);
@@ -239,12 +240,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_much_is_left_out_and_that_is_said_once_there_is_room() {
+    fn overflow_is_dropped_and_reported_once_the_queue_drains() {
         let outbox = Outbox::default();
         for number in 0..=ANSWERS_MAX {
             outbox.answer(key(number), Bytes::new(), Urgency::Now);
         }
-        assert!(!outbox.take_left_out(), "the node would send what can't be answered yet");
+        assert!(!outbox.take_left_out(), "the queue has no room for more replies yet");
         for number in 0..ANSWERS_MAX {
             assert_eq!(pop(&outbox).unwrap().0, format!("docs:{number}"));
         }
@@ -254,7 +255,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn echo_of_a_courtesy_from_a_congested_queue_is_not_confirmed() {
+    async fn echo_of_an_optional_ack_from_a_congested_queue_is_not_acked() {
         let outbox = Outbox::default();
         (0..200).for_each(|number| outbox.answer(key(number), Bytes::new(), Urgency::Courtesy));
         for number in 0..100 {
@@ -265,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn oldest_courtesies_are_dropped_but_no_urgent_answer() {
+    fn oldest_optional_acks_are_dropped_but_urgent_replies_are_kept() {
         let outbox = Outbox::default();
         outbox.answer(key(0), Bytes::new(), Urgency::Courtesy);
         outbox.answer(key(0), Bytes::new(), Urgency::Now);
@@ -275,7 +276,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn courtesies_wait_for_everything_else_and_for_one_another() {
+    async fn optional_acks_are_sent_last_and_paced() {
         let outbox = Outbox::default();
         let courtesies = COURTESIES_AT_ONCE as usize + 2;
         for number in 0..courtesies {

@@ -1,5 +1,4 @@
-//! The mesh nodes that are connected now, for the leader's API, and the nodes that are remembered
-//! for the next leader.
+//! Tracks the currently connected devices for the leader's API, and persists them for the next leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -16,37 +15,37 @@ use crate::journal::Journal;
 use crate::journal::proposer::Proposer;
 use crate::journal::standing::Standing;
 
-/// Most peers in one command, as the state allows.
+/// Maximum number of peers per command, as enforced by the state machine.
 const REMEMBERED_AT_ONCE_MAX: usize = 64;
 /// The first cluster version that stores a peer's dialect and backlog.
 const DETAILS_VERSION: u16 = 5;
 
-/// A mesh node that is connected now.
+/// A currently connected device.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectedPeer {
-    /// The node's endpoint id: 64 lower-case hex characters.
+    /// The device's endpoint ID, as 64 lowercase hex characters.
     pub peer_id: String,
-    /// The UDP address at which the node is reached; `None` where the connection doesn't say.
+    /// The device's UDP address, or `None` if the connection doesn't report one.
     pub address: Option<String>,
-    /// When the connection began, Unix ms.
+    /// When the connection was established, in Unix ms.
     pub connected_since: u64,
-    /// The handshake with which the node authenticated.
+    /// The handshake with which the device authenticated.
     pub dialect: Dialect,
-    /// Documents that the node has listed or announced and that aren't journalled yet, as of a
-    /// moment ago.
+    /// The number of documents that the device has listed or announced and that aren't journaled yet. May be
+    /// slightly stale.
     pub documents_behind: u64,
 }
 
 type ByLink = BTreeMap<u64, ConnectedPeer>;
 
-/// The connected mesh nodes of all formations; empty on a node that doesn't lead. Cheap to clone.
+/// The connected devices of all formations. Empty unless this node is the leader. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct Peers {
     links: Arc<RwLock<BTreeMap<(OrgId, AppId), ByLink>>>,
 }
 
 impl Peers {
-    /// Returns a formation's connected nodes by id, each once however many connections it has.
+    /// Returns a formation's connected devices, ordered by ID. A device with several connections appears once.
     pub fn connected(&self, org: &OrgId, app: &AppId) -> Vec<ConnectedPeer> {
         let links = self.links.read().unwrap_or_else(PoisonError::into_inner);
         let mut peers = BTreeMap::new();
@@ -69,7 +68,7 @@ impl Peers {
         links.entry((org.clone(), app.clone())).or_default().insert(link, peer);
     }
 
-    /// Notes how many of a node's documents aren't journalled yet.
+    /// Records how many of a device's documents aren't journaled yet.
     pub(crate) fn note_behind(&self, org: &OrgId, app: &AppId, link: u64, documents: u64) {
         let mut links = self.links.write().unwrap_or_else(PoisonError::into_inner);
         let peer =
@@ -92,10 +91,10 @@ impl Peers {
     }
 }
 
-/// Writes connected nodes into the state, so that a new leader dials them at once.
+/// Writes the connected devices to the state, so that a new leader can dial them immediately.
 ///
-/// What fails is written again in the next round; the formation goes on without.
-/// `linked` holds the nodes that the state shows as connected: those that have left are written once more, without a link.
+/// A failed write doesn't stop the formation and is retried in the next round. `linked` holds the devices that
+/// the state shows as connected. Those that have disconnected are written once more, without a link.
 pub(crate) async fn remember<J: Journal>(
     proposer: &Proposer<J>,
     app: &AppId,
@@ -143,7 +142,7 @@ pub(crate) async fn remember<J: Journal>(
             peers: peers.to_vec(),
         });
         if let Err(error) = proposer.propose(&command).await {
-            tracing::debug!(%error, %app, "could not remember peers");
+            tracing::debug!(%error, %app, "failed to persist peers");
             return;
         }
     }

@@ -1,20 +1,21 @@
-//! The UDP port of each formation, which devices know.
+//! Tracks the UDP port at which devices reach each formation.
 //!
-//! With a fixed `PEAT_MESH_BIND` a formation's port is that port plus the formation's slot, which the cluster keeps: the
-//! same on every node for the formation's whole life. With port 0 the system picks a port, which stays while this process runs.
+//! With a fixed `PEAT_MESH_BIND`, a formation's port is that port plus the formation's slot. The slot is
+//! replicated, so the port is the same on every node for the formation's lifetime. With port 0, the OS picks
+//! a port, which is reused for as long as this process runs.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use peat_gateway_state::ids::{AppId, OrgId};
 
-/// Most formations whose ports are remembered. At the limit all are forgotten, and a formation that begins
-/// again may get another one.
+/// Maximum number of formations whose ports are tracked. At the limit, all entries are cleared, and a
+/// formation that restarts may get a different port.
 const PORTS_MAX: usize = 10_000;
 
 type ByFormation = BTreeMap<(OrgId, AppId), u16>;
 
-/// The port that each formation had last on this node. Cheap to clone.
+/// The port that each formation last used on this node. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct Ports(Arc<Mutex<ByFormation>>);
 

@@ -1,4 +1,4 @@
-//! Mesh nodes that the gateway reaches and can't join, with what to do about each.
+//! Tracks devices that are reachable but that the gateway can't connect to, with a remedy for each.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,20 +16,20 @@ use prometheus::IntGauge;
 
 use crate::gaps::FormationGaps;
 
-/// Most nodes that are named in one notice.
+/// Maximum number of devices listed in one notice.
 const NAMED_MAX: usize = 3;
-/// Most nodes that are remembered; further ones are left out.
+/// Maximum number of tracked devices. Further ones are ignored.
 const TROUBLES_MAX: usize = 1000;
-/// The name of the notice about nodes that can't be joined.
+/// The name of the notice about devices that the gateway can't connect to.
 const NOTICE: &str = "mesh";
 /// The name of the notice about copied keys.
 const TWINS_NOTICE: &str = "mesh keys";
 
-/// Keys that are used in two places at once, by formation.
+/// Keys that are in use at two addresses concurrently, by formation.
 type Twins = BTreeMap<(OrgId, AppId), BTreeSet<EndpointId>>;
 type ByNode = BTreeMap<(OrgId, AppId, EndpointId), &'static str>;
 
-/// All formations' nodes that can't be joined. Cheap to clone.
+/// The connection errors of all formations' devices. Cheap to clone.
 #[derive(Clone)]
 pub struct Troubles {
     known: Arc<Mutex<ByNode>>,
@@ -38,7 +38,7 @@ pub struct Troubles {
     count: IntGauge,
 }
 
-/// The troubles of one formation. Cheap to clone.
+/// The connection errors of one formation's devices. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct FormationTroubles {
     all: Troubles,
@@ -67,18 +67,18 @@ impl Troubles {
 }
 
 impl FormationTroubles {
-    /// Records why a node can't be joined, and logs each reason once. An unreachable node isn't
-    /// recorded, because devices come and go.
+    /// Records why connecting to a device failed, and logs each reason once. An unreachable device isn't
+    /// recorded, because devices routinely go offline.
     pub(crate) fn note(&self, peer: EndpointId, error: &LinkError) {
         let Some(advice) = advice(error) else {
-            tracing::debug!(%error, %peer, "a mesh node can't be reached; trying on");
+            tracing::debug!(%error, %peer, "device is unreachable; retrying");
             return;
         };
         let reason = GapReason::HandshakeFailed;
         self.gaps.record_connection(reason, key(peer), &chain(error), Some(advice));
         if self.remember(peer, advice) {
             let (org, app) = (&self.org, &self.app);
-            tracing::warn!(%org, %app, %peer, %error, advice, "a mesh node can't be joined; trying on");
+            tracing::warn!(%org, %app, %peer, %error, advice, "failed to connect to device; retrying");
         }
     }
 
@@ -96,15 +96,15 @@ impl FormationTroubles {
         self.gaps.record_connection(GapReason::DeviceRejected, key(peer), detail, Some(advice));
     }
 
-    /// Records that a node isn't admitted, and logs each reason once.
+    /// Records that a device was rejected, and logs each reason once.
     pub(crate) fn refused(&self, peer: EndpointId, advice: &'static str) {
         if self.remember(peer, advice) {
             let (org, app) = (&self.org, &self.app);
-            tracing::warn!(%org, %app, %peer, advice, "a mesh node was refused");
+            tracing::warn!(%org, %app, %peer, advice, "rejected device");
         }
     }
 
-    /// Stores the advice about a node; returns whether the advice is new.
+    /// Stores the advice about a device. Returns whether the advice is new.
     fn remember(&self, peer: EndpointId, advice: &'static str) -> bool {
         let node = (self.org.clone(), self.app.clone(), peer);
         self.all.change(|known| {
@@ -113,7 +113,7 @@ impl FormationTroubles {
         })
     }
 
-    /// Notes which keys are used in two places at once.
+    /// Records which keys are in use at two addresses concurrently.
     pub(crate) fn in_two_places(&self, keys: &BTreeSet<EndpointId>) {
         let place = (self.org.clone(), self.app.clone());
         let mut all = self.all.twins.lock().unwrap_or_else(PoisonError::into_inner);
@@ -123,7 +123,7 @@ impl FormationTroubles {
         }
         let (org, app) = (&self.org, &self.app);
         for peer in keys {
-            tracing::error!(%org, %app, %peer, "two devices use one key at the same time");
+            tracing::error!(%org, %app, %peer, "two devices are using the same key");
         }
         let named = all.iter().flat_map(|((org, app), keys)| {
             keys.iter().map(move |peer| format!("{peer} of {org}/{app}"))
@@ -131,22 +131,22 @@ impl FormationTroubles {
         let named: Vec<String> = named.take(NAMED_MAX).collect();
         let problem = (!named.is_empty()).then(|| {
             format!(
-                "a key is used at two addresses at the same time, so it was copied: {}; revoke its certificate, and enrol the \
-                 true device with a new key",
+                "a key is in use at two addresses at the same time, so it was copied: {}; revoke its certificate, \
+                 and enroll the legitimate device with a new key",
                 named.join("; ")
             )
         });
         self.all.notices.note(TWINS_NOTICE, problem);
     }
 
-    /// Notes that a node is connected.
+    /// Records that a device is connected.
     pub(crate) fn solved(&self, peer: EndpointId) {
         self.gaps.connected(key(peer));
         let node = (self.org.clone(), self.app.clone(), peer);
         self.all.change(|known| known.remove(&node));
     }
 
-    /// Forgets the troubles of a formation that isn't observed here any more.
+    /// Clears the errors of a formation that this node no longer observes.
     pub(crate) fn clear(&self) {
         self.all.change(|known| {
             known.retain(|(org, app, _), _| (org, app) != (&self.org, &self.app));
@@ -159,33 +159,33 @@ fn key(peer: EndpointId) -> PublicKey {
     PublicKey(*peer.as_bytes())
 }
 
-/// Says what to do about a node that was reached and can't be joined.
+/// Returns the remedy for a device that is reachable but that the gateway can't connect to.
 fn advice(error: &LinkError) -> Option<&'static str> {
     Some(match error {
         LinkError::Handshake(HandshakeError::WrongFormation { .. }) => {
-            "start it with the formation's id, or take it out of static_peers"
+            "start it with the formation's ID, or remove it from static_peers"
         }
         LinkError::Handshake(HandshakeError::Rejected) => WRONG_SECRET,
         LinkError::Refused { code, .. } if *code == u64::from(CLOSE_AUTH_FAILED) => WRONG_SECRET,
         LinkError::Refused { code, .. } if *code == u64::from(CLOSE_CERTIFICATE_REQUIRED) => {
-            "it demands a certificate of the gateway, which other nodes of the mesh hand on to it; where it has no other \
-             node, add the certificate to its bundle"
+            "it requires the gateway's certificate, which other devices in the mesh relay to it; if it has no \
+             other peer, add the certificate to its bundle"
         }
         LinkError::Refused { code, .. } if *code == u64::from(CLOSE_NOT_A_MEMBER) => {
-            "it admits only nodes that it has discovered: make the gateway known to it by its node name"
+            "it admits only peers that it has discovered: register the gateway with it under the gateway's node name"
         }
         LinkError::Mute { .. } => {
-            "it waits for the gateway to authenticate: if it is a node of yours, name it in static_peers as name@host:port"
+            "it is waiting for the gateway to authenticate: if it is your device, add it to static_peers as name@host:port"
         }
         LinkError::Handshake(HandshakeError::Timeout { .. } | HandshakeError::Malformed { .. }) => {
-            "it doesn't authenticate: start it with the formation's key, or name it in static_peers as name@host:port"
+            "it doesn't authenticate: start it with the formation's key, or add it to static_peers as name@host:port"
         }
         _ => return None,
     })
 }
 
 const WRONG_SECRET: &str =
-    "it has another formation secret: give it the credentials that `formation credentials` shows";
+    "it has a different formation secret: configure it with the output of `formation credentials`";
 
 fn describe(known: &ByNode) -> Option<String> {
     let named: Vec<String> = known
@@ -197,5 +197,5 @@ fn describe(known: &ByNode) -> Option<String> {
         0 => String::new(),
         more => format!("; {more} more"),
     };
-    (!named.is_empty()).then(|| format!("mesh nodes can't be joined: {}{more}", named.join("; ")))
+    (!named.is_empty()).then(|| format!("cannot connect to devices: {}{more}", named.join("; ")))
 }

@@ -1,7 +1,7 @@
-//! Detects a device's key that is used in two places at once, which shows that the key was copied.
+//! Detects a device key that is in use at two addresses concurrently, which indicates that it was copied.
 //!
-//! A device that moves or restarts has two links for a while too. But then the older one is silent once the newer one is
-//! there.
+//! A device that moves or restarts also has two links for a while, but its older link goes idle once the
+//! newer one is established.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -10,27 +10,28 @@ use std::time::Duration;
 use peat_gateway_mesh::identity::EndpointId;
 use tokio::time::Instant;
 
-/// A frame on the older link counts only this long after the newer link began: an earlier frame may have been under way.
+/// A frame on the older link counts only if it arrives at least this long after the newer link opened. An
+/// earlier frame may already have been in flight.
 const MARGIN: Duration = Duration::from_secs(3);
 /// How long a copied key is still reported after its last detection.
 const KEPT: Duration = Duration::from_secs(600);
 
-/// The key, address and times of one link.
+/// The key, address and timestamps of one link.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Use {
     pub(crate) key: EndpointId,
     pub(crate) address: Option<SocketAddr>,
     pub(crate) began: Instant,
-    /// When something last came on the link.
+    /// When the link last received anything.
     pub(crate) heard: Option<Instant>,
 }
 
-/// The keys of a formation that were found in two places.
+/// Detects and tracks a formation's duplicate keys.
 #[derive(Debug, Default)]
 pub(crate) struct Twins(BTreeMap<EndpointId, Instant>);
 
 impl Twins {
-    /// Looks at all links; returns the keys that are used in two places, if that set has changed.
+    /// Checks all links. Returns the set of duplicate keys if it has changed.
     pub(crate) fn look(&mut self, uses: &[Use], now: Instant) -> Option<BTreeSet<EndpointId>> {
         let before: BTreeSet<EndpointId> = self.0.keys().copied().collect();
         self.0.extend(in_two_places(uses).into_iter().map(|key| (key, now)));
@@ -73,16 +74,16 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_heard_at_two_addresses_is_told_for_a_while() {
+    fn key_active_at_two_addresses_is_reported_until_the_report_expires() {
         let start = Instant::now();
         let mut twins = Twins::default();
         let moved = [link("a", 1, 0, 11, start), link("a", 2, 10, 20, start)];
-        assert_eq!(twins.look(&moved, start), None, "the older link has fallen silent");
+        assert_eq!(twins.look(&moved, start), None, "the older link is idle");
         let doubled = [link("b", 1, 0, 20, start), link("b", 1, 10, 20, start)];
         assert_eq!(twins.look(&doubled, start), None, "one socket is one device");
         let copied = [link("c", 1, 0, 19, start), link("c", 2, 10, 20, start)];
         assert_eq!(twins.look(&copied, start), Some([copied[0].key].into()));
-        assert_eq!(twins.look(&copied, start), None, "it is known");
+        assert_eq!(twins.look(&copied, start), None, "already reported");
         assert_eq!(twins.look(&[], start + KEPT), Some(BTreeSet::new()));
     }
 }

@@ -1,28 +1,29 @@
-//! The sync state of one document on one link, and the answers built from that state.
+//! The sync state of one document on one link, and the replies built from that state.
 //!
 //! ```text
-//!  node: heads, what it has, changes ──► Exchange::answer ──► heads  ⊆ what this node announced and we have
-//!                                            ▲                need   ⊆ what this node announced or built on
-//!                                            │                have   = Bloom filter of what we have
-//!                                         Replica             changes: never any
+//!  device: heads, have, changes ───────► Exchange::answer ──► heads  ⊆ announced by the device and known here
+//!                                            ▲                need   ⊆ announced or depended on by the device
+//!                                            │                have   = Bloom filter of the gateway's changes
+//!                                         Replica             changes: always empty
 //! ```
 //!
-//! An answer differs from Automerge's own in three points, so that the gateway relays nothing and a
-//! failover costs only what is missing (ADR 0003):
+//! Replies differ from standard Automerge replies in three ways, so that the gateway relays nothing and only
+//! missing changes are resent after a failover (ADR 0003):
 //!
-//! * Its heads are the node's, not ours: a head of another node would make this one ask for it.
-//! * An answer carries no flags. A node that sees flags takes us for one that speaks V2, and then
-//!   answers empty heads with the whole document; without them it sends the changes that our filter
-//!   lacks. The read-only flag is among them, and would make the node send nothing at all.
-//! * Missing changes are asked for at most a few times in a row: Automerge assumes that nothing is
-//!   lost, and two peers of which one has lost something answer each other for ever.
+//! * A reply contains the device's heads, not the gateway's. A head from another device would make this
+//!   device request it.
+//! * A reply carries no flags. A device that sees flags assumes that the gateway supports V2, and responds to
+//!   empty heads with the whole document. Without flags, it sends only the changes that the filter lacks. One
+//!   of the flags is read-only, which would stop the device from sending anything.
+//! * Missing changes are requested only a few times in a row. Automerge assumes that nothing is lost, so if
+//!   one peer has lost data, the two would exchange messages indefinitely.
 //!
 //! # Parking
 //!
-//! peat-mesh counts a push for which Automerge has nothing to say as a failure, and five in a row
-//! open its circuit breaker until the device restarts. That happens when a device polls, or echoes a
-//! document that it has just stored, while its previous message is unanswered. So any message of
-//! ours that draws a response can cause a failure.
+//! peat-mesh counts a push for which Automerge generates no message as a failure, and five in a row open its
+//! circuit breaker until the device restarts. That happens when a device polls, or echoes a document that it
+//! has just stored, while its previous message is still awaiting a reply. Any message from the gateway that
+//! triggers a response can therefore cause a failure.
 //!
 //! Probes and confirmations of unchanged documents therefore *park* the device's sync state: they
 //! claim a last sync at a change that doesn't exist. Automerge then returns a reset message with the
@@ -38,19 +39,18 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::document::replica::{AbsorbError, Replica, causal_order};
 
-/// After this many fruitless answers in a row, the next answer asks the node to start over.
+/// After this many consecutive replies without progress, the next reply makes the device restart the sync.
 const FRUITLESS_BEFORE_RESET: u32 = 2;
-/// Once starting over brought nothing either, how long the document is left alone on this link.
+/// How long the document isn't requested on this link if restarting the sync made no progress either.
 pub(super) const ASK_AGAIN_AFTER: Duration = Duration::from_secs(5);
-/// Shortest time between two confirmations of the same offer. Some nodes store a document on each
-/// confirmation and offer whatever they store, which would loop without a pause. Others offer
-/// everything every five seconds and drop a peer after five unanswered offers, so the pause must be
-/// shorter than that.
+/// Minimum time between two confirmations of the same offer. Some devices store a document on each
+/// confirmation and offer whatever they store, which would cause a busy loop. Others offer everything every
+/// five seconds and drop a peer after five offers without a reply, so the interval must be shorter than that.
 const TELL_AGAIN_AFTER: Duration = Duration::from_millis(1500);
-/// Most bytes of changes that wait on one link for their ancestors. At the limit the changes are
-/// dropped and asked for again.
+/// Maximum total size of the changes with missing ancestors on one link. At the limit, changes are dropped
+/// and requested again.
 const LINK_ORPHAN_BYTES_MAX: usize = 32 << 20;
-/// Most bytes of changes that wait for their ancestors on all links of a formation.
+/// Maximum total size of the changes with missing ancestors on all links of a formation.
 const FORMATION_ORPHAN_BYTES_MAX: usize = 128 << 20;
 /// The unit in which orphaned changes are counted, because a semaphore has 32-bit requests.
 const PERMIT_BYTES: usize = 1 << 10;
@@ -82,7 +82,7 @@ impl OrphanRoom {
         Arc::new(Semaphore::new(LINK_ORPHAN_BYTES_MAX / PERMIT_BYTES))
     }
 
-    /// Returns the room of another link of the same formation.
+    /// Returns the budget for another link of the same formation.
     pub(super) fn of_another_link(&self) -> Self {
         Self { link: Self::link(), formation: Arc::clone(&self.formation) }
     }
@@ -100,18 +100,17 @@ struct Orphan {
     _shares: [OwnedSemaphorePermit; 2],
 }
 
-/// A node's sync message without its changes.
+/// A device's sync message without its changes.
 pub(super) struct Announcement {
-    /// The node's heads of the document, sorted.
+    /// The device's heads of the document, sorted.
     pub heads: Vec<ChangeHash>,
-    /// The node's summaries of the changes that it has.
+    /// The device's summaries of the changes that it has.
     pub have: Vec<Have>,
     /// Whether the message carried changes.
     pub carried_changes: bool,
-    /// How many of the message's changes this link hadn't brought before.
+    /// The number of changes in the message that this link hadn't delivered before.
     pub brought: usize,
-    /// Whether the message came in a list of several documents: the node doesn't wait for an
-    /// answer.
+    /// Whether the message was part of a list of documents, in which case the device expects no reply.
     pub is_listed: bool,
     /// Whether the version is needed as a whole, even if its heads are known.
     pub is_wanted: bool,
@@ -127,18 +126,18 @@ impl Announcement {
 /// The sync state of one document on one link.
 #[derive(Default)]
 pub(super) struct Exchange {
-    /// Hashes that this node announced and the gateway has; sorted.
+    /// Sorted hashes that this device announced and the gateway has.
     shared: Vec<ChangeHash>,
-    /// Changes of this node that build on something that is missing.
+    /// Changes from this device whose ancestors are missing.
     orphans: HashMap<ChangeHash, Orphan>,
     orphan_room: OrphanRoom,
-    /// The heads that the newest answer named, and when.
+    /// The heads in the latest reply, and when it was built.
     answered: Option<(Vec<ChangeHash>, Instant)>,
-    /// The hashes that the newest answer asked for.
+    /// The hashes that the latest reply requested.
     asked: Vec<ChangeHash>,
     asked_at: Option<Instant>,
     fruitless: u32,
-    /// Whether the node was probed with this document, in which case its reply needs no answer.
+    /// Whether the device was probed with this document, in which case its response needs no reply.
     is_questioned: bool,
     /// Whether the next report is the response to a recheck.
     is_rechecked: bool,
@@ -150,12 +149,12 @@ impl Exchange {
         Self { orphan_room, ..Self::default() }
     }
 
-    /// Takes the waiting changes out, to be tried again together with new ones.
+    /// Removes and returns the orphaned changes, so that they can be retried together with new ones.
     pub(super) fn take_orphans(&mut self) -> Vec<Change> {
         self.orphans.drain().map(|(_, orphan)| orphan.change).collect()
     }
 
-    /// Keeps changes whose ancestors are missing, as long as there is room.
+    /// Buffers changes whose ancestors are missing, within the memory budget.
     pub(super) fn keep_orphans(&mut self, orphans: Vec<Change>) {
         for change in orphans {
             if let Some(shares) = self.orphan_room.share(change.raw_bytes().len()) {
@@ -164,7 +163,8 @@ impl Exchange {
         }
     }
 
-    /// Builds the node's version from the replica and the waiting changes; `None` while a change is missing.
+    /// Builds the device's version from the replica and the orphaned changes. Returns `None` if a change is
+    /// still missing.
     pub(super) fn assemble(
         &self,
         replica: &Replica,
@@ -198,15 +198,15 @@ impl Exchange {
         !self.asked.is_empty()
     }
 
-    /// Returns a probe: a message that any node answers and that changes nothing in its document.
+    /// Returns a probe: a message that any device responds to and that leaves its document unchanged.
     pub(super) fn question(&mut self, replica: &Replica) -> Message {
         if !self.is_incomplete() {
             self.expect_recheck();
             return Self::probe();
         }
         self.is_questioned = true;
-        // A node answers empty heads with its own heads. The filter lists all known changes, so
-        // that none is sent again.
+        // A device responds to empty heads with its own heads. The filter lists all known changes, so that
+        // none is sent again.
         let have = vec![replica.filter_since(&[], Some(replica.replaced()))];
         Message { have, ..Self::probe() }
     }
@@ -227,10 +227,10 @@ impl Exchange {
         Message { changes, ..parking(Vec::new()) }
     }
 
-    /// Returns what to answer, `None` where the node knows already or asking again is of no use yet.
+    /// Returns the reply, or `None` if the device needs no confirmation or it is too early to request again.
     ///
-    /// `replica` holds all that the message brought. The answer is true once everything that the
-    /// replica holds now is committed; it must not be sent before.
+    /// `replica` must already contain the message's changes. The reply is accurate only once everything that
+    /// the replica currently holds is committed, and must not be sent earlier.
     pub(super) fn answer(
         &mut self,
         replica: &Replica,
@@ -260,21 +260,21 @@ impl Exchange {
         self.asked_at = Some(now);
         self.answered = None;
         if start_over {
-            // Empty heads make the node forget what it believes to have sent.
+            // Empty heads make the device reset its record of the changes that it has sent.
             let known = (!needs.replaced).then_some(replica.replaced());
             let have = replica.filter_since(&[], known);
             return Some(message(Vec::new(), needs.hashes, vec![have]));
         }
-        // As in Automerge: a node that is asked for ancestors by hash need not compare filters.
+        // As in Automerge, a device needs no filter if ancestors are requested by hash.
         let only_heads = needs.hashes.iter().all(|hash| said.heads.binary_search(hash).is_ok());
         let have = if only_heads { vec![self.have(replica)] } else { Vec::new() };
         Some(message(self.shared.clone(), needs.hashes, have))
     }
 
-    /// Updates the shared heads from the node's announcement.
+    /// Updates the shared heads from the device's announcement.
     fn note_shared(&mut self, replica: &Replica, said: &Announcement) {
-        // A node that doesn't know what we named as shared has lost it, and says so with an empty
-        // summary; naming it again would be answered the same way for ever.
+        // A device that has lost the shared heads reports that with an empty summary. Sending the same heads
+        // again would get the same response indefinitely.
         if said.is_reset() {
             self.shared.clear();
         }
@@ -288,7 +288,7 @@ impl Exchange {
         }
     }
 
-    /// Answers a node that has nothing that we lack.
+    /// Builds the reply for a device that has no new changes.
     fn confirm(&mut self, replica: &Replica, said: &Announcement, now: Instant) -> Option<Message> {
         self.asked.clear();
         self.fruitless = 0;
@@ -305,7 +305,7 @@ impl Exchange {
             return Some(message(self.shared.clone(), Vec::new(), vec![self.have(replica)]));
         }
         if said.is_reset() && (told_at.is_some() || is_rechecked && previous.is_none()) {
-            // The device is parked. Counting this as a confirmation keeps its echo from drawing one.
+            // The device is parked. Counting this as a confirmation keeps its echo from triggering one.
             return None;
         }
         if is_questioned || was_just_told || said.is_listed {
@@ -322,7 +322,7 @@ impl Exchange {
         replica.filter_since(&since, Some(replica.replaced()))
     }
 
-    /// The first missing hash on each path back from the node's heads.
+    /// Returns the first missing hash on each path back from the device's heads.
     fn needs(&self, replica: &Replica, said: &Announcement) -> Needs {
         let Announcement { heads, is_wanted, .. } = said;
         if !is_wanted && heads.iter().all(|head| replica.knows(head)) {
@@ -339,7 +339,7 @@ impl Exchange {
             if let Some(orphan) = self.orphans.get(&hash) {
                 path.extend(orphan.change.deps());
             } else {
-                // Only the hash of a replaced change is kept, so the node must send the change again.
+                // Only the hash of a replaced change is kept, so the device must send the change again.
                 replaced |= replica.knows(&hash);
                 hashes.insert(hash);
             }
@@ -348,9 +348,9 @@ impl Exchange {
     }
 }
 
-/// The changes that the gateway must request from a node.
+/// The changes that the gateway must request from a device.
 struct Needs {
-    /// The hashes of the changes to ask for, sorted.
+    /// The hashes of the changes to request, sorted.
     hashes: Vec<ChangeHash>,
     /// Whether a history that was replaced is needed again.
     replaced: bool,
@@ -380,7 +380,7 @@ mod tests {
 
     use super::*;
 
-    /// Changes of ten mebibytes each.
+    /// Builds changes of 10 MiB each.
     fn large_changes(count: usize) -> Vec<Change> {
         let mut document = AutoCommit::new();
         for number in 0..count {
@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_changes_have_a_share_of_their_link_s_and_their_formation_s_room() {
+    fn orphaned_changes_count_against_the_link_and_formation_budgets() {
         let changes = large_changes(4);
         let formation = OrphanRoom::default();
         let mut links: Vec<Exchange> =
@@ -439,6 +439,6 @@ mod tests {
         assert_eq!(kept, [3, 3, 3, 3, 0]);
         drop(links.remove(0));
         links[3].keep_orphans(changes);
-        assert_eq!(links[3].orphans.len(), 3, "what is gone leaves its room to others");
+        assert_eq!(links[3].orphans.len(), 3, "a dropped link releases its budget");
     }
 }

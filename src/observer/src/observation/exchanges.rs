@@ -16,21 +16,20 @@ use crate::document::chunks;
 use crate::document::replica::{AbsorbError, Replica, causal_order};
 use crate::journal::Journal;
 
-/// Most documents whose exchange is remembered per link. At the limit the link's are forgotten, which costs
-/// larger filters in the next answers.
+/// Maximum number of document exchanges per link. At the limit, the link's exchanges are cleared, which makes
+/// the filters in the next replies larger.
 const EXCHANGES_MAX: usize = 200_000;
-/// Most documents of which a node is reminded at once.
+/// Maximum number of documents per round of reminders.
 const REMINDED_MAX: usize = 256;
 /// Describes a device that ignores requests for a deleted document, as the peat-mesh library does.
 const WITHHELD: &str = "the device wrote the document after its deletion, but won't send it while it has the \
                         tombstone; it arrives when the tombstone expires, or write it under another key";
 
 impl<J: Journal> Observation<J> {
-    /// Probes a node with a question about one document; returns `false` if no document is
-    /// suitable.
+    /// Probes a device with a sync message about one document. Returns `false` if no document is suitable.
     ///
     /// # Errors
-    /// The committed state can't be read: the formation must begin again.
+    /// The committed state can't be read. The formation must restart.
     pub(crate) fn question(&mut self, link: LinkId) -> Result<bool, ReadError> {
         let known = self.links.get(&link).and_then(|state| {
             let known = state.known.as_ref().filter(|key| !state.rechecks.has_tombstone(key));
@@ -42,7 +41,7 @@ impl<J: Journal> Observation<J> {
         }
     }
 
-    /// Asks a node again for what it has announced and hasn't sent.
+    /// Requests changes again that a device has announced but not sent.
     ///
     /// # Errors
     /// As [`Observation::question`].
@@ -78,7 +77,7 @@ impl<J: Journal> Observation<J> {
         Ok(expects_response)
     }
 
-    /// Returns the number of documents for which the node still owes requested changes.
+    /// Returns the number of documents with requested changes still outstanding from the device.
     pub(crate) fn incomplete(&self, link: LinkId) -> u64 {
         self.links.get(&link).map_or(0, |state| state.incomplete)
     }
@@ -126,8 +125,8 @@ impl<J: Journal> Observation<J> {
             })
             .count();
         changes.extend(exchange.take_orphans());
-        // Another history waits until it is complete, because a merge would let chance pick every
-        // value. So do the changes of a latest-only document, which become one snapshot.
+        // An unrelated history is buffered until it is complete, because a merge would pick every value
+        // arbitrarily. The changes of a latest-only document are buffered too, and become one snapshot.
         let waits = |change: &mut Change| {
             let is_other_root = change.deps().is_empty() && !replica.is_new();
             !replica.holds(&change.hash())
@@ -141,7 +140,7 @@ impl<J: Journal> Observation<J> {
         match failure {
             None => {}
             Some(AbsorbError::Invalid(reason)) => {
-                tracing::debug!(reason, %document, "a change could not be applied");
+                tracing::debug!(reason, %document, "failed to apply change");
                 self.malformed(link);
                 // Automerge may have applied part of the message, so the replica is rebuilt from
                 // the committed state.
@@ -175,7 +174,7 @@ impl<J: Journal> Observation<J> {
         let is_rechecked = exchange.is_rechecked();
         let answer = exchange.answer(replica, &said, now);
         let is_owed = is_rechecked || said.carried_changes || exchange.is_incomplete();
-        // An announcement that the tombstone has overtaken names changes that will never come.
+        // An announcement that was overtaken by the tombstone refers to changes that will never arrive.
         if !replica.is_deleted() || self.deleted_for(document, replica)? > OVERTAKING_MAX {
             self.put_exchange(link, document, exchange);
         }

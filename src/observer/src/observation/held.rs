@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_state::ids::DocumentKey;
 
-/// How long a document that can't be journalled is left alone before it is tried again: at first, and at most.
+/// Initial and maximum backoff before retrying a document that can't be journaled.
 const HELD_FOR: Duration = Duration::from_secs(60);
 const HELD_FOR_MAX: Duration = Duration::from_secs(600);
-/// Most documents that are remembered. At the limit all are forgotten, and tried again.
+/// Maximum number of tracked documents. At the limit, all holds are cleared and the documents are retried.
 const HELD_MAX: usize = 10_000;
 
-/// The documents on hold, each with the time of its next try.
+/// The documents on hold, each with the time of its next retry.
 #[derive(Default)]
 pub(super) struct Held(HashMap<DocumentKey, Hold>);
 
@@ -19,7 +19,7 @@ pub(super) struct Held(HashMap<DocumentKey, Hold>);
 struct Hold {
     until: Instant,
     lasts: Duration,
-    /// Whether the nodes are to be asked for the document once the time is over.
+    /// Whether the document must be requested from devices once the hold expires.
     is_missed: bool,
 }
 
@@ -29,8 +29,8 @@ impl Held {
         self.0.get(document).is_some_and(|hold| now < hold.until)
     }
 
-    /// Puts a document on hold, each time for longer. Returns whether the hold is new, so that the
-    /// caller logs it once.
+    /// Puts a document on hold, with exponential backoff. Returns whether the hold is new, so that the caller
+    /// logs it once.
     pub(super) fn hold(&mut self, document: &DocumentKey, now: Instant) -> bool {
         if self.0.len() >= HELD_MAX {
             self.0.clear();
@@ -41,8 +41,8 @@ impl Held {
         before.is_none()
     }
 
-    /// Whether a hold has ended since the last call. Nodes must then be asked, because they don't
-    /// repeat unanswered offers.
+    /// Whether a hold has expired since the last call. The document must then be requested, because devices
+    /// don't repeat an offer that got no reply.
     pub(super) fn take_missed(&mut self, now: Instant) -> bool {
         let mut is_missed = false;
         for hold in self.0.values_mut().filter(|hold| hold.is_missed && now >= hold.until) {
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_document_is_tried_again_once_each_time_and_ever_later() {
+    fn document_is_retried_once_per_hold_with_backoff() {
         let (mut held, key) = (Held::default(), DocumentKey::from_trusted("docs:1"));
         let mut now = Instant::now();
         assert!(held.hold(&key, now));
@@ -66,7 +66,7 @@ mod tests {
             assert!(held.contains(&key, now) && !held.take_missed(now));
             now += pause;
             assert!(!held.contains(&key, now) && held.take_missed(now) && !held.take_missed(now));
-            assert!(!held.hold(&key, now), "it is said once");
+            assert!(!held.hold(&key, now), "a hold is logged only once");
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Which version of each document each device last reported to this leader.
+//! Tracks which version of each document each device last reported to this leader.
 //!
-//! The replicated state records only the holders that matter after a failover. Losing what is here
-//! makes the rule more cautious: it marks a document diverged where it could have decided.
+//! The replicated state records only the holders that matter after a failover. Losing this in-memory data
+//! makes the rule more conservative: it may mark a document diverged when it could have picked a version.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use super::versions::Transport;
 use crate::answer::LinkId;
 use crate::document::rule::Position;
 
-/// Maximum number of holdings per formation, about 20 MiB. At the limit all are forgotten.
+/// Maximum number of holdings per formation, about 20 MiB. At the limit, all are cleared.
 const HOLDINGS_MAX: usize = 100_000;
 /// Minimum time between two reports of a version for the second to confirm the first. Frames travel
 /// on separate streams, so a single report may have been overtaken by a newer one.
@@ -56,7 +56,7 @@ pub(super) struct Holdings {
 }
 
 impl Holdings {
-    /// Notes that a device mentions a document. `is_live` counts only for the link's first mention.
+    /// Records that a device mentioned a document. `is_live` applies only to the first mention on a link.
     pub(super) fn mention(
         &mut self,
         document: &DocumentKey,

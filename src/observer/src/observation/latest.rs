@@ -1,9 +1,9 @@
 //! Throttles large snapshots of latest-only documents, keeping only the newest of each document.
 //!
-//! Published nodes up to 0.9.0-rc.49 send such a document with its whole history whenever it changes, and the history
-//! only grows. After a day, reading one takes milliseconds for a few bytes of news. So large ones have a share of the
-//! time: after one was read, the others wait three times as long as that took, and what a newer state replaces in the
-//! meantime is never read.
+//! peat-mesh releases up to 0.9.0-rc.49 send such a document with its whole history on every change, and the
+//! history only grows. After a day, decoding a snapshot takes milliseconds for a few bytes of new data. Large
+//! snapshots therefore get a limited share of the time: after one is decoded, the others wait three times as
+//! long as that took. A snapshot that is superseded in the meantime is never decoded.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -13,12 +13,12 @@ use peat_gateway_state::ids::DocumentKey;
 
 use crate::answer::LinkId;
 
-/// Bytes of a saved document from which on it may have to wait; smaller ones are read at once. A published node's
-/// document has this size after some 200 changes.
+/// Minimum size of a snapshot that may be deferred. Smaller ones are decoded immediately. With released
+/// peat-mesh versions, a document reaches this size after about 200 changes.
 pub(super) const LARGE_BYTES: usize = 8 << 10;
-/// The pause after reading a large state, as a multiple of the time that the reading took.
+/// The delay after decoding a large snapshot, as a multiple of the decoding time.
 const REST_FACTOR: u32 = 3;
-/// Bytes of all states that wait; a further one is read at once, and its link waits meanwhile.
+/// Maximum total size of deferred snapshots. Any further one is decoded immediately, blocking its link.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
 /// The deferred snapshots, with the links that sent them.
@@ -62,17 +62,17 @@ impl Latest {
         None
     }
 
-    /// Notes how long reading a large state took.
+    /// Records how long decoding a large snapshot took.
     pub(super) fn has_read(&mut self, took: Duration, now: Instant) {
         self.rests_until = now + took * REST_FACTOR;
     }
 
-    /// Returns when the next state may be read; `None` where none waits.
+    /// Returns when the next snapshot may be decoded, or `None` if none is deferred.
     pub(super) fn due(&self) -> Option<Instant> {
         (!self.order.is_empty()).then_some(self.rests_until)
     }
 
-    /// Takes the state that has waited longest.
+    /// Removes and returns the oldest deferred snapshot.
     pub(super) fn take(&mut self) -> Option<(LinkId, DocumentKey, Bytes)> {
         let place = self.order.pop_front()?;
         let payload = self.waiting.remove(&place)?;
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn of_large_states_that_wait_only_the_newest_is_read() {
+    fn only_the_newest_deferred_snapshot_is_decoded() {
         let (mut latest, now) = (Latest::default(), Instant::now() + Duration::from_secs(1));
         let key = |name: &str| DocumentKey::from_trusted(format!("platforms:{name}"));
         assert!(latest.offer(1, &key("a"), state(1), now).is_some(), "nothing was read before");
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_doesn_t_fit_is_read_at_once() {
+    fn snapshot_over_the_buffer_limit_is_decoded_immediately() {
         let (mut latest, now) = (Latest::default(), Instant::now());
         latest.has_read(Duration::from_secs(9), now);
         let large = Bytes::from(vec![0; WAITING_BYTES_MAX]);

@@ -1,13 +1,13 @@
-//! One formation, without IO: sightings in; events for the pipeline and answers out.
+//! The sans-IO core of one formation. Consumes document messages, and produces journal events and replies.
 //!
 //! ```text
 //!  Sighting ──► replica ──► events, each with a ticket ──────────► pipeline ──► journal
-//!                  └──────► answer, held until the replica's newest ticket is committed ──► link
+//!                  └──────► reply, held until the replica's newest ticket is committed ──► link
 //! ```
 //!
-//! An answer is made when its message is taken, and kept until everything that the replica held at that
-//! time is committed, what other links brought included. So no answer, its filter included, speaks of
-//! anything that a quorum doesn't have. (Guarantee 3)
+//! A reply is built when its message is processed. It is held until everything that the replica contained at
+//! that time is committed, including changes from other links. No reply, including its filter, therefore
+//! acknowledges anything that a quorum doesn't have. (Guarantee 3)
 
 mod exchange;
 mod exchanges;
@@ -51,19 +51,19 @@ use replicas::Replicas;
 use versions::{Origin, Transport, VersionError};
 use waiting::Waiting;
 
-/// Most items that wait for the pipeline. At the limit no frames are taken from the links.
+/// Maximum number of items waiting for the pipeline. At the limit, no frames are read from the links.
 const ITEMS_LEFT_MAX: usize = 256;
-/// Most bytes of the items that wait for the pipeline. The last message may exceed the limit by its
+/// Maximum total size of the items waiting for the pipeline. The last message may exceed the limit by its
 /// own size.
 const ITEMS_LEFT_BYTES_MAX: usize = 64 << 20;
 /// How long after connecting a device still pushes its backlog, in frames that look like live writes.
 const BACKLOG_PERIOD: Duration = Duration::from_secs(10);
-/// Collections whose documents nodes remove by themselves after a while. A question about one that is gone would
-/// bring it back, empty.
+/// Collections whose documents expire on the devices. Probing an expired document would recreate it as an
+/// empty document.
 const EXPIRING: [&str; 6] =
     ["beacons", "capabilities", "cells", "node_positions", "platforms", "tracks"];
 
-/// One formation's replicas, exchanges and waiting answers.
+/// One formation's replicas, exchanges and pending replies.
 pub(crate) struct Observation<J> {
     org: OrgId,
     app: AppId,
@@ -90,24 +90,23 @@ pub(crate) struct Observation<J> {
 }
 
 struct LinkState {
-    /// The key of the link's mesh node.
+    /// The device's public key.
     peer: PublicKey,
     connected_at: Instant,
     exchanges: HashMap<DocumentKey, Exchange>,
-    /// How many documents wait for changes that the node has.
+    /// The number of documents with changes outstanding from the device.
     incomplete: u64,
-    /// A document that the node surely has, to ask about.
+    /// A document that the device is known to have, for probes.
     known: Option<DocumentKey>,
     rechecks: Rechecks,
     malformed: u32,
-    /// Documents for which the node sent something that was refused.
+    /// Documents for which the device sent input that was rejected.
     refused: Held,
     orphan_room: OrphanRoom,
 }
 
 impl<J: Journal> Observation<J> {
-    /// Creates an empty observation. A document is loaded from the journal when a node first
-    /// mentions it.
+    /// Creates an empty observation. A document is loaded from the journal when a device first mentions it.
     pub(crate) fn new(org: OrgId, app: AppId, journal: J, metrics: Metrics) -> Self {
         Self {
             org,
@@ -132,7 +131,7 @@ impl<J: Journal> Observation<J> {
         }
     }
 
-    /// Begins the state of a new link to the device with the key `peer`.
+    /// Registers a new link to the device with the key `peer`.
     pub(crate) fn connect(&mut self, link: LinkId, peer: PublicKey) {
         let state = LinkState {
             peer,
@@ -148,7 +147,7 @@ impl<J: Journal> Observation<J> {
         self.links.insert(link, state);
     }
 
-    /// Forgets a closed link, and the answers that waited for that link.
+    /// Removes a closed link and its pending replies.
     pub(crate) fn disconnect(&mut self, link: LinkId) {
         self.links.remove(&link);
         self.waiting.forget_link(link);
@@ -160,10 +159,10 @@ impl<J: Journal> Observation<J> {
         std::mem::take(&mut self.news)
     }
 
-    /// Processes one sighting from a link.
+    /// Processes one document message from a link.
     ///
     /// # Errors
-    /// The committed state can't be read: the formation must begin again.
+    /// The committed state can't be read. The formation must restart.
     pub(crate) fn take(
         &mut self,
         link: LinkId,
@@ -183,7 +182,7 @@ impl<J: Journal> Observation<J> {
             _ => state.rechecks.note_present(&document),
         }
         let is_held = state.refused.contains(&document, now) || self.held.contains(&document, now);
-        // A tombstone is still taken: deletion mends a held document, and a node announces a deletion only once.
+        // Tombstones are still accepted: deletion fixes a held document, and a device announces it only once.
         if is_held && !matches!(sighting, Sighting::Tombstone { .. }) {
             return Ok(());
         }
@@ -213,8 +212,8 @@ impl<J: Journal> Observation<J> {
                 }
                 sighting
             }
-            // Nodes repeat all their tombstones. A replica for each would push the replicas of live
-            // documents out of memory.
+            // Devices resend all their tombstones. Loading a replica for each would evict the replicas of
+            // live documents.
             Sighting::Tombstone { ref payload, .. } => {
                 let hash = event::tombstone_hash(payload);
                 let id = event_id(&self.org, &self.app, &document, EventKind::Tombstone, &hash);
@@ -228,7 +227,7 @@ impl<J: Journal> Observation<J> {
         self.take_about(link, &document, sighting, now)
     }
 
-    /// Processes a sighting of a document that isn't on hold.
+    /// Processes a message about a document that isn't on hold.
     fn take_about(
         &mut self,
         link: LinkId,
@@ -248,12 +247,12 @@ impl<J: Journal> Observation<J> {
             }
             Ok(Ok(None)) => {}
             Ok(Err(error)) => return Err(error),
-            Err(_) => self.spoilt(link, document, "it made the document library panic", now),
+            Err(_) => self.spoilt(link, document, "Automerge panicked on the input", now),
         }
         Ok(())
     }
 
-    /// Takes a document's replica out of the cache, or builds one; `None` where building fails.
+    /// Removes a document's replica from the cache, or loads one. Returns `None` if loading fails.
     fn replica(
         &mut self,
         document: &DocumentKey,
@@ -272,8 +271,8 @@ impl<J: Journal> Observation<J> {
         }
     }
 
-    /// Releases the answers that waited for `ticket`. Every item up to that ticket is journalled or
-    /// was reported as failed.
+    /// Releases the replies that were waiting for `ticket`. Every item up to that ticket has been journaled or
+    /// reported as failed.
     pub(crate) fn committed(&mut self, ticket: u64) {
         self.committed = self.committed.max(ticket);
         while let Some(answer) = self.waiting.take(self.committed) {
@@ -281,7 +280,7 @@ impl<J: Journal> Observation<J> {
         }
     }
 
-    /// Puts a document that can't be journalled on hold, with an alarm.
+    /// Puts a document that can't be journaled on hold, and raises an alarm.
     pub(crate) fn failed(&mut self, document: &DocumentKey, reason: &str, now: Instant) {
         self.hold(document, reason, now);
     }
@@ -313,14 +312,14 @@ impl<J: Journal> Observation<J> {
         !self.items.is_empty()
     }
 
-    /// Whether further sightings may be processed now.
+    /// Whether there is capacity to process more messages.
     pub(crate) fn has_room(&self) -> bool {
         self.committed >= self.settled_first
             && self.items.len() < ITEMS_LEFT_MAX
             && self.items_bytes < ITEMS_LEFT_BYTES_MAX
     }
 
-    /// Takes the answers that may be sent.
+    /// Takes the replies that are ready to send.
     pub(crate) fn take_answers(&mut self) -> Vec<Answer> {
         std::mem::take(&mut self.answers)
     }
@@ -330,13 +329,13 @@ impl<J: Journal> Observation<J> {
         std::mem::take(&mut self.closing)
     }
 
-    /// Whether any answer waits for a commit.
+    /// Whether any reply is waiting for a commit.
     #[cfg(test)]
     pub(crate) fn waits(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Returns the replica's JSON, `None` where it isn't in memory.
+    /// Returns the replica's JSON, or `None` if it isn't in memory.
     #[cfg(test)]
     pub(crate) fn replica_json(&mut self, document: &DocumentKey) -> Option<String> {
         let replica = self.replicas.take(document)?;
@@ -345,7 +344,7 @@ impl<J: Journal> Observation<J> {
         Some(text)
     }
 
-    /// Returns the replica, or `None` where it must not be kept.
+    /// Processes a message. Returns the replica, or `None` if it must be discarded.
     fn take_with(
         &mut self,
         link: LinkId,
@@ -390,7 +389,7 @@ impl<J: Journal> Observation<J> {
         }
     }
 
-    /// Sends an answer now, or keeps it until `ticket` is committed.
+    /// Sends a reply immediately, or holds it until `ticket` is committed.
     fn answer_when_committed(&mut self, ticket: u64, answer: Answer) {
         if ticket <= self.committed {
             self.answers.push(answer);
@@ -399,7 +398,7 @@ impl<J: Journal> Observation<J> {
         }
     }
 
-    /// Gives events to the pipeline in pieces that fit a command, and the replica their newest ticket.
+    /// Queues events for the pipeline in items that fit a command, and records the last ticket in the replica.
     fn enqueue(
         &mut self,
         link: LinkId,
@@ -419,7 +418,7 @@ impl<J: Journal> Observation<J> {
         self.metrics.changes_observed.inc_by(events.len() as u64);
         let sender = self.links.get(&link).map(|state| state.peer);
         if !events.is_empty() && !replica.is_diverged() {
-            // As `apply` will.
+            // Mirrors what `apply` will do.
             replica.versions.holders = Vec::from_iter(sender);
         }
         for (events, bytes) in pieces(events) {

@@ -1,4 +1,4 @@
-//! Makes a device report its current version of single documents.
+//! Makes a device report its current version of individual documents.
 //!
 //! Devices don't push a write that follows another write of the same document too soon: within 100 ms in peat-mesh,
 //! within 2 s in peat-protocol. So every document that changes is probed once it has been quiet for longer than that. A
@@ -29,7 +29,7 @@ const CHANGE_AGE_MAX: Duration = Duration::from_secs(10);
 const SCHEDULED_MAX: usize = 200_000;
 /// Maximum number of documents that are searched for one that a device holds.
 const HOLDER_SCAN_DOCUMENTS_MAX: usize = 20_000;
-/// Maximum number of tombstones that are remembered per link. At the limit all are forgotten.
+/// Maximum number of tombstones tracked per link. At the limit, all are cleared.
 const TOMBSTONES_MAX: usize = 10_000;
 
 /// The pending probes of one link.

@@ -22,8 +22,8 @@ pub(crate) const MALFORMED_MAX: u32 = 100;
 const KEY_PREFIX_CHARS: usize = 80;
 
 impl<J: Journal> Observation<J> {
-    /// Refuses a node's message, with an alarm if the message is too large. Other links keep
-    /// syncing the document.
+    /// Rejects a device's message, and raises an alarm if it is too large. Other links keep syncing the
+    /// document.
     pub(super) fn refuse(
         &mut self,
         link: LinkId,
@@ -44,8 +44,8 @@ impl<J: Journal> Observation<J> {
         self.count_malformed(link);
     }
 
-    /// Puts the document on hold for a link whose changes spoilt the replica. Other links get a
-    /// rebuilt replica.
+    /// Puts the document on hold for a link whose changes invalidated the replica. Other links get a rebuilt
+    /// replica.
     pub(super) fn spoilt(
         &mut self,
         link: LinkId,
@@ -55,7 +55,7 @@ impl<J: Journal> Observation<J> {
     ) {
         self.leave_alone(link, document, reason, now);
         self.settled_first = self.newest_ticket;
-        // The next replica may not have all that the exchanges name as shared. Answers that wait stay true.
+        // The rebuilt replica may lack changes that the exchanges consider shared. Pending replies stay valid.
         self.links.values_mut().for_each(|state| state.forget(document));
     }
 
@@ -73,7 +73,7 @@ impl<J: Journal> Observation<J> {
         if state.refused.hold(document, now) {
             tracing::error!(
                 org = %self.org, app = %self.app, %document, link, reason,
-                "a node's changes of a document are not taken; the mesh keeps them until this is solved"
+                "rejected a device's changes to a document; they remain in the mesh until this is resolved"
             );
         }
     }
@@ -90,12 +90,12 @@ impl<J: Journal> Observation<J> {
         if self.held.hold(document, now) {
             tracing::error!(
                 org = %self.org, app = %self.app, %document, reason,
-                "a document is left unanswered; the mesh keeps its changes until this is solved"
+                "document put on hold; its changes remain in the mesh until this is resolved"
             );
         }
     }
 
-    /// Whether documents that were left unanswered can be tried again, for which their nodes must be asked.
+    /// Whether documents on hold can be retried, which requires requesting them from devices again.
     pub(crate) fn takes_again(&mut self, now: Instant) -> bool {
         self.held.take_missed(now)
     }
@@ -246,7 +246,7 @@ fn abbreviate(key: &str) -> String {
     format!("{prefix}…{}", hex::encode(&Sha256::digest(key)[..4]))
 }
 
-/// Tells size limits from other failures, by the error's message.
+/// Distinguishes size limits from other failures by the error message.
 fn classify(message: &str) -> GapReason {
     match ["is larger than", "more than can be", "unfolds to"]
         .iter()

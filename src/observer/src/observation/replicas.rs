@@ -1,4 +1,4 @@
-//! A cache of one formation's replicas, which evicts the least recently used.
+//! An LRU cache of one formation's replicas.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -6,10 +6,10 @@ use peat_gateway_state::ids::DocumentKey;
 
 use crate::document::replica::Replica;
 
-/// Most replicas of one formation in memory. Others are built again from the committed state when a node
-/// mentions them.
+/// Maximum number of cached replicas per formation. Others are rebuilt from the committed state when a
+/// device mentions them.
 const REPLICAS_MAX: usize = 4096;
-/// Most memory of one formation's replicas, in bytes, by their own estimate.
+/// Maximum estimated memory of one formation's replicas, in bytes.
 const REPLICA_BYTES_MAX: usize = 128 << 20;
 
 /// The cached replicas, by document.
@@ -33,7 +33,7 @@ impl Replicas {
         self.slots.get(document).map(|slot| &slot.replica)
     }
 
-    /// Takes a replica out to work on it; put it back with [`Replicas::put`].
+    /// Removes a replica for processing. Return it with [`Replicas::put`].
     pub(super) fn take(&mut self, document: &DocumentKey) -> Option<Replica> {
         let slot = self.slots.remove(document)?;
         self.by_use.remove(&slot.used);
@@ -41,9 +41,9 @@ impl Replicas {
         Some(slot.replica)
     }
 
-    /// Puts a replica in as the most recently used one, and drops the least recently used ones over the limits.
+    /// Inserts a replica as the most recently used, and evicts the least recently used ones over the limits.
     ///
-    /// A replica that holds something uncommitted is never dropped: the committed state couldn't rebuild it.
+    /// A replica with uncommitted changes is never evicted, because the committed state couldn't rebuild it.
     pub(super) fn put(&mut self, document: DocumentKey, replica: Replica, committed: u64) {
         self.uses += 1;
         let counted_bytes = replica.memory_bytes();
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn least_recently_used_replicas_go_and_uncommitted_ones_stay() {
+    fn least_recently_used_replicas_are_evicted_unless_uncommitted() {
         let mut replicas = Replicas::default();
         let key = |number: usize| DocumentKey::from_trusted(format!("docs:{number}"));
         let mut uncommitted = Replica::default();
@@ -79,8 +79,8 @@ mod tests {
             replicas.put(key(number), Replica::default(), 8);
         }
         assert_eq!(replicas.slots.len(), REPLICAS_MAX);
-        assert!(replicas.take(&key(0)).is_some(), "it holds something uncommitted");
-        assert!(replicas.take(&key(1)).is_none(), "it was used longest ago");
+        assert!(replicas.take(&key(0)).is_some(), "it has uncommitted changes");
+        assert!(replicas.take(&key(1)).is_none(), "it was the least recently used");
         assert!(replicas.take(&key(REPLICAS_MAX)).is_some());
     }
 }

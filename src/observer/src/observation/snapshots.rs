@@ -1,4 +1,4 @@
-//! Snapshots: the whole documents that nodes send in latest-only collections.
+//! Handles snapshots, the whole documents that devices send for latest-only collections.
 
 use std::time::Instant;
 
@@ -35,7 +35,7 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Whether a snapshot is the current version of a document that isn't diverged. Only the heads
-    /// are read, because nodes often resend unchanged documents.
+    /// are read, because devices often resend unchanged documents.
     pub(super) fn is_current(
         &self,
         document: &DocumentKey,

@@ -5,7 +5,7 @@
 //!                 └───────► content needed ──► take_version ──► rule::decide ──► events
 //! ```
 //!
-//! Snapshots and sync messages take the same way. They differ only in how the content arrives.
+//! Snapshots and sync messages follow the same path. They differ only in how the content arrives.
 
 use std::time::{Duration, Instant};
 
@@ -52,7 +52,7 @@ pub(crate) enum Transport {
     Sync,
 }
 
-/// Why a version could not be taken.
+/// Why a version could not be applied.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum VersionError {
     /// The formation must restart.
@@ -107,7 +107,7 @@ impl<J: Journal> Observation<J> {
         Ok(false)
     }
 
-    /// Handles a version whose content [`Observation::take_heads`] asked for, and enqueues the events.
+    /// Handles a version whose content [`Observation::take_heads`] requested, and enqueues the events.
     pub(super) fn take_version(
         &mut self,
         origin: Origin<'_>,
@@ -157,7 +157,7 @@ impl<J: Journal> Observation<J> {
         self.enqueue_versions(origin, replica, replica.versions.clone(), &shown, Vec::new())
     }
 
-    /// Takes a later or concurrent version of the current history.
+    /// Applies a later or concurrent version of the current history.
     fn take_same_history(
         &mut self,
         origin: Origin<'_>,
@@ -175,7 +175,7 @@ impl<J: Journal> Observation<J> {
         self.move_holder(origin, replica, Position::Current, &heads)
     }
 
-    /// Decides about a version with a history that the current version lacks.
+    /// Applies the rule to a version with a history that the current version lacks.
     fn take_other_history(
         &mut self,
         origin: Origin<'_>,
@@ -277,7 +277,7 @@ impl<J: Journal> Observation<J> {
         mut next: Divergence,
         hashes: Vec<Hash32>,
     ) -> Result<(), VersionError> {
-        // An alternative that has become part of the current version is no disagreement any more.
+        // An alternative that has been merged into the current version is no longer a divergence.
         let is_held = |head: &Hash32| replica.holds(&ChangeHash(head.0));
         for merged in next.alternatives.extract_if(.., |one| one.heads.iter().all(is_held)) {
             for holder in merged.holders {
@@ -333,7 +333,7 @@ impl<J: Journal> Observation<J> {
         Ok(())
     }
 
-    /// Whether a version of a deleted document brings it back now. If not, the device is asked again.
+    /// Whether a version of a deleted document restores it immediately. If not, the device is probed again.
     fn may_revive(
         &mut self,
         origin: Origin<'_>,
@@ -348,7 +348,7 @@ impl<J: Journal> Observation<J> {
         for root in version.roots() {
             is_recreated &= !self.knows(document, replica, &[root])?;
         }
-        // A device that answers a request for changes has proved that it still has the document.
+        // A device that responds to a request for changes has proved that it still has the document.
         if is_recreated && origin.transport == Transport::Sync {
             return Ok(true);
         }
@@ -356,7 +356,7 @@ impl<J: Journal> Observation<J> {
         if self.deleted_for(document, replica)? > delay {
             return Ok(true);
         }
-        // A device that has the tombstone ignores the probe, but lists the document when asked for all.
+        // A device that has the tombstone ignores the probe, but lists the document in a full sync.
         *self.news.entry(link).or_default() += 1;
         self.recheck(link, document, now);
         Ok(false)
@@ -374,7 +374,7 @@ impl<J: Journal> Observation<J> {
         Ok(Duration::from_millis(elapsed_ms))
     }
 
-    /// Whether the device has reported these heads twice. If not, it is asked again.
+    /// Whether the device has reported these heads twice. If not, it is probed again.
     fn is_confirmed(&mut self, origin: Origin<'_>, heads: &[ChangeHash]) -> bool {
         let Origin { link, device, document, now, .. } = origin;
         let is_confirmed =

@@ -1,4 +1,4 @@
-//! Holds back each answer until every change that it mentions is committed.
+//! Holds back each reply until every change that it mentions is committed.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -8,20 +8,20 @@ use peat_gateway_state::ids::DocumentKey;
 use crate::answer::Urgency;
 use crate::answer::{Answer, LinkId};
 
-/// Answers that wait per link and document: the oldest, so that a busy document is answered at all, and
-/// the newest. One between them is replaced.
+/// Maximum number of pending replies per link and document. The oldest is kept so that a busy document gets
+/// a reply at all. The second is replaced by each newer reply.
 const PER_DOCUMENT_MAX: usize = 2;
 
-/// The waiting answers of one formation.
+/// The pending replies of one formation.
 #[derive(Default)]
 pub(super) struct Waiting {
-    /// The answers, ordered by the ticket that each waits for.
+    /// The replies, ordered by the ticket that each waits for.
     answers: BTreeMap<(u64, LinkId, DocumentKey), (Bytes, Urgency)>,
     tickets: HashMap<LinkId, HashMap<DocumentKey, Vec<u64>>>,
 }
 
 impl Waiting {
-    /// Keeps an answer until `ticket` is committed.
+    /// Holds a reply until `ticket` is committed.
     pub(super) fn keep(&mut self, ticket: u64, answer: Answer) {
         let Answer { link, document, payload, mut urgency } = answer;
         let tickets = self.tickets.entry(link).or_default().entry(document.clone()).or_default();
@@ -41,7 +41,7 @@ impl Waiting {
         self.answers.insert(place, (payload, urgency));
     }
 
-    /// Takes an answer whose ticket is at most `committed`.
+    /// Removes and returns a reply whose ticket is at most `committed`.
     pub(super) fn take(&mut self, committed: u64) -> Option<Answer> {
         let first = self.answers.first_entry().filter(|entry| entry.key().0 <= committed)?;
         let ((ticket, link, document), (payload, urgency)) = first.remove_entry();
@@ -56,7 +56,7 @@ impl Waiting {
         Some(Answer { link, document, payload, urgency })
     }
 
-    /// Drops a document's answers, on all links.
+    /// Drops a document's pending replies on all links.
     pub(super) fn forget_document(&mut self, document: &DocumentKey) {
         for (link, documents) in &mut self.tickets {
             for ticket in documents.remove(document).into_iter().flatten() {
@@ -65,7 +65,7 @@ impl Waiting {
         }
     }
 
-    /// Drops a link's waiting answers.
+    /// Drops a link's pending replies.
     pub(super) fn forget_link(&mut self, link: LinkId) {
         for (document, tickets) in self.tickets.remove(&link).into_iter().flatten() {
             for ticket in tickets {
@@ -74,7 +74,7 @@ impl Waiting {
         }
     }
 
-    /// Whether no answer is waiting.
+    /// Whether no reply is pending.
     #[cfg(test)]
     pub(super) fn is_empty(&self) -> bool {
         self.answers.is_empty()

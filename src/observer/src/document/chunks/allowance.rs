@@ -11,19 +11,19 @@ use super::body::{ChangeBody, actors, skip_all};
 use super::columns::{Column, HASH_BYTES, Kind, Layout, Runs, take, unsigned};
 use super::{ChunkError, ChunkType};
 
-/// Most bytes that one message's chunks may have once they are inflated and every text is written out.
-/// With more, its document is left alone, with an alarm; so it is at the other two limits.
+/// Maximum size of one message's chunks after inflating them and expanding all strings. Exceeding this or
+/// either of the next two limits puts the document on hold and raises an alarm.
 const MESSAGE_BYTES_MAX: u64 = 256 << 20;
-/// Most operations in one chunk. Automerge takes some hundred bytes of memory for each.
+/// Maximum number of operations in one chunk. Automerge uses a few hundred bytes of memory for each.
 pub(super) const CHUNK_ROWS_MAX: u64 = 2 << 20;
-/// Most operations in all chunks of one message. Automerge looks at some million in a second.
+/// Maximum number of operations in one message. Automerge processes a few million per second.
 const MESSAGE_ROWS_MAX: u64 = 16 << 20;
-/// Most changes in one document or bundle. Automerge takes some kilobytes of memory for each.
+/// Maximum number of changes in one document or bundle. Automerge uses a few kilobytes of memory for each.
 const CHUNK_CHANGES_MAX: u64 = 256 << 10;
 /// Automerge keeps one clock, of four bytes per actor, for this many changes.
 const CHANGES_PER_CLOCK: u64 = 16;
 
-/// How much of one message's limits is left.
+/// The remaining decoding budget of one message.
 pub(crate) struct Allowance {
     bytes: u64,
     rows: u64,
@@ -36,11 +36,11 @@ impl Default for Allowance {
 }
 
 impl Allowance {
-    /// Charges a chunk's decoded size to the allowance. The `body` of a compressed change must
-    /// already be inflated.
+    /// Charges a chunk's decoded size to the budget. The `body` of a compressed change must already be
+    /// inflated.
     ///
     /// # Errors
-    /// The chunk exceeds the allowance, or is malformed.
+    /// The chunk exceeds the budget or is malformed.
     pub(super) fn cover(&mut self, kind: ChunkType, body: &[u8]) -> Result<(), ChunkError> {
         let rest = &mut &*body;
         match kind {
@@ -65,24 +65,24 @@ impl Allowance {
         }
     }
 
-    /// Charges a table of changes to the allowance.
+    /// Charges a table of changes to the budget.
     fn changes(&mut self, columns: Vec<Column<'_>>, actors: usize) -> Result<(), ChunkError> {
         let changes = self.table(columns, CHUNK_CHANGES_MAX)?;
         self.take_bytes((changes / CHANGES_PER_CLOCK).saturating_mul(actors as u64 * 4))
     }
 
-    /// Inflates data and charges the resulting bytes to the allowance.
+    /// Inflates data and charges the resulting bytes to the budget.
     pub(super) fn inflate(&mut self, deflated: &[u8]) -> Result<Vec<u8>, ChunkError> {
         let mut inflated = Vec::new();
         DeflateDecoder::new(deflated)
             .take(self.bytes + 1)
             .read_to_end(&mut inflated)
-            .map_err(|_| ChunkError::Framing("deflated data can't be inflated"))?;
+            .map_err(|_| ChunkError::Framing("failed to inflate compressed data"))?;
         self.take_bytes(inflated.len() as u64)?;
         Ok(inflated)
     }
 
-    /// Returns how many rows a table has.
+    /// Returns the number of rows in a table.
     fn table(&mut self, columns: Vec<Column<'_>>, rows_max: u64) -> Result<u64, ChunkError> {
         let mut rows = 0;
         for Column { name, is_deflated, data } in columns {
@@ -95,16 +95,16 @@ impl Allowance {
             rows = rows.max(column_rows);
         }
         if rows > rows_max {
-            return Err(ChunkError::TooLarge("more operations or changes than one chunk may have"));
+            return Err(ChunkError::TooLarge("more operations or changes than allowed per chunk"));
         }
         self.rows = self
             .rows
             .checked_sub(rows)
-            .ok_or(ChunkError::TooLarge("more operations than one message may have"))?;
+            .ok_or(ChunkError::TooLarge("more operations than allowed per message"))?;
         Ok(rows)
     }
 
-    /// Returns how many rows a column has, or stands for in the columns of its group.
+    /// Returns the number of rows in a column or, if larger, the number that it implies for its group.
     fn column(&mut self, name: u64, mut data: &[u8]) -> Result<u64, ChunkError> {
         let kind = Kind::of(name);
         let mut rows = 0_u64;
@@ -137,7 +137,7 @@ impl Allowance {
         self.bytes = self
             .bytes
             .checked_sub(bytes)
-            .ok_or(ChunkError::TooLarge("more bytes than one message may unfold to"))?;
+            .ok_or(ChunkError::TooLarge("more bytes than allowed per message"))?;
         Ok(())
     }
 }

@@ -3,9 +3,9 @@
 use super::ChunkError;
 use super::columns::{Column, HASH_BYTES, Layout, field, signed, take, unsigned};
 
-/// Most dependencies, heads or actors of one chunk.
+/// Maximum number of dependencies, heads or actors in one chunk.
 const LIST_MAX: u64 = 256 << 10;
-/// Longest actor, in bytes: 16 are usual, and each patch and each change has a copy.
+/// Maximum length of an actor ID in bytes. 16 is typical, and every patch and change holds a copy.
 const ACTOR_BYTES_MAX: usize = 64;
 
 /// A change's operations, with the header fields that the operations refer to.
@@ -36,13 +36,13 @@ impl<'a> ChangeBody<'a> {
         Ok(Self { actors, first_operation, columns })
     }
 
-    /// The data of a column; empty where there is none.
+    /// Returns a column's data, or an empty slice if the column is absent.
     pub(super) fn column(&self, name: u64) -> &'a [u8] {
         self.columns.iter().find(|column| column.name == name).map_or(&[], |column| column.data)
     }
 }
 
-/// Takes a list of actors.
+/// Reads a list of actors.
 pub(super) fn actors<'a>(rest: &mut &'a [u8]) -> Result<Vec<&'a [u8]>, ChunkError> {
     let mut actors = Vec::new();
     skip_all(rest, |rest| actor(rest).map(|actor| actors.push(actor)))?;
@@ -52,19 +52,19 @@ pub(super) fn actors<'a>(rest: &mut &'a [u8]) -> Result<Vec<&'a [u8]>, ChunkErro
 fn actor<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], ChunkError> {
     let actor = field(rest)?;
     if actor.len() > ACTOR_BYTES_MAX {
-        return Err(ChunkError::TooLarge("an actor of more than 64 bytes"));
+        return Err(ChunkError::TooLarge("an actor ID of more than 64 bytes"));
     }
     Ok(actor)
 }
 
-/// Takes a list that begins with its length.
+/// Consumes a length-prefixed list.
 pub(super) fn skip_all<'a>(
     rest: &mut &'a [u8],
     mut one: impl FnMut(&mut &'a [u8]) -> Result<(), ChunkError>,
 ) -> Result<(), ChunkError> {
     let count = unsigned(rest)?;
     if count > LIST_MAX {
-        return Err(ChunkError::TooLarge("more actors or dependencies than one chunk may have"));
+        return Err(ChunkError::TooLarge("more actors or dependencies than allowed per chunk"));
     }
     (0..count).try_for_each(|_| one(rest))
 }

@@ -1,4 +1,4 @@
-//! How Automerge writes a chunk's rows: in columns, and equal neighbours as one run.
+//! Automerge's columnar, run-length encoding of a chunk's rows.
 //!
 //! ```text
 //!  columns: count │ specification, bytes │ …     specification: id << 4 │ deflated << 3 │ kind
@@ -8,9 +8,9 @@
 
 use super::ChunkError;
 
-/// Bytes of a change's hash.
+/// Length of a change hash in bytes.
 pub(super) const HASH_BYTES: u64 = 32;
-/// Most columns of one table; Automerge has 14.
+/// Maximum number of columns in one table. Automerge defines 14.
 const COLUMNS_MAX: u64 = 256;
 
 /// Splits a number of bytes off the front of `rest`.
@@ -18,18 +18,18 @@ pub(super) fn take<'a>(rest: &mut &'a [u8], bytes: u64) -> Result<&'a [u8], Chun
     usize::try_from(bytes)
         .ok()
         .and_then(|bytes| rest.split_off(..bytes))
-        .ok_or(ChunkError::Framing("a chunk ends within a field"))
+        .ok_or(ChunkError::Framing("a field is truncated"))
 }
 
 /// Reads an unsigned LEB128 number.
 pub(super) fn unsigned(rest: &mut &[u8]) -> Result<u64, ChunkError> {
     leb128::read::unsigned(rest)
-        .map_err(|_| ChunkError::Framing("a number is cut short or too long"))
+        .map_err(|_| ChunkError::Framing("a number is truncated or too long"))
 }
 
 /// Reads a signed LEB128 number.
 pub(super) fn signed(rest: &mut &[u8]) -> Result<i64, ChunkError> {
-    leb128::read::signed(rest).map_err(|_| ChunkError::Framing("a number is cut short or too long"))
+    leb128::read::signed(rest).map_err(|_| ChunkError::Framing("a number is truncated or too long"))
 }
 
 /// Reads a length-prefixed byte string.
@@ -52,11 +52,11 @@ pub(super) struct Layout(Vec<(u64, u64)>);
 impl Layout {
     const DEFLATED: u64 = 1 << 3;
 
-    /// Takes a table's layout. Of two columns with one name, Automerge would take the last.
+    /// Reads a table's layout. Rejects duplicate column names, of which Automerge would use the last.
     pub(super) fn take(rest: &mut &[u8]) -> Result<Self, ChunkError> {
         let count = unsigned(rest)?;
         if count > COLUMNS_MAX {
-            return Err(ChunkError::Framing("a table has more columns than there are"));
+            return Err(ChunkError::Framing("a table has too many columns"));
         }
         let column = |_| Ok((unsigned(rest)?, unsigned(rest)?));
         let columns = (0..count).map(column).collect::<Result<Vec<_>, ChunkError>>()?;
@@ -67,7 +67,7 @@ impl Layout {
         Ok(Self(columns))
     }
 
-    /// Takes the data of these columns.
+    /// Reads the data of these columns.
     pub(super) fn take_data<'a>(self, rest: &mut &'a [u8]) -> Result<Vec<Column<'a>>, ChunkError> {
         let column = |(specification, bytes)| {
             Ok(Column {
@@ -80,21 +80,21 @@ impl Layout {
     }
 }
 
-/// What the rows of a column hold.
+/// The type of a column's values.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// How many rows of the following columns belong to one.
+    /// The number of rows in the following columns that belong to each row.
     Group,
     Number,
     Difference,
     Boolean,
     Text,
-    /// Bytes whose lengths stand in the column before.
+    /// Raw bytes whose lengths are in the preceding column.
     Bytes,
 }
 
 impl Kind {
-    /// The kind of a column of this name.
+    /// Returns the type that a column name encodes.
     pub(super) fn of(name: u64) -> Self {
         match name & 7 {
             0 => Self::Group,
@@ -111,7 +111,7 @@ impl Kind {
 #[derive(Clone, Copy)]
 pub(super) struct Run {
     pub(super) rows: u64,
-    /// The number, or the text's length in bytes; `None` where they are empty.
+    /// The number, or the text's length in bytes. `None` for null rows.
     pub(super) value: Option<u64>,
 }
 
@@ -119,7 +119,7 @@ pub(super) struct Run {
 pub(super) struct Runs<'a> {
     kind: Kind,
     data: &'a [u8],
-    /// How many single values come next.
+    /// The number of literal values that follow.
     single: u64,
 }
 

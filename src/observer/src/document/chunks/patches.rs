@@ -1,7 +1,7 @@
 //! Estimates the memory of a change's patches before Automerge builds them.
 //!
-//! Each patch names the whole path to what it changes. So a change of a hundred bytes, whose objects lie
-//! one within the other, can have patches of many gigabytes.
+//! Each patch contains the full path to the value that it changes. A hundred-byte change with deeply nested
+//! objects can therefore produce many gigabytes of patches.
 
 use std::collections::HashMap;
 
@@ -11,8 +11,8 @@ use super::ChunkError;
 use super::body::ChangeBody;
 use super::columns::{Run, Runs};
 
-/// Most bytes of memory that one change's patches may take; a change with larger ones is not taken. A text
-/// of a million characters that comes at once fits.
+/// Maximum memory for one change's patches, in bytes. A change that exceeds it is rejected. A change that
+/// inserts a million characters of text fits.
 pub(super) const PATCHES_BYTES_MAX: u64 = 512 << 20;
 /// The approximate memory of a patch without its path.
 const PATCH_BYTES: u64 = 128;
@@ -24,7 +24,7 @@ const OBJECT_COUNTER: u64 = 0x02;
 const KEY: u64 = 0x15;
 const ACTION: u64 = 0x42;
 
-/// Checks that the patches of `change` may be made; `document` holds what it builds on.
+/// Checks that the patches of `change` fit the memory limit. `document` must contain its dependencies.
 ///
 /// # Errors
 /// The patches would take too much memory.
@@ -33,7 +33,7 @@ pub(crate) fn fit(document: &Automerge, change: &Change) -> Result<(), ChunkErro
     let body = ChangeBody::read(chunk.body)?;
     let mut objects = Rows::of(&body, OBJECT_ACTOR).zip(Rows::of(&body, OBJECT_COUNTER));
     let mut keys = Rows::of(&body, KEY);
-    // Bytes of the paths to objects, by actor and counter.
+    // Size in bytes of the path to each object, by actor and counter.
     let mut paths = HashMap::new();
     let mut bytes = 0_u64;
     let mut counter = body.first_operation;
@@ -49,7 +49,7 @@ pub(crate) fn fit(document: &Automerge, change: &Change) -> Result<(), ChunkErro
             let key = keys.next().transpose()?.flatten().unwrap_or(0);
             bytes = bytes.saturating_add(PATCH_BYTES + path + key);
             if bytes > PATCHES_BYTES_MAX {
-                return Err(ChunkError::TooLarge("more patches than one change may have"));
+                return Err(ChunkError::TooLarge("more patches than allowed per change"));
             }
             if makes_object(run.value) {
                 paths.insert((0, counter), path + STEP_BYTES + key);
@@ -60,11 +60,11 @@ pub(crate) fn fit(document: &Automerge, change: &Change) -> Result<(), ChunkErro
     Ok(())
 }
 
-/// Bytes of the path to an object that the document holds.
+/// Returns the size in bytes of the path to an existing object.
 fn path_bytes(document: &Automerge, body: &ChangeBody<'_>, actor: u64, counter: u64) -> u64 {
     let actor = usize::try_from(actor).ok().and_then(|at| body.actors.get(at));
     let Some(actor) = actor else { return 0 };
-    // The last number is a hint where the document lists the actor.
+    // The last number is only a hint for the actor's index in the document.
     let object = ObjId::Id(counter, ActorId::from(*actor), 0);
     let Ok(parents) = document.parents(&object) else { return 0 };
     let mut bytes = 0;
@@ -78,7 +78,7 @@ fn path_bytes(document: &Automerge, body: &ChangeBody<'_>, actor: u64, counter: 
     bytes
 }
 
-/// Whether an operation makes a map, a list, a text or a table.
+/// Whether an operation creates a map, list, text or table.
 fn makes_object(action: Option<u64>) -> bool {
     matches!(action, Some(0 | 2 | 4 | 6))
 }

@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 use super::document as saved_document;
 use super::*;
 
-/// How many rows a column may say it has.
+/// A row count that a column can declare but that could never be decoded.
 const ENDLESS: i64 = 1 << 60;
 
 fn unsigned(out: &mut Vec<u8>, number: u64) {
@@ -30,7 +30,7 @@ fn nulls(rows: u64) -> Vec<u8> {
     column
 }
 
-/// The body of a first change by the actor 7, whose first operation is the first.
+/// Builds the body of the first change by actor 7, starting at operation 1.
 fn change_body(columns: &[(u64, Vec<u8>)]) -> Vec<u8> {
     let mut body = vec![0, 1, 7, 1, 1, 0, 0, 0];
     unsigned(&mut body, columns.len() as u64);
@@ -67,7 +67,7 @@ fn changes_of(blob: &[u8]) -> Result<Vec<Change>, ChunkError> {
     changes(blob, &mut Allowance::default())
 }
 
-/// The columns of `rows` operations that set the same key of the root to nothing.
+/// Builds the columns of `rows` operations that set the same root key to null.
 fn puts(rows: i64) -> Vec<(u64, Vec<u8>)> {
     vec![
         (0x15, run(rows, b"\x01k")),
@@ -79,7 +79,7 @@ fn puts(rows: i64) -> Vec<(u64, Vec<u8>)> {
 }
 
 #[test]
-fn documents_and_changes_that_follow_one_another_are_split() {
+fn concatenated_documents_and_changes_are_split() {
     let mut document = AutoCommit::new();
     document.put(ROOT, "a", 1).unwrap();
     document.commit();
@@ -88,7 +88,7 @@ fn documents_and_changes_that_follow_one_another_are_split() {
     let late = document.get_changes(&[]);
     let mut blob = saved;
     let deflated = late[1].clone().bytes().into_owned();
-    assert_eq!(deflated[8], 2, "a long change travels deflated");
+    assert_eq!(deflated[8], 2, "a long change is sent deflated");
     blob.extend_from_slice(&deflated);
     let found = changes_of(&blob).unwrap();
     let hashes: Vec<_> = found.iter().map(Change::hash).collect();
@@ -98,7 +98,7 @@ fn documents_and_changes_that_follow_one_another_are_split() {
 }
 
 #[test]
-fn every_truncation_and_every_flipped_byte_is_an_error_or_changes_but_no_panic() {
+fn truncated_or_corrupt_chunks_never_panic() {
     let mut document = AutoCommit::new();
     document.put(ROOT, "a", 1).unwrap();
     let saved = document.save();
@@ -113,7 +113,7 @@ fn every_truncation_and_every_flipped_byte_is_an_error_or_changes_but_no_panic()
 }
 
 #[test]
-fn changes_written_by_hand_are_what_automerge_reads() {
+fn automerge_reads_manually_encoded_changes() {
     for kind in [1, 2] {
         let found = changes_of(&chunk(kind, &change_body(&puts(3)))).unwrap();
         assert_eq!(found[0].len(), 3, "type {kind}");
@@ -121,16 +121,16 @@ fn changes_written_by_hand_are_what_automerge_reads() {
 }
 
 #[test]
-fn what_makes_automerge_panic_is_an_error() {
+fn automerge_panic_becomes_an_error() {
     let mut columns = puts(1);
-    // An object whose counter is no operation's.
+    // An object whose counter matches no operation.
     columns.splice(..0, [(0x01, run(1, b"\x00")), (0x02, run(1, b"\x80\x80\x80\x80\x20"))]);
     let refused = changes_of(&chunk(1, &change_body(&columns)));
     assert!(matches!(refused, Err(ChunkError::Body(_))), "{refused:?}");
 }
 
 #[test]
-fn few_bytes_that_stand_for_endless_operations_are_refused() {
+fn small_chunks_that_expand_to_too_many_operations_are_rejected() {
     let too_large = |body: &[u8], what: &str| {
         for kind in [1, 2] {
             let refused = changes_of(&chunk(kind, body));
@@ -146,7 +146,7 @@ fn few_bytes_that_stand_for_endless_operations_are_refused() {
 }
 
 #[test]
-fn deflated_bytes_are_inflated_to_a_limit_only() {
+fn inflated_size_is_limited() {
     let zeros = vec![0; 1 << 20];
     let mut encoder = DeflateEncoder::new(Vec::new(), flate2::Compression::best());
     for _ in 0..300 {
@@ -169,7 +169,7 @@ fn deflated_bytes_are_inflated_to_a_limit_only() {
 }
 
 #[test]
-fn long_actors_and_endless_changes_are_refused() {
+fn long_actor_ids_and_too_many_changes_are_rejected() {
     let mut long_actor = vec![0, 65];
     long_actor.extend([7; 65]);
     long_actor.extend([1, 1, 0, 0, 0, 0]);
@@ -182,7 +182,7 @@ fn long_actors_and_endless_changes_are_refused() {
 }
 
 #[test]
-fn columns_that_hide_others_are_refused() {
+fn duplicate_columns_and_actors_are_rejected() {
     let hidden = change_body(&[(0x42, vec![]), (0x42, run(1, b"\x01"))]);
     assert!(matches!(changes_of(&chunk(1, &hidden)), Err(ChunkError::Framing(_))));
     let mut twice = vec![0, 1, 7, 1, 1, 0, 0, 1, 1, 7, 0];
@@ -202,7 +202,7 @@ fn many_chunks_of_one_message_share_its_limits() {
 }
 
 #[test]
-fn change_whose_objects_lie_one_within_the_other_has_no_patches_without_end() {
+fn deeply_nested_change_exceeds_the_patch_limit() {
     let mut document = AutoCommit::new();
     let mut inner = ROOT;
     for _ in 0..3000 {
@@ -212,7 +212,7 @@ fn change_whose_objects_lie_one_within_the_other_has_no_patches_without_end() {
     let empty = Automerge::new();
     assert!(matches!(patches::fit(&empty, &nested), Err(ChunkError::TooLarge(_))));
 
-    // The same depth, piece by piece: then a few operations at the bottom are too many.
+    // Builds the nesting over many changes. A few operations at the deepest level then exceed the limit.
     let mut document = AutoCommit::new();
     let mut inner = ROOT;
     for _ in 0..50 {
@@ -232,7 +232,7 @@ fn change_whose_objects_lie_one_within_the_other_has_no_patches_without_end() {
 }
 
 #[test]
-fn text_of_a_million_characters_fits_at_once() {
+fn text_of_a_million_characters_fits_in_one_change() {
     let mut document = AutoCommit::new();
     let text = document.put_object(ROOT, "text", ObjType::Text).unwrap();
     document.splice_text(&text, 0, 0, &"ab".repeat(500_000)).unwrap();

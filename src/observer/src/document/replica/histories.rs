@@ -43,7 +43,7 @@ impl Replica {
         changes.iter().filter(|change| change.deps.is_empty()).map(|change| change.hash).collect()
     }
 
-    /// Returns the content as sinks get it.
+    /// Returns the content as it is delivered to sinks.
     pub(crate) fn content_text(&self) -> String {
         json::content_text(&self.document)
     }
@@ -53,7 +53,7 @@ impl Replica {
         self.held.is_empty() && !self.deleted
     }
 
-    /// Whether devices hold other versions than this one.
+    /// Whether some device holds a different version.
     pub(crate) fn is_diverged(&self) -> bool {
         !self.versions.alternatives.is_empty()
     }
@@ -68,8 +68,8 @@ impl Replica {
         !self.held.is_disjoint(&other.held)
     }
 
-    /// Whether [`Replica::replay`] can take `version`: it either contains this document or is
-    /// unrelated to it, and its other changes have never been journaled.
+    /// Whether [`Replica::replay`] accepts `version`: it either contains this document or is unrelated to
+    /// it, and its other changes have never been journaled.
     pub(crate) fn is_all_new(&self, version: &Self) -> bool {
         (version.contains(self) || !version.shares_changes(self))
             && self.replaced.is_disjoint(&version.held)
@@ -82,8 +82,8 @@ impl Replica {
         event::sorted(&lacking)
     }
 
-    /// Replaces the document with `version`, and returns a snapshot. `is_known` says whether the
-    /// version may have had an event before.
+    /// Replaces the document with `version` and returns a snapshot. `is_known` is set if the version may
+    /// already have had an event.
     ///
     /// # Errors
     /// The version is too large; the replica must be rebuilt.

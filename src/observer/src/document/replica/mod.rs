@@ -17,20 +17,20 @@ use super::stored::StoredDocument;
 
 /// A replica's fixed memory overhead, as measured with thousands of small documents.
 const REPLICA_BYTES_FIXED: usize = 24 << 10;
-/// How many bytes of memory a stored byte becomes, roughly: columns, indexes, hashes.
+/// Approximate bytes of memory per stored byte, for columns, indexes and hashes.
 const MEMORY_PER_STORED_BYTE: usize = 4;
-/// Largest change or saved form that can be journalled.
+/// Maximum size of a change or saved form that can be journaled.
 pub(crate) const EVENT_BYTES_MAX: usize = 16 << 20;
-/// Most bytes of patches that one message's changes may have; the rest of them is left alone.
+/// Maximum total size of the patches of one message's changes. The remaining changes are skipped.
 const MESSAGE_PATCHES_BYTES_MAX: usize = 128 << 20;
-/// Most memory for a document's clocks; a change that would exceed it is refused. Published nodes
-/// make a new actor for each update, and so reach the limit after 46,000 updates.
+/// Maximum memory for a document's clocks. A change that would exceed it is rejected. Released peat-mesh
+/// versions create a new actor for each update, and so reach the limit after 46,000 updates.
 const CLOCKS_BYTES_MAX: usize = 512 << 20;
 
 /// Why a received change or snapshot can't be added to the document.
 #[derive(Debug, Error)]
 pub(crate) enum AbsorbError {
-    /// A change is larger than the journal takes.
+    /// A change exceeds the journal's size limit.
     #[error("a change of {0} bytes is larger than the {EVENT_BYTES_MAX} bytes that are journalled")]
     TooLarge(usize),
     /// The resulting event is too large for the journal. The replica now differs from the committed
@@ -45,8 +45,8 @@ pub(crate) enum AbsorbError {
     /// Decoding the data would take too much memory.
     #[error(transparent)]
     Unfolds(ChunkError),
-    /// Automerge refuses the data.
-    #[error("could not apply what the node sent: {0}")]
+    /// Automerge rejected the data.
+    #[error("failed to apply data from the device: {0}")]
     Invalid(String),
 }
 
@@ -65,12 +65,13 @@ pub(crate) struct Replica {
     document: Automerge,
     /// Hashes of the changes in `document`.
     held: HashSet<ChangeHash>,
-    /// Hashes that were committed but aren't in `document` any more: they were replaced, or belong to an alternative.
+    /// Hashes that were committed but are not in `document`, because they were replaced or belong to an
+    /// alternative.
     replaced: HashSet<ChangeHash>,
-    /// Whether `replaced` includes the changes replaced before this replica was loaded. Only
-    /// answers need those hashes, and latest-only documents, which replace often, get no answers.
+    /// Whether `replaced` includes the changes replaced before this replica was loaded. Only replies need
+    /// those hashes, and latest-only documents, which are replaced often, get no replies.
     knows_replaced: bool,
-    /// Ids of tombstones that were taken since it was loaded.
+    /// IDs of the tombstones accepted since the replica was loaded.
     events: HashSet<Hash32>,
     deleted: bool,
     /// The recorded holders of this version, and the alternatives if the document is diverged.
@@ -86,7 +87,7 @@ impl Replica {
     /// Builds a replica from the committed document.
     ///
     /// # Errors
-    /// The stored bytes are no Automerge document: nothing is sent or taken for it.
+    /// The stored bytes are not a valid Automerge document. Nothing is then sent or accepted for it.
     pub(crate) fn load(stored: Option<StoredDocument>) -> Result<Self, AbsorbError> {
         let Some(stored) = stored else {
             return Ok(Self { knows_replaced: true, ..Self::default() });
@@ -114,7 +115,7 @@ impl Replica {
         self.held.contains(hash) || self.replaced.contains(hash)
     }
 
-    /// Whether [`Replica::note_committed`] must be called before answers are made.
+    /// Whether [`Replica::note_committed`] must be called before building replies.
     pub(crate) fn misses_replaced(&self) -> bool {
         !self.knows_replaced
     }
@@ -127,7 +128,7 @@ impl Replica {
     }
 
     /// Drops the replaced hashes once all of the replica's events are committed. A document that is
-    /// replaced often would otherwise fill the memory.
+    /// replaced often would otherwise exhaust memory.
     pub(crate) fn trim(&mut self, committed: u64) {
         if self.newest_ticket <= committed && !self.replaced.is_empty() {
             self.replaced = HashSet::new();
@@ -148,7 +149,7 @@ impl Replica {
         self.deleted
     }
 
-    /// Returns the estimate of memory with which the replica counts against the cache's limit.
+    /// Returns the estimated memory usage that counts against the cache's limit.
     pub(crate) fn memory_bytes(&self) -> usize {
         let clocks = clocks_bytes(self.held.len(), self.actors);
         REPLICA_BYTES_FIXED + self.bytes * MEMORY_PER_STORED_BYTE + clocks
@@ -177,10 +178,11 @@ impl Replica {
         Have { last_sync: since.to_vec(), bloom: BloomFilter::from_hashes(hashes.iter()) }
     }
 
-    /// Takes changes that are in causal order and whose ancestors are held, and returns their events.
+    /// Applies changes and returns their events. The changes must be in causal order, with no missing
+    /// ancestors.
     ///
-    /// A change that is already held gives no event. An error comes with the events of the changes
-    /// before the bad one.
+    /// A change that is already held produces no event. On error, the events of the preceding changes are
+    /// returned as well.
     pub(crate) fn absorb(&mut self, changes: Vec<Change>) -> (Vec<NewEvent>, Option<AbsorbError>) {
         let mut events = Vec::new();
         let mut patches_bytes = 0;
@@ -203,15 +205,15 @@ impl Replica {
             }
         }
         if rejoined {
-            // A history that a snapshot had replaced came back because something builds on it. The
-            // changes that came back are known, so only a snapshot brings the merged document to
-            // the state and to the sinks; it stands for the new changes too.
+            // A new change depends on a history that a snapshot had replaced, which restores that history.
+            // The restored changes are already known, so only a snapshot can deliver the merged document to
+            // the state and the sinks. The snapshot covers the new changes too.
             let hashes = self.held.iter().copied().collect();
             match self.snapshot_event(event::unique_hash(), hashes) {
                 Ok(snapshot) => events = vec![snapshot],
                 Err(error) => {
-                    // Journalled without their ancestors, these changes would be missing from the
-                    // document for ever.
+                    // If these changes were journaled without their ancestors, they would be permanently
+                    // missing from the document.
                     events.clear();
                     failure = Some(error);
                 }
@@ -220,7 +222,7 @@ impl Replica {
         (events, failure)
     }
 
-    /// Takes a change and returns its event; `None` where it belongs to a history that was replaced.
+    /// Applies a change and returns its event, or `None` if it belongs to a replaced history.
     ///
     /// `patches_bytes` is the size of the patches of the message's earlier changes.
     fn absorb_one(
@@ -233,11 +235,11 @@ impl Replica {
             return Err(AbsorbError::TooLarge(bytes));
         }
         if patches_bytes > MESSAGE_PATCHES_BYTES_MAX {
-            return Err(ChunkError::TooLarge("more patches than one message may have").into());
+            return Err(ChunkError::TooLarge("more patches than allowed per message").into());
         }
         let actors = self.actors + usize::from(change.seq() == 1);
         if clocks_bytes(self.held.len() + 1, actors) > CLOCKS_BYTES_MAX {
-            return Err(ChunkError::TooLarge("more actors than so many changes may have").into());
+            return Err(ChunkError::TooLarge("too many actors for this number of changes").into());
         }
         patches::fit(&self.document, change)?;
         let before = event::Storage::of(&self.document);
@@ -255,8 +257,8 @@ impl Replica {
         journalled("change", event::of_change((before, &self.document), change, &patches)).map(Some)
     }
 
-    /// Takes a later or concurrent version of the same history, and returns its event. `hash` is the
-    /// event's change hash. `may_extend` says whether the cluster accepts an event with only the new changes.
+    /// Merges a later or concurrent version of the same history and returns its event. `hash` is the event's
+    /// change hash. `may_extend` is set if the cluster accepts an event with only the new changes.
     pub(crate) fn absorb_snapshot(
         &mut self,
         mut received: Self,
@@ -280,7 +282,7 @@ impl Replica {
         if may_extend && !heads_before.is_empty() {
             let added = self.document.get_changes(&heads_before);
             let bytes: usize = added.iter().map(|change| change.raw_bytes().len()).sum();
-            // With many changes at once, the whole document is smaller: it has columns for all of them.
+            // If there are many new changes, a snapshot is smaller, because they share its columns.
             if bytes < self.bytes {
                 self.bytes += bytes;
                 return journalled("document", event::of_extension(&self.document, hash, &added));
@@ -299,18 +301,17 @@ impl Replica {
         self.bytes = 0;
     }
 
-    /// Notes the id of a tombstone; returns whether it is new to this replica.
+    /// Records a tombstone's ID. Returns whether it is new to this replica.
     pub(crate) fn note_event(&mut self, id: Hash32) -> bool {
         self.events.insert(id)
     }
 
-    /// Whether a tombstone of this id was taken since the replica was loaded.
+    /// Whether a tombstone with this ID was accepted since the replica was loaded.
     pub(crate) fn has_event(&self, id: &Hash32) -> bool {
         self.events.contains(id)
     }
 
-    /// Returns the event of a whole document; `hashes` names the changes that the cluster may not
-    /// know yet.
+    /// Returns a snapshot event. `hashes` lists the changes that the cluster may not know yet.
     fn snapshot_event(
         &mut self,
         hash: Hash32,
@@ -332,12 +333,13 @@ fn contents(document: &Automerge) -> (HashSet<ChangeHash>, usize) {
     (changes.iter().map(|change| change.hash).collect(), actors)
 }
 
-/// Memory of a document's clocks: for one change in sixteen, Automerge keeps four bytes for each actor.
+/// Returns the memory used by a document's clocks. Automerge keeps four bytes per actor for every
+/// sixteenth change.
 fn clocks_bytes(changes: usize, actors: usize) -> usize {
     (changes / 16).saturating_mul(actors).saturating_mul(4)
 }
 
-/// Refuses an event that is too large for the journal.
+/// Rejects an event that is too large for the journal.
 pub(crate) fn journalled(what: &'static str, event: NewEvent) -> Result<NewEvent, AbsorbError> {
     let bytes = event::encoded_bytes(&event);
     if bytes > STAGED_BYTES_MAX {
@@ -423,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn clocks_of_many_actors_don_t_fill_the_memory() {
+    fn clocks_of_many_actors_do_not_exhaust_memory() {
         let mut document = AutoCommit::new();
         for number in 0..20 {
             document.put(ROOT, "n", number).unwrap();

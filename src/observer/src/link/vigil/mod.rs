@@ -1,21 +1,22 @@
-//! Decides when to probe a mesh node, and when to ask it for all documents again.
+//! The link monitor: decides when to probe a device, and when to request all its documents (a full sync).
 //!
-//! Published nodes withhold changes without telling the gateway:
+//! Released peat-mesh versions withhold changes without notifying the gateway:
 //!
-//! * Nodes send at most 100 documents a second by themselves, and drop what exceeds it.
-//! * Nodes drop a second change of a document that follows the first too soon, for up to two
+//! * Devices push at most 100 documents per second and drop the rest.
+//! * Devices drop a change that follows another change of the same document too closely, within up to two
 //!   seconds.
-//! * When an older connection to us times out, up to 30 seconds after its death, some nodes forget
-//!   the newer connection too. That connection stays open, and carries nothing ever again.
+//! * When an older connection to the gateway times out, up to 30 seconds after it died, some devices lose
+//!   track of the newer connection too. That connection stays open but never carries data again.
 //!
-//! So a node is asked for everything when it connects, and again when it has fallen silent after news: only then can
-//! something be missing. That costs a node work for each document that it has, so the pauses grow with their number,
-//! and a node where nothing happens isn't asked at all. Whether it still speaks to us is found out by a question
-//! about one document. A node that doesn't answer is dialled anew, which mends it.
+//! The monitor therefore requests a full sync when a device connects, and again when it goes idle after
+//! sending changes, which is the only time that something can be missing. A full sync costs the device work
+//! for each document, so the interval grows with the document count, and a device without changes isn't
+//! polled. Liveness is checked by probing a single document. A device that doesn't respond is redialed, which
+//! fixes the connection.
 //!
-//! Two cases can't wait that long. A suppressed second change is fetched by a probe for that document, which the
-//! observation schedules. And after a failover, a silent node is probed every second until its connection to the previous
-//! leader must have timed out.
+//! Two cases can't wait that long. A suppressed second change is fetched by a probe for that document, which
+//! the observation schedules. After a failover, an idle device is probed every second until its connection to
+//! the previous leader must have timed out.
 
 mod pushes;
 
@@ -26,127 +27,127 @@ use tokio::time::Instant;
 pub(crate) use pushes::PushCheck;
 use pushes::Pushes;
 
-/// Shortest pause between two requests for everything.
+/// Minimum interval between full sync requests.
 const ASK_PAUSE_MIN: Duration = Duration::from_secs(30);
-/// By how much the pause grows for each document that the node has: a slow one needs a millisecond or two for each.
+/// How much the interval grows per document on the device. A slow device needs 1 to 2 ms per document.
 const ASK_PAUSE_PER_DOCUMENT: Duration = Duration::from_millis(60);
-/// Longest pause, also where nothing happens.
+/// Maximum interval between full sync requests. Also applies to a device without changes.
 const ASK_PAUSE_MAX: Duration = Duration::from_secs(3600);
-/// A node that sends this many frames in a second is assumed to have dropped some: published nodes
-/// send at most 100.
+/// A device that sends this many frames in a second is assumed to have dropped some, because released
+/// peat-mesh versions send at most 100.
 const BURST: u64 = 90;
-/// By how much the pause is divided after a burst, when writes are likely to be missing.
+/// Divisor for the interval after a burst, when writes are likely to be missing.
 const BURST_PAUSE_DIVISOR: u32 = 10;
-/// How long a node must be silent before it is asked, so that a busy node isn't given more to do.
+/// How long a device must be idle before a full sync, so that a busy device isn't given more work.
 const CALM: Duration = Duration::from_secs(3);
-/// After this many pauses a node is asked even if it is never calm.
+/// Number of intervals after which a full sync is requested even if the device is never idle.
 const PAUSES_WITHOUT_CALM: u32 = 4;
 
-/// How long a new link is watched closely: published nodes notice a dead connection after 30 seconds.
+/// How long a new link is probed frequently. Released peat-mesh versions detect a dead connection after 30 s.
 const WATCHFUL_FOR: Duration = Duration::from_secs(90);
-/// Silence after which the node on a new link is probed; on an older link it doubles with each
-/// answer.
+/// Idle time after which a new link is probed. On an older link, it doubles with each response.
 const SILENCE_MIN: Duration = Duration::from_secs(5);
-/// The silence after which a node is reminded of changes that were announced and not sent; doubles each time.
+/// Initial delay before changes that were announced but not sent are requested again. Doubles each time.
 const REMIND_PAUSE_MIN: Duration = Duration::from_secs(5);
-/// Longest silence before a question.
+/// Maximum idle time before a probe.
 const SILENCE_MAX: Duration = Duration::from_secs(300);
-/// How long a node may take to answer a question.
+/// Timeout for the response to a probe.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(6);
-/// How long a node may take to begin its first list of documents. A node that prepares a list
-/// answers no questions.
+/// Timeout for a device to start sending its first document list. A device doesn't respond to probes while
+/// it prepares a list.
 const LIST_TIMEOUT: Duration = Duration::from_secs(120);
 /// The time allowed for a later list, for each document of the previous list, on top of
 /// [`ANSWER_TIMEOUT`].
 const LIST_TIMEOUT_PER_DOCUMENT: Duration = Duration::from_millis(30);
-/// A node that has never said anything can't be questioned: it may have no documents. Its link is made anew once,
-/// when it must have noticed that an older one is dead.
+/// A device that has never sent anything can't be probed, because it may have no documents. Its link is
+/// reconnected once after this time, by which the device must have detected that an older link is dead.
 const RENEWED_AFTER: Duration = Duration::from_secs(35);
-/// How long after a failover a node may still drop the connection: its idle timeout of 30 s starts with its first
-/// unacknowledged packet, up to 5 s after the previous leader died.
+/// How long after a failover a device may still drop the connection. Its idle timeout of 30 s starts with
+/// its first unacknowledged packet, up to 5 s after the previous leader died.
 const FAILOVER_WINDOW: Duration = Duration::from_secs(40);
-/// Silence after which a node is probed in the failover window.
+/// Idle time after which a device is probed in the failover window.
 const FAILOVER_SILENCE: Duration = Duration::from_millis(250);
-/// How long a response may take in the failover window, provided that the node has finished processing the probe.
+/// Response timeout in the failover window, counted from when the device has finished processing the probe.
 const FAILOVER_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// A link's current activity, from which the vigil decides.
+/// A link's current activity, which is the link monitor's input.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Signs {
-    /// When the node was last heard.
+    /// When the device last sent anything.
     pub heard: Option<Instant>,
-    /// Entries of all the node's batches on this link: its lists, and the changes of a node that sends changes in batches.
+    /// The total number of batch entries received on this link. Includes document lists, and changes from a
+    /// device that batches them.
     pub listed: u64,
-    /// Different documents that the node has named since it was asked, and batch entries that are still to come.
+    /// The number of distinct documents mentioned since the last full sync request, plus the batch entries
+    /// that are still to come.
     pub named: u64,
-    /// Frames that the node sent outside of lists.
+    /// The number of frames that the device sent outside of lists.
     pub frames: u64,
-    /// Whether answers to the node were left out, for want of room or because its documents couldn't be journalled.
+    /// Whether replies were dropped because the queue was full or the documents couldn't be journaled.
     pub left_out: bool,
-    /// Whether the node has announced something that it hasn't sent.
+    /// Whether the device has announced changes that it hasn't sent.
     pub owes: bool,
-    /// Whether the node still works on something that it was sent.
+    /// Whether the device is still processing something that it was sent.
     pub works: bool,
-    /// Answers that were on their way to the node so far.
+    /// The number of replies dequeued for the device so far.
     pub answers: u64,
 }
 
 impl Signs {
-    /// Returns the number of frames and batch entries that the node has sent.
+    /// Returns the number of frames and batch entries that the device has sent.
     fn sent(&self) -> u64 {
         self.listed + self.frames
     }
 }
 
-/// An action that the vigil requests for a link.
+/// An action that the link monitor requests.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Care {
-    /// Ask the node for all its documents.
+    /// Request a full sync of the device's documents.
     Ask,
-    /// Probe the node with a question about one document.
+    /// Probe the device with a sync message about one document.
     Question,
     /// Send a liveness probe, in the failover window.
     Probe,
-    /// Ask again for changes that the node has announced and not sent: an answer was lost, on either side.
+    /// Request changes again that the device announced but didn't send, because a message was lost.
     Remind,
-    /// Close the link and dial anew: the node doesn't answer.
+    /// Close the link and redial, because the device doesn't respond.
     Unanswered,
-    /// Close the link and dial anew, once only: the node may have forgotten the link.
+    /// Close the link and redial once, because the device may have lost track of the link.
     Unheard,
 }
 
-/// Watches one link for silence and for missed changes.
+/// Monitors one link for inactivity and missed changes.
 #[derive(Debug)]
 pub(crate) struct Vigil {
     began: Instant,
     asked: Option<Instant>,
-    /// The count of listed entries at the last request for everything.
+    /// The count of listed entries at the last full sync request.
     listed_before: u64,
-    /// The count of frames and listed entries at the last request for everything.
+    /// The count of frames and listed entries at the last full sync request.
     sent_before: u64,
-    /// How many documents the node's last list had.
+    /// The number of documents in the device's last list.
     documents: u64,
-    /// New changes from the node since the last request for everything.
+    /// The number of new changes from the device since the last full sync request.
     news: u64,
-    /// Frames that the node had sent at the last look.
+    /// The count of received frames at the previous check.
     frames_before: u64,
-    /// Answers that were on their way at the last look.
+    /// The count of dequeued replies at the previous check.
     answers_before: u64,
-    /// Whether a second without frames has passed since the node's list: the listed changes have come.
+    /// Whether a second without frames has passed since the list, meaning that the listed changes arrived.
     has_paused: bool,
-    /// Whether the node sent so much at once afterwards that it must have dropped some. A burst of
-    /// our answers counts too, because their echoes use up the node's pushes.
+    /// Whether the device then sent a burst so large that it must have dropped changes. A burst of replies
+    /// from the gateway counts too, because their echoes use up the device's push rate limit.
     has_burst: bool,
-    /// Whether the last request for everything was the link's first, which brings the backlog.
+    /// Whether the last full sync request was the link's first, which fetches the backlog.
     is_backlog: bool,
     questions: bool,
-    /// The time of the pending question, and the count of frames and entries received until then.
+    /// When the pending probe was sent, and the count of frames and entries received until then.
     questioned: Option<(Instant, u64)>,
     silence_max: Duration,
     reminded: Instant,
     remind_pause: Duration,
-    /// Whether the node is asked for everything in the place of a question: it has no document that
-    /// one could ask about.
+    /// Whether to request a full sync instead of a probe, because there is no document to probe.
     asks_instead: bool,
     renews: bool,
     /// The end of the failover window, while it lasts.
@@ -154,13 +155,13 @@ pub(crate) struct Vigil {
     /// When the oldest liveness probe without a response was sent.
     probed: Option<Instant>,
     pushes: Pushes,
-    /// The last request for everything whose missing list was investigated.
+    /// The last full sync request whose missing list was investigated.
     checked: Option<Instant>,
 }
 
 impl Vigil {
-    /// Starts watching a link. `questions` is set for kinds of nodes that may forget a connection.
-    /// `renews` allows reconnecting a link on which nothing was ever heard.
+    /// Starts monitoring a link. `questions` enables probes, for devices that may lose track of a connection.
+    /// `renews` allows reconnecting a link that has never received anything.
     pub(crate) fn new(now: Instant, questions: bool, renews: bool) -> Self {
         Self {
             began: now,
@@ -194,10 +195,10 @@ impl Vigil {
         Self { failover_ends, ..self }
     }
 
-    /// Records the number of new changes that the node sent.
+    /// Records the number of new changes that the device sent.
     pub(crate) fn has_news(&mut self, changes: u64) {
         self.news += changes;
-        // A reminder may bring only a part of what the node owes, so the pause grows only while nothing comes.
+        // A reminder may fetch only some of the outstanding changes, so it backs off only if nothing arrives.
         if changes > 0 {
             self.remind_pause = REMIND_PAUSE_MIN;
         }
@@ -214,7 +215,7 @@ impl Vigil {
                     self.silence_max = (self.silence_max * 2).min(SILENCE_MAX);
                 }
             } else if answers > 0 {
-                // The node handles frames in order, so the question waits behind earlier answers.
+                // The device handles frames in order, so the probe is queued after the earlier replies.
                 self.questioned = Some((now, sent));
                 return None;
             } else if now - questioned > ANSWER_TIMEOUT {
@@ -225,8 +226,8 @@ impl Vigil {
         }
         let has_listed = signs.listed > self.listed_before;
         if has_listed {
-            // A list and a batch of changes look alike. Counting entries alone, a busy node would seem to have ever
-            // more documents, and the request for its last changes would be put off for up to an hour.
+            // A list is indistinguishable from a batch of changes. By entry count alone, a busy device would
+            // appear to have more and more documents, delaying the request for its last changes by up to an hour.
             self.documents = (signs.listed - self.listed_before).min(signs.named);
         }
         let frames = signs.frames - std::mem::replace(&mut self.frames_before, signs.frames);
@@ -259,7 +260,7 @@ impl Vigil {
             return Some(Care::Unanswered);
         }
         match signs.heard {
-            // The node prepares its first list.
+            // The device is preparing its first list.
             None if signs.works && now - self.began < LIST_TIMEOUT => None,
             None => (self.renews && now - self.began > RENEWED_AFTER).then_some(Care::Unheard),
             Some(heard) if now - heard > self.silence_max && !is_listing => {
@@ -270,12 +271,13 @@ impl Vigil {
         }
     }
 
-    /// Returns the next action in the failover window. Further requests for everything wait until it ends, because a
-    /// node that prepares a list can't be told from one that dropped the connection.
+    /// Returns the next action in the failover window. Further full syncs wait until the window ends, because
+    /// a device that is preparing a list is indistinguishable from one that dropped the connection.
     fn look_after_failover(&mut self, now: Instant, heard: Instant, signs: Signs) -> Option<Care> {
         self.probed.take_if(|probed| heard > *probed);
         if signs.works {
-            // A slow node or network keeps the probe's stream open. A node that dropped the connection closes it.
+            // A slow device or network keeps the probe's stream open. A device that dropped the connection
+            // closes it.
             self.probed = self.probed.map(|_| now);
             return None;
         }
@@ -292,7 +294,7 @@ impl Vigil {
         Some(Care::Probe)
     }
 
-    /// Records that no probe was sent, because the node has no document to probe.
+    /// Records that no probe was sent, because the device has no document to probe.
     pub(crate) fn has_no_probe(&mut self) {
         self.probed = None;
     }
@@ -309,15 +311,15 @@ impl Vigil {
         is_due
     }
 
-    /// Falls back to a request for everything when there is no document to ask about. Such requests
-    /// cost more, so their interval grows.
+    /// Falls back to a full sync request when there is no document to probe. Full syncs cost more, so their
+    /// interval grows.
     pub(crate) fn has_no_question(&mut self) {
         self.questioned = None;
         self.asks_instead = true;
         self.silence_max = (self.silence_max * 4).min(ASK_PAUSE_MAX);
     }
 
-    /// Returns how long the node may take to begin listing its documents.
+    /// Returns the timeout for the device to start listing its documents.
     fn list_timeout(&self) -> Duration {
         match u32::try_from(self.documents).unwrap_or(u32::MAX) {
             0 => LIST_TIMEOUT,

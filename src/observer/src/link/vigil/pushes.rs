@@ -1,4 +1,4 @@
-//! Detects a device that responds to requests but no longer sends anything by itself.
+//! Detects a device that responds to requests but no longer pushes anything.
 //!
 //! That is how peat-mesh behaves once its circuit breaker has opened: the connection stays up, and
 //! only pushes and document lists are blocked. A device without documents sends no list either, so a
@@ -28,7 +28,7 @@ pub(super) enum Pushes {
 pub(crate) enum PushCheck {
     /// Probe any of the device's documents, and call [`Vigil::has_probed_pushes`] if there is one.
     Probe,
-    /// The device has documents, and withholds them.
+    /// The device has documents but doesn't send them.
     Stopped,
     /// The device has listed its documents.
     Working,

@@ -1,10 +1,10 @@
-//! When a link is probed, asked for everything, or closed.
+//! Tests for when the link monitor probes a device, requests a full sync, or closes the link.
 
 use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A link as the vigil sees it, second by second.
+/// A simulated link that advances one second at a time.
 struct Watched {
     vigil: Vigil,
     began: Instant,
@@ -28,7 +28,8 @@ impl Watched {
         Self { vigil: Vigil::new(began, questions, true), began, signs, documents }
     }
 
-    /// Returns what is due in a span of seconds, with its second. The node answers whatever it is asked if `answers`.
+    /// Returns the actions that fall due in a range of seconds, each with its time. If `answers` is set, the
+    /// device responds to every request.
     fn watch(&mut self, seconds: std::ops::Range<u32>, answers: bool) -> Vec<(u32, Care)> {
         let mut seen = Vec::new();
         for second in seconds {
@@ -48,17 +49,17 @@ impl Watched {
 }
 
 #[test]
-fn node_where_nothing_happens_is_asked_once_and_questioned_ever_less() {
+fn idle_device_is_synced_once_and_probed_with_backoff() {
     let mut link = Watched::new(true, 500);
     let hour = link.watch(0..3600, true);
     assert_eq!(hour[0], (0, Care::Ask));
     assert!(hour[1..].iter().all(|(_, care)| *care == Care::Question), "{hour:?}");
-    assert!(hour.len() < 40, "{} questions in an hour", hour.len());
+    assert!(hour.len() < 40, "{} probes in an hour", hour.len());
     assert!(hour.iter().filter(|(second, _)| *second > 1200).count() < 10, "{hour:?}");
 }
 
 #[test]
-fn node_that_falls_silent_is_dialled_anew_within_seconds() {
+fn unresponsive_device_is_redialed_within_seconds() {
     let mut link = Watched::new(true, 3);
     link.watch(0..30, true);
     let after = link.watch(30..60, false);
@@ -84,7 +85,7 @@ fn connection_dropped_after_a_failover_is_closed_within_three_seconds() {
 }
 
 #[test]
-fn slow_node_keeps_its_link_after_a_failover_and_probing_ends() {
+fn slow_device_keeps_its_link_after_a_failover_and_probing_stops() {
     let mut link = after_failover();
     link.watch(0..10, true);
     assert_eq!(link.watch(10..11, false), [(10, Care::Probe)]);
@@ -97,7 +98,7 @@ fn slow_node_keeps_its_link_after_a_failover_and_probing_ends() {
 }
 
 #[test]
-fn node_without_a_document_to_ask_about_is_asked_for_everything_and_must_answer_that() {
+fn device_without_a_document_to_probe_must_respond_to_a_full_sync() {
     let mut link = Watched::new(true, 3);
     link.watch(0..1, true);
     assert_eq!(link.watch(1..7, false), [(6, Care::Question)]);
@@ -107,7 +108,7 @@ fn node_without_a_document_to_ask_about_is_asked_for_everything_and_must_answer_
 }
 
 #[test]
-fn node_that_takes_long_to_list_what_it_has_is_left_in_peace() {
+fn device_is_not_probed_while_it_prepares_a_large_list() {
     let mut link = Watched::new(true, 100_000);
     link.watch(0..1, false);
     link.signs.heard = Some(link.began + SECOND);
@@ -116,7 +117,7 @@ fn node_that_takes_long_to_list_what_it_has_is_left_in_peace() {
 }
 
 #[test]
-fn question_behind_many_answers_waits_as_long_as_the_node_takes_them() {
+fn probe_queued_after_replies_does_not_time_out_while_they_drain() {
     let mut link = Watched::new(true, 3);
     link.watch(0..1, true);
     assert_eq!(link.watch(1..7, false), [(6, Care::Question)]);
@@ -128,7 +129,7 @@ fn question_behind_many_answers_waits_as_long_as_the_node_takes_them() {
 }
 
 #[test]
-fn node_that_prepares_its_first_list_keeps_its_link() {
+fn device_that_prepares_its_first_list_keeps_its_link() {
     let mut link = Watched::new(true, 0);
     link.signs.works = true;
     assert_eq!(link.watch(0..120, false), [(0, Care::Ask)]);
@@ -136,19 +137,19 @@ fn node_that_prepares_its_first_list_keeps_its_link() {
 }
 
 #[test]
-fn news_are_followed_by_one_request_for_what_was_held_back() {
+fn new_changes_trigger_one_full_sync_for_suppressed_writes() {
     let mut link = Watched::new(false, 1000);
     link.watch(0..1, true);
     link.vigil.has_news(1);
     link.signs.heard = Some(link.began + SECOND * 100);
     assert_eq!(link.watch(1..3000, true), [(104, Care::Ask)]);
-    // So much at once is more than nodes send: the rest was dropped.
+    // A burst of this size suggests that the device hit its rate limit and dropped the rest.
     link.signs.frames += BURST;
     assert_eq!(link.watch(3000..3100, true), [(3000, Care::Ask)]);
 }
 
 #[test]
-fn changes_in_batches_do_not_put_off_the_request_for_what_was_held_back() {
+fn batched_changes_do_not_delay_the_full_sync() {
     let mut link = Watched::new(false, 500);
     link.watch(0..1, true);
     link.signs.listed += 10_000;
@@ -157,7 +158,7 @@ fn changes_in_batches_do_not_put_off_the_request_for_what_was_held_back() {
 }
 
 #[test]
-fn link_on_which_nothing_was_heard_is_made_anew_once() {
+fn link_that_never_receives_anything_is_reconnected_once() {
     let mut link = Watched::new(true, 0);
     assert_eq!(link.watch(0..37, true), [(0, Care::Ask), (36, Care::Unheard)]);
     let mut renewed = Watched::new(true, 0);
@@ -166,7 +167,7 @@ fn link_on_which_nothing_was_heard_is_made_anew_once() {
 }
 
 #[test]
-fn node_is_reminded_of_what_it_announced_ever_less() {
+fn reminders_for_announced_changes_back_off() {
     let mut link = Watched::new(false, 5);
     link.watch(0..1, true);
     link.signs.owes = true;
@@ -175,7 +176,7 @@ fn node_is_reminded_of_what_it_announced_ever_less() {
 }
 
 #[test]
-fn node_that_brought_a_part_is_soon_reminded_of_the_rest() {
+fn partial_response_resets_the_reminder_backoff() {
     let mut link = Watched::new(false, 5);
     link.watch(0..1, true);
     link.signs.owes = true;
@@ -185,7 +186,7 @@ fn node_that_brought_a_part_is_soon_reminded_of_the_rest() {
 }
 
 #[test]
-fn answers_that_were_left_out_are_asked_for_again() {
+fn dropped_replies_trigger_a_full_sync() {
     let mut link = Watched::new(false, 5);
     link.watch(0..1, true);
     link.signs.left_out = true;
@@ -220,7 +221,7 @@ fn device_that_responds_to_a_probe_but_sends_no_list_has_stopped_pushing() {
 }
 
 #[test]
-fn device_that_was_empty_is_asked_again_before_it_is_suspected() {
+fn previously_empty_device_gets_another_full_sync_before_a_push_check() {
     let mut link = Watched::new(true, 0);
     link.watch(0..1, false);
     (link.signs.frames, link.signs.heard) = (1, Some(link.began + SECOND * 2));
@@ -231,7 +232,7 @@ fn device_that_was_empty_is_asked_again_before_it_is_suspected() {
 }
 
 #[test]
-fn writes_that_a_burst_of_answers_displaced_are_requested_soon() {
+fn writes_displaced_by_a_burst_of_replies_are_requested_soon() {
     let mut link = Watched::new(false, 20_000);
     link.watch(0..1, true);
     link.signs.answers += 40_000;
