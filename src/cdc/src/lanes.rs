@@ -146,7 +146,7 @@ impl Lanes {
         lane.failures
     }
 
-    /// Puts a batch back in front, to be tried as soon as the gate opens; not held against the lane.
+    /// Requeues a batch at the front, to retry when the circuit breaker allows. Not counted as a lane failure.
     pub(crate) fn returned(&mut self, index: usize, batch: Vec<Delivery>) {
         let lane = &mut self.lanes[index];
         for delivery in batch.into_iter().rev() {

@@ -22,19 +22,19 @@
 //! * `supervisor`: which sinks have a worker.
 //! * `feed`: reads ahead of a worker; `content`: documents, where the journal no longer has their events.
 //! * `encoder`: the one place where an event becomes JSON.
-//! * `worker`: one sink's loop, with `lanes`, `gate`, `retry` and `progress`.
+//! * `worker`: one sink's loop, with `lanes`, `circuit_breaker`, `retry` and `progress`.
 //! * `letters`, `desk`: events that a destination refused.
 //! * `logbook`, `state`: how a sink is doing, for every node to show.
 //! * `committer`, `trimmer`: what goes back into the replicated state.
 //! * `journal`: the seam to the cluster.
 //! * `sinks`: the destinations. They know neither Raft nor one another.
 
+mod circuit_breaker;
 mod committer;
 pub mod content;
 mod desk;
 mod encoder;
 mod feed;
-mod gate;
 mod journal;
 mod lanes;
 mod letters;

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use super::memory::org;
 use super::{MemoryJournal, Run, Scripted, eventually, quick_retries};
+use crate::circuit_breaker::CircuitBreaker;
 use crate::feed::{Source, batch};
-use crate::gate::Gate;
 use crate::journal::Journal;
 use crate::progress::Progress;
 use crate::retry::RetryPolicy;
@@ -72,22 +72,22 @@ fn backoff_doubles_up_to_its_limit_with_full_jitter() {
 }
 
 #[test]
-fn gate_admits_one_probe_until_the_destination_answers() {
+fn circuit_breaker_admits_one_probe_until_the_destination_responds() {
     let policy = quick_retries();
     let now = Instant::now();
-    let mut gate = Gate::new(now);
-    assert!(gate.admits(0, now) && !gate.admits(1, now), "it begins with a probe");
-    gate.answered(now);
-    assert!(gate.admits(50, now));
-    let delay = gate.down(&policy, now).unwrap();
-    assert!(gate.down(&policy, now).is_none() || delay.is_zero(), "the same outage counts once");
-    gate.hold(Duration::from_secs(1), now);
-    gate.answered(now);
-    assert!(!gate.admits(0, now), "an attempt from before doesn't open it");
+    let mut breaker = CircuitBreaker::new(now);
+    assert!(breaker.admits(0, now) && !breaker.admits(1, now), "it starts half-open");
+    breaker.record_response(now);
+    assert!(breaker.admits(50, now));
+    let delay = breaker.trip(&policy, now).unwrap();
+    assert!(breaker.trip(&policy, now).is_none() || delay.is_zero(), "the same outage counts once");
+    breaker.open_for(Duration::from_secs(1), now);
+    breaker.record_response(now);
+    assert!(!breaker.admits(0, now), "an earlier attempt must not close it");
     let later = now + Duration::from_secs(1);
-    assert!(gate.admits(0, later) && !gate.admits(1, later));
-    gate.answered(later);
-    assert!(gate.admits(50, later));
+    assert!(breaker.admits(0, later) && !breaker.admits(1, later));
+    breaker.record_response(later);
+    assert!(breaker.admits(50, later));
 }
 
 proptest! {

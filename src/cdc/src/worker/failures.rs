@@ -17,22 +17,22 @@ impl<J: Journal> Worker<J> {
     pub(super) fn fail(&mut self, lane: usize, batch: Vec<Delivery>, failure: &Failure) {
         let now = Instant::now();
         let delay = if failure.class == FailureClass::Down {
-            if let Some(delay) = self.gate.down(&self.policy, now) {
+            if let Some(delay) = self.breaker.trip(&self.policy, now) {
                 let (org, sink) = (&self.sink.org_id, &self.sink.sink_id);
                 tracing::warn!(%org, %sink, ?delay, %failure, "the sink takes nothing");
             }
             self.lanes.returned(lane, batch);
             Some(Duration::ZERO)
         } else {
-            self.gate.answered(now);
+            self.breaker.record_response(now);
             self.fail_in_lane(lane, batch, failure)
         };
         if let Some(asked) = failure.retry_after {
-            self.gate.hold(asked.min(self.policy.retry_after_max), now);
+            self.breaker.open_for(asked.min(self.policy.retry_after_max), now);
         }
-        let closed_for = self.gate.opens_at(now).map_or(Duration::ZERO, |at| at - now);
+        let open_for = self.breaker.half_opens_at(now).map_or(Duration::ZERO, |at| at - now);
         match delay {
-            Some(delay) => self.logbook.failing(failure, delay.max(closed_for)),
+            Some(delay) => self.logbook.failing(failure, delay.max(open_for)),
             None => self.logbook.recovered(),
         }
         if failure.class == FailureClass::Gone {

@@ -1,4 +1,4 @@
-//! One sink's worker: a single loop that owns the lanes, the gate and the progress.
+//! One sink's worker: a single loop that owns the lanes, the circuit breaker and the progress.
 //!
 //! ```text
 //!   feed ──batch──► pending ──take──► lanes ──start──► attempts (futures, bounded)
@@ -27,11 +27,11 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::circuit_breaker::CircuitBreaker;
 use super::committer::Pending;
 use super::content::Contents;
 use super::desk::{Desk, Task};
 use super::feed::{self, Batch, Source};
-use super::gate::Gate;
 use super::journal::Journal;
 use super::lanes::Lanes;
 use super::logbook::{self, Logbook};
@@ -123,7 +123,7 @@ struct Worker<J> {
     /// The last sequence of the batch that `pending` came from.
     pending_through: u64,
     lanes: Lanes,
-    gate: Gate,
+    breaker: CircuitBreaker,
     progress: Progress,
     desk: Desk<J>,
     /// The time of the last successful delivery.
@@ -159,7 +159,7 @@ impl<J: Journal> Worker<J> {
             pending: VecDeque::new(),
             pending_through: 0,
             lanes: Lanes::new(shape),
-            gate: Gate::new(Instant::now()),
+            breaker: CircuitBreaker::new(Instant::now()),
             attempts: FuturesUnordered::new(),
             parked: FuturesUnordered::new(),
             submit_at: None,
@@ -178,8 +178,8 @@ impl<J: Journal> Worker<J> {
         loop {
             self.take();
             self.start();
-            let opens_at = self.gate.opens_at(Instant::now());
-            self.desk.begin(opens_at.is_none() && self.lanes.has_room(0));
+            let half_opens_at = self.breaker.half_opens_at(Instant::now());
+            self.desk.begin(half_opens_at.is_none() && self.lanes.has_room(0));
             tokio::select! {
                 () = stop.cancelled() => return,
                 Some(attempt) = self.attempts.next() => self.finish(attempt),
@@ -199,7 +199,7 @@ impl<J: Journal> Worker<J> {
                     }
                 },
                 () = until(self.submit_at) => self.submit(),
-                () = until(opens_at) => {}
+                () = until(half_opens_at) => {}
                 _ = lag.tick() => self.measure(),
             }
         }
@@ -258,12 +258,12 @@ impl<J: Journal> Worker<J> {
         }
     }
 
-    /// Begins attempts, as many as the destination and the gate allow.
+    /// Begins attempts, as many as the destination and the circuit breaker allow.
     fn start(&mut self) {
         let now = Instant::now();
         while self.lanes.has_ready()
             && self.attempts.len() < self.shape.attempts_max
-            && self.gate.admits(self.attempts.len(), now)
+            && self.breaker.admits(self.attempts.len(), now)
         {
             let Some((lane, batch)) = self.lanes.next_attempt() else { return };
             self.metrics.in_flight.add(count(batch.len()));
@@ -294,7 +294,7 @@ impl<J: Journal> Worker<J> {
                 self.metrics.attempt(None);
                 self.metrics.delivered.inc_by(batch.len() as u64);
                 self.metrics.duplicates.inc_by(receipt.duplicates);
-                self.gate.answered(Instant::now());
+                self.breaker.record_response(Instant::now());
                 self.delivered_at = Some(Instant::now());
                 self.logbook.recovered();
                 let (latency, now_ms) = (self.metrics.latency.local(), unix_ms());
