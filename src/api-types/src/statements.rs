@@ -4,7 +4,7 @@
 //!
 //! ```text
 //!   peat-gateway enroll acme/alpha 1765951200000 drone-7
-//!                │      │          │             └ node id, to the end of the line
+//!                │      │          │             └ node ID, to the end of the line
 //!                │      │          └ Unix time in ms
 //!                │      └ organization and formation
 //!                └ or: renew
@@ -12,12 +12,12 @@
 
 use peat_gateway_state::ids::PublicKey;
 
-/// The action that a device's signature asks for.
+/// The action that a device's signature authorizes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// The device wants to be enrolled.
+    /// Enrollment.
     Enroll,
-    /// The device wants its certificate renewed.
+    /// Certificate renewal.
     Renew,
 }
 
@@ -30,7 +30,8 @@ pub fn statement(purpose: Purpose, org: &str, app: &str, timestamp_ms: u64, node
     format!("peat-gateway {purpose} {org}/{app} {timestamp_ms} {node}")
 }
 
-/// Returns the text by which a certificate's holder vouches for one device. The signature is of no use to any other key.
+/// Returns the text that a certificate holder signs to attest to one device. The signature is not valid for any
+/// other device key.
 pub fn vouching_statement(org: &str, app: &str, device: &PublicKey, node: &str) -> String {
     format!("peat-gateway vouch {org}/{app} {device} {node}")
 }

@@ -1,9 +1,7 @@
-//! Runs processor-bound work, such as signatures, off the request threads and on at most one thread
-//! per processor.
+//! Runs CPU-bound work, such as signing, off the request threads and on at most one thread per core.
 //!
 //! A thread runs until the queue is empty, because waking a thread costs as much as a signature.
-//! Each thread has a desk: a cache that consecutive pieces of work share, and that is dropped when
-//! the queue is empty.
+//! Each thread has a cache that is shared by consecutive tasks and dropped when the queue is empty.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,8 +13,7 @@ use super::Error;
 
 type Work<Desk> = Box<dyn FnOnce(&mut Desk) + Send>;
 
-/// A pool of threads with its queue, which holds at most one piece of work per running request.
-/// Cheap to clone.
+/// A thread pool and its queue, which holds at most one task per in-flight request. Cheap to clone.
 pub(super) struct BusyThreads<Desk> {
     state: Arc<Mutex<State<Desk>>>,
     threads_max: usize,
@@ -45,7 +42,7 @@ impl<Desk: Default + 'static> BusyThreads<Desk> {
     /// Queues `work` and returns its result. The work must not wait for other queued work.
     ///
     /// # Errors
-    /// The work's own error, or an internal error where the work panicked.
+    /// The error that `work` returns, or an internal error if it panicked.
     pub(super) async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Desk) -> Result<T, Error> + Send + 'static,
@@ -53,7 +50,7 @@ impl<Desk: Default + 'static> BusyThreads<Desk> {
         let (answer, done) = oneshot::channel();
         let begins = {
             let mut state = self.lock();
-            // The caller may have gone meanwhile.
+            // The caller may have been canceled in the meantime.
             state.waiting.push_back(Box::new(move |desk| drop(answer.send(work(desk)))));
             let begins = state.threads < self.threads_max;
             state.threads += usize::from(begins);
@@ -63,7 +60,7 @@ impl<Desk: Default + 'static> BusyThreads<Desk> {
             let threads = self.clone();
             tokio::task::spawn_blocking(move || threads.work());
         }
-        done.await.map_err(|_| Error::internal("a thread for signatures panicked"))?
+        done.await.map_err(|_| Error::internal("a signing thread panicked"))?
     }
 
     /// Runs queued work until the queue is empty.
@@ -77,7 +74,7 @@ impl<Desk: Default + 'static> BusyThreads<Desk> {
                 next
             };
             let Some(work) = next else { return };
-            // A panic drops the answer's channel, which the caller sees as an error.
+            // A panic drops the result channel, which the caller sees as an error.
             if catch_unwind(AssertUnwindSafe(|| work(&mut desk))).is_err() {
                 desk = Desk::default();
             }
@@ -99,12 +96,12 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn all_work_is_done_on_no_more_threads_than_allowed_even_after_a_panic() {
+    async fn all_tasks_complete_within_the_thread_limit_even_after_a_panic() {
         let threads = BusyThreads::<()> { threads_max: 2, ..BusyThreads::default() };
         let (now, most) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
-        let panics = threads.run::<()>(|()| panic!("a planted panic"));
+        let panics = threads.run::<()>(|()| panic!("injected panic"));
         assert_eq!(panics.await.unwrap_err().code, Error::internal("").code);
-        // Each goes on only beside another one: with a single thread this would never end.
+        // Each task waits for a second one to run concurrently, so a single thread would deadlock.
         let pair = Arc::new(Barrier::new(2));
         let work = (0..50).map(|number| {
             let (now, most, pair) = (now.clone(), most.clone(), pair.clone());
@@ -118,7 +115,7 @@ mod tests {
         let done: Vec<_> = join_all(work).await.into_iter().map(Result::unwrap).collect();
         assert_eq!(done, (0..50).collect::<Vec<_>>());
         assert_eq!(most.load(Ordering::SeqCst), 2);
-        // A thread leaves after the last answer.
+        // A thread exits only after sending its last result.
         while threads.lock().threads > 0 {
             tokio::task::yield_now().await;
         }
@@ -126,7 +123,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_desk_is_shared_by_what_is_done_in_one_go_and_cleared_after_a_panic() {
+    async fn thread_cache_is_shared_by_consecutive_tasks_and_cleared_after_a_panic() {
         let threads = BusyThreads::<u32> { threads_max: 1, ..BusyThreads::default() };
         let (first_runs, rest_waits) = (Arc::new(Barrier::new(2)), Arc::new(Barrier::new(2)));
         let (runs, waits) = (first_runs.clone(), rest_waits.clone());
@@ -139,12 +136,12 @@ mod tests {
         let next = |panics: bool| {
             threads.run(move |desk| {
                 *desk += 1;
-                assert!(!panics, "a planted panic");
+                assert!(!panics, "injected panic");
                 Ok(*desk)
             })
         };
         let rest = async {
-            // The only thread is at work, so all of these wait for it.
+            // The only thread is busy, so all of these tasks are queued.
             first_runs.wait();
             let waiting = async {
                 while threads.lock().waiting.len() < 3 {

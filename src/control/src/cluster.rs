@@ -1,4 +1,4 @@
-//! The service's interface to a node, which lets use cases be tested without consensus.
+//! The service's interface to a node. Allows testing the service without consensus.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 pub use crate::backup::WriteSnapshot;
 
-/// A view of the state at one index. Holds back the deletion of old rows: drop it soon.
+/// A view of the state at one log index. Prevents the deletion of old rows, so drop it promptly.
 pub struct Snapshot {
     reader: Box<dyn Reader + Send>,
     index: u64,
@@ -37,7 +37,7 @@ impl Snapshot {
         self.index
     }
 
-    /// Reads on a blocking thread, for work that would hold up other requests.
+    /// Runs a read on a blocking thread. Use it for reads that would otherwise delay other requests.
     pub(super) async fn read_long<T: Send + 'static>(
         self,
         read: impl FnOnce(&dyn Reader) -> Result<T, super::Error> + Send + 'static,
@@ -48,16 +48,16 @@ impl Snapshot {
     }
 }
 
-/// A snapshot of this node's state, before it is written.
+/// A snapshot of this node's state that is ready to be written.
 pub struct SnapshotSource {
     /// The log index that the snapshot reflects.
     pub index: u64,
-    /// Writes the snapshot; blocks for as long as the reader takes, and holds back the deletion of
-    /// old rows.
+    /// Writes the snapshot. Blocks until the receiver has consumed it, and prevents the deletion of old
+    /// rows in the meantime.
     pub write: WriteSnapshot,
 }
 
-/// The operations of a node that use cases need. [`Handle`] documents their promises.
+/// The node operations that the service needs. See [`Handle`] for their guarantees.
 pub trait Cluster: Send + Sync + 'static {
     /// Proposes a client's command.
     fn propose<'a>(
@@ -66,34 +66,34 @@ pub trait Cluster: Send + Sync + 'static {
         timeout: Duration,
     ) -> BoxFuture<'a, Result<Committed, ProposeError>>;
 
-    /// Returns a view that is as new as asked.
+    /// Returns a view with the requested consistency.
     fn read(
         &self,
         consistency: Consistency,
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Snapshot, ReadIndexError>>;
 
-    /// Returns a snapshot of a view that is as new as asked.
+    /// Returns a snapshot of a view with the requested consistency.
     fn snapshot(
         &self,
         consistency: Consistency,
         timeout: Duration,
     ) -> BoxFuture<'_, Result<SnapshotSource, ReadIndexError>>;
 
-    /// Subscribes to the counters that move when this node applies entries.
+    /// Subscribes to the counters that advance when this node applies entries.
     fn changes(&self) -> watch::Receiver<Changes>;
 
-    /// Returns a tap on the rows that are written here; `None` without a store.
+    /// Returns a feed of the rows written on this node, or `None` if there is no store.
     fn tap(&self, _depth: KeyDepth) -> Option<Tap> {
         None
     }
 
-    /// Returns the members' ids and names without asking them.
+    /// Returns the members' IDs and names without contacting them.
     fn named_members(&self) -> Vec<(NodeId, String)> {
         Vec::new()
     }
 
-    /// Asks all members a question about themselves.
+    /// Queries every member for its local state.
     fn survey<'a>(
         &'a self,
         _question: &'a str,
@@ -102,25 +102,25 @@ pub trait Cluster: Send + Sync + 'static {
         std::future::ready(Vec::new()).boxed()
     }
 
-    /// Returns the id of the node that the service runs on.
+    /// Returns the ID of the node that the service runs on.
     fn node_id(&self) -> NodeId;
 
-    /// The cluster's id.
+    /// Returns the cluster ID.
     fn cluster_id(&self) -> Option<[u8; 16]>;
 
-    /// This node's own status.
+    /// Returns this node's status.
     fn local_status(&self) -> NodeStatus;
 
-    /// All members' status.
+    /// Returns the status of every member.
     fn members(&self, timeout: Duration) -> BoxFuture<'_, Vec<NodeStatus>>;
 
-    /// The cluster's version, as applied here.
+    /// Returns the cluster version as applied on this node.
     fn cluster_version(&self) -> u16;
 
-    /// Returns the unfinished upgrade that these members' versions show, if any.
+    /// Returns the unfinished upgrade, if any, based on these members' versions.
     fn upgrade(&self, members: &[NodeStatus]) -> Option<Upgrade>;
 
-    /// Raises the cluster's version.
+    /// Raises the cluster version.
     fn raise_version(
         &self,
         actor: Actor,
@@ -128,7 +128,7 @@ pub trait Cluster: Send + Sync + 'static {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Raised, RaiseError>>;
 
-    /// Changes the cluster's members, or hands leadership on.
+    /// Changes the cluster membership or transfers leadership.
     fn change_members(
         &self,
         order: MembershipOrder,
@@ -137,33 +137,33 @@ pub trait Cluster: Send + Sync + 'static {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<MembershipChanged, MembershipError>>;
 
-    /// The members as this node knows them.
+    /// Returns this node's view of the membership.
     fn membership(&self) -> MembershipView;
 
-    /// Founds the cluster that a waiting node's configuration describes.
+    /// Bootstraps the cluster described by this waiting node's configuration.
     fn found(&self, timeout: Duration) -> BoxFuture<'_, Result<(), MembershipError>>;
 
-    /// Asks the members at these addresses to add this waiting node.
+    /// Sends a join request for this waiting node to the members at these addresses.
     fn join<'a>(
         &'a self,
         addresses: &'a [String],
         timeout: Duration,
     ) -> BoxFuture<'a, Result<(), MembershipError>>;
 
-    /// The leader as this node knows it.
+    /// Returns the leader known to this node.
     fn leader(&self) -> Option<NodeId>;
 
-    /// Succeeds while this process works; the error names the part that is stuck.
+    /// Checks liveness. The error names the component that is stuck.
     fn alive(&self) -> Result<(), String> {
         Ok(())
     }
 
-    /// Returns the results of this node's checks of its disk and data.
+    /// Returns the results of this node's disk and data checks.
     fn health(&self) -> NodeHealth {
         NodeHealth::default()
     }
 
-    /// Succeeds if this node is ready to serve; the error gives the reason for waiting.
+    /// Checks readiness. The error describes what the node is waiting for.
     fn ready(&self) -> Result<(), String>;
 }
 

@@ -1,7 +1,7 @@
-//! Whether each formation has everything that its devices hold, and if not, what is missing.
+//! Reports whether the gateway has all data that a formation's devices hold and, if not, what is missing.
 //!
-//! Only the leader observes meshes, so only the leader knows. Every node polls it and caches the
-//! report. A formation that is missing from a fresh report is `unknown`, never `complete`.
+//! Only the leader observes meshes, so only the leader has this information. Every node polls it and caches
+//! the report. A formation that is missing from a fresh report is `unknown`, never `complete`.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -39,7 +39,7 @@ impl CompletenessStatus {
     /// All statuses.
     pub const ALL: [Self; 4] = [Self::Complete, Self::CatchingUp, Self::Unknown, Self::Incomplete];
 
-    /// Returns the status as the API spells it.
+    /// Returns the status name used in the API.
     pub fn name(self) -> &'static str {
         match self {
             Self::Complete => "complete",
@@ -80,7 +80,7 @@ pub enum GapReason {
 }
 
 impl GapReason {
-    /// Returns the reason as the API spells it.
+    /// Returns the reason name used in the API.
     pub fn name(self) -> &'static str {
         match self {
             Self::FormationUnavailable => "formation_unavailable",
@@ -135,7 +135,7 @@ pub struct FormationCompleteness {
     pub gaps: Vec<Gap>,
 }
 
-/// The leader's last report, by organization and formation, with the time of its arrival.
+/// The leader's latest report, keyed by organization and formation, and the time it was received.
 #[derive(Default)]
 pub(super) struct Cache(Mutex<Option<(Instant, Report)>>);
 
@@ -177,7 +177,7 @@ impl Service {
     /// Lists the completeness of the active formations visible to the caller, starting after `after`.
     ///
     /// # Errors
-    /// The caller may not read any formation in `reach`, or the organization doesn't exist.
+    /// The caller isn't allowed to read any formation in `reach`, or the organization doesn't exist.
     pub async fn completeness(
         &self,
         call: &Call,

@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Reply, Service, Snapshot, app_id, binding, org_id, seal_domain};
 
-/// How the devices of an existing peat-node mesh are configured.
+/// The device configuration of an existing peat-node mesh.
 #[derive(Clone, Debug)]
 pub struct SharedKey {
     /// `PEAT_NODE_SHARED_KEY`: standard base64.
@@ -25,7 +25,7 @@ pub struct SharedKey {
 }
 
 impl SharedKey {
-    /// Gives a new genesis this key. Errors never quote the key.
+    /// Sets this key on a new genesis. Errors never include the key.
     pub(super) fn apply(&self, genesis: Genesis) -> Result<Genesis, Error> {
         let invalid = |detail: String| Error::field("invalid_shared_key", "/shared_key", detail);
         let key = STANDARD.decode(self.key.expose().trim()).map_err(|_| {
@@ -37,28 +37,28 @@ impl SharedKey {
     }
 }
 
-/// The credentials with which a node joins a mesh. Secret, so there is no `Debug`.
+/// The credentials that a device needs to join a mesh. Secret, so it doesn't implement `Debug`.
 pub struct MeshCredentials {
-    /// The id of the mesh that these credentials admit to.
+    /// The ID of the mesh that these credentials grant access to.
     pub mesh_id: String,
-    /// The gateway's endpoint id in the mesh: devices that enrol there need it. Not secret.
+    /// The gateway's endpoint ID in the mesh, which devices need to enroll over the mesh. Not secret.
     pub gateway_id: EndpointId,
-    /// Mesh credentials as mesh nodes read them, in standard base64.
+    /// The mesh credentials in the format that devices read, in standard base64.
     pub credentials: Zeroizing<String>,
     /// The app ID with which devices authenticate.
     pub device_app_id: String,
     /// The key that devices share, in standard base64.
     pub shared_key: Zeroizing<String>,
-    /// Where devices reach the gateway, as `host:port`; empty if that isn't known.
+    /// The addresses at which devices reach the gateway, as `host:port`. Empty if unknown.
     pub mesh_addresses: Vec<String>,
 }
 
 impl Service {
-    /// Returns the credentials for joining the formation's mesh, once the audit entry that names
-    /// the caller is committed.
+    /// Returns the credentials for joining the formation's mesh, after committing an audit entry that
+    /// identifies the caller.
     ///
     /// # Errors
-    /// `not_found`; `key_provider_unavailable` where the genesis can't be opened now.
+    /// `not_found`; `key_provider_unavailable` if the genesis can't currently be decrypted.
     pub async fn mesh_credentials(
         &self,
         call: &Call,
@@ -83,7 +83,7 @@ impl Service {
             request_id = call.request_id,
             organization = org,
             formation = app,
-            "mesh credentials were exported"
+            "exported mesh credentials"
         );
         let shared_key = genesis.shared_key();
         let value = MeshCredentials {

@@ -14,7 +14,7 @@ use super::place::Place;
 use super::presence::Links;
 use super::{Call, Error, Kind, Reply, Service};
 
-/// Maximum number of devices that an error message names.
+/// Maximum number of devices listed in an error message.
 const NAMED_MAX: usize = 10;
 
 /// An action that can disconnect devices.
@@ -44,7 +44,7 @@ pub struct AffectedDevice {
     pub endpoint_id: String,
     /// The node ID in the device's certificate; null without a certificate, or if the caller may not read certificates.
     pub node_id: Option<String>,
-    /// Where the device was last reached.
+    /// The device's last known addresses.
     pub addresses: Vec<String>,
     /// False for a device that is offline, and would be rejected when it returns.
     pub connected: bool,
@@ -104,7 +104,7 @@ pub(super) fn connected(
     select(reader, formation, |_, is_connected| Ok(is_connected))
 }
 
-/// Rejects a change of mesh access that would exclude working devices, and names them.
+/// Rejects a mesh access change that would lock out working devices. The error lists them.
 pub(super) fn require_none(
     reader: &dyn Reader,
     formation: &Formation,
@@ -128,7 +128,7 @@ pub(super) fn require_none(
     Err(Error::new(Kind::Conflict, "confirmation_required", detail))
 }
 
-/// Returns the devices that are admitted now and wouldn't be with `access`.
+/// Returns the devices that are currently admitted but wouldn't be under `access`.
 fn excluded(
     reader: &dyn Reader,
     formation: &Formation,
@@ -145,7 +145,7 @@ fn excluded(
             node.map(|node| query::certificate(reader, org, app, &node)).transpose()?;
         let is_excluded = match certificate.flatten().filter(|found| found.subject == *key) {
             Some(certificate) => !certificate.is_valid_at(now),
-            // Automatic access keeps admitting these.
+            // Automatic access continues to admit devices without a certificate.
             None => access == MeshAccess::Certified,
         };
         Ok(is_excluded && query::revocation(reader, org, app, key)?.is_none())
@@ -174,8 +174,8 @@ fn revoked(
     })
 }
 
-/// Selects among the devices that are connected, or were admitted without a certificate. The
-/// predicate gets a device's key and whether it is connected.
+/// Filters the devices that are connected or were admitted without a certificate. The predicate receives a
+/// device's key and whether it is connected.
 fn select(
     reader: &dyn Reader,
     formation: &Formation,

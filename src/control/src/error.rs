@@ -1,4 +1,4 @@
-//! The errors of use cases. Each has a stable code, listed in `docs/reference/errors.md`.
+//! Service errors. Each has a stable code, listed in `docs/reference/errors.md`.
 
 use std::borrow::Cow;
 
@@ -8,56 +8,56 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::{ReadError, Refusal, RefusalKind};
 use thiserror::Error;
 
-/// Why a use case failed. Maps to a status in one table of the API.
+/// The class of an error. A single table in the API maps each kind to a status code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
-    /// The request can never succeed as it is.
+    /// The request is invalid and can't succeed unmodified.
     Invalid,
-    /// Well-formed, but a field has a wrong type or is unknown.
+    /// The request is well-formed, but a field is unknown or has the wrong type.
     Unprocessable,
-    /// The caller's credentials are missing or wrong.
+    /// The caller's credentials are missing or invalid.
     Unauthenticated,
-    /// The caller may not do this.
+    /// The caller lacks permission for the operation.
     Forbidden,
-    /// Something that the request names doesn't exist.
+    /// A resource that the request refers to doesn't exist.
     NotFound,
-    /// The path exists, this method on it doesn't.
+    /// The path exists but doesn't support this method.
     MethodNotAllowed,
-    /// The request contradicts the current state.
+    /// The request conflicts with the current state.
     Conflict,
-    /// `If-Match` named another revision.
+    /// `If-Match` doesn't match the current revision.
     PreconditionFailed,
     /// The body is too large.
     TooLarge,
-    /// The body's content type can't be read.
+    /// The body's content type is not supported.
     UnsupportedMediaType,
-    /// A quota or limit is reached.
+    /// A quota or limit has been reached.
     TooMany,
-    /// Nothing happened; try again.
+    /// The request had no effect and can be retried.
     Unavailable,
-    /// The disks are nearly full: nothing happened, and trying again helps only when there is room.
+    /// The disks are nearly full. The request had no effect, and a retry succeeds only after space is freed.
     NoSpace,
-    /// The change may have happened; only a retry with the same idempotency key is safe.
+    /// The change may have been applied. Retrying is safe only with the same idempotency key.
     UnknownOutcome,
-    /// A fault of the gateway.
+    /// An internal error in the gateway.
     Internal,
 }
 
-/// The failure of a use case, as reported to the client.
+/// A failed operation, as reported to the client.
 #[derive(Debug, Error)]
 #[error("{detail}")]
 pub struct Error {
-    /// The class of the error, which tells the caller what to do.
+    /// The class of the error, which determines how the caller should react.
     pub kind: Kind,
-    /// The stable snake_case name that scripts compare.
+    /// A stable snake_case identifier for scripts to match on.
     pub code: Cow<'static, str>,
-    /// For people: what was attempted, what is wrong, what to do.
+    /// A human-readable message: what was attempted, what went wrong and what to do.
     pub detail: String,
-    /// JSON pointer of the field that is wrong, where a single field is at fault.
+    /// The JSON pointer of the invalid field, if a single field caused the error.
     pub pointer: Option<String>,
-    /// Whether the error is a refusal of the state, which stands in the audit log already.
+    /// Whether the state machine rejected the command, in which case it is already in the audit log.
     pub audited: bool,
-    /// The underlying error; for the log, never for the client.
+    /// The underlying error. Logged, but never sent to the client.
     #[source]
     pub source: Option<Box<dyn std::error::Error + Send + Sync>>,
 }
@@ -75,7 +75,7 @@ impl Error {
         }
     }
 
-    /// Builds an error about one field of the request's body.
+    /// Builds an error for one field of the request body.
     pub fn field(
         code: impl Into<Cow<'static, str>>,
         pointer: &str,
@@ -85,40 +85,39 @@ impl Error {
         Self { pointer, ..Self::new(Kind::Invalid, code, detail) }
     }
 
-    /// Builds the error `not_found` for a kind of object and its id.
+    /// Builds a `not_found` error from a resource type and ID.
     pub fn not_found(what: &str, id: &str) -> Self {
         Self::new(Kind::NotFound, "not_found", format!("there is no {what} '{}'", shown(id)))
     }
 
-    /// Builds the error for a fault of the gateway. The cause goes to the log and is hidden from
-    /// the client.
+    /// Builds an internal error. The cause is logged and hidden from the client.
     pub fn internal(cause: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
-        let detail = "an internal error; the gateway's log has the details under this request id";
+        let detail = "internal error; search the gateway's log for this request ID for details";
         let source = Some(cause.into());
         Self { source, ..Self::new(Kind::Internal, "internal", detail) }
     }
 
-    /// Seconds after which a client should try again, where that can help by itself.
+    /// Returns how many seconds a client should wait before retrying, if a retry alone can succeed.
     pub fn retry_after_seconds(&self) -> Option<u32> {
         match self.kind {
             Kind::Unavailable => Some(1),
-            // Nobody frees a disk within a second.
+            // Freeing disk space takes longer than a second.
             Kind::NoSpace => Some(10),
             Kind::TooMany if self.code.ends_with("overloaded") => Some(1),
-            // Refusals are counted per minute.
+            // Rejected attempts are counted per minute.
             Kind::TooMany if self.code == "too_many_attempts" => Some(60),
             _ => None,
         }
     }
 }
 
-/// Shortens a client's text for quoting in a message.
+/// Truncates client input for use in a message.
 fn shown(text: &str) -> &str {
     const SHOWN_BYTES_MAX: usize = 128;
     text.get(..text.floor_char_boundary(SHOWN_BYTES_MAX)).unwrap_or_default()
 }
 
-/// Returns the JSON pointer of the body field that a refusal's code is about.
+/// Returns the JSON pointer of the body field that a rejection code refers to.
 fn pointer_of(code: &str) -> Option<&'static str> {
     Some(match code {
         "invalid_org_id" => "/org_id",
@@ -141,7 +140,7 @@ impl From<Refusal> for Error {
             RefusalKind::Conflict => Kind::Conflict,
             RefusalKind::PreconditionFailed => Kind::PreconditionFailed,
             RefusalKind::TooMany => Kind::TooMany,
-            // Trying again doesn't help before somebody has finished the upgrade.
+            // Retrying doesn't help until an operator finishes the upgrade.
             RefusalKind::Unavailable if refusal.code == code::VERSION_NOT_ENABLED => Kind::Conflict,
             RefusalKind::Fenced | RefusalKind::Unavailable => Kind::Unavailable,
         };
@@ -156,36 +155,36 @@ impl From<ProposeError> for Error {
             ProposeError::Unavailable(_) | ProposeError::NotLeader => Self::new(
                 Kind::Unavailable,
                 "unavailable",
-                format!("{error}; nothing happened, try again"),
+                format!("{error}; the request had no effect, try again"),
             ),
             ProposeError::Unknown(_) => Self::new(
                 Kind::UnknownOutcome,
                 "unknown_outcome",
                 format!(
-                    "{error}: it may have happened; ask again with the same Idempotency-Key, or \
-                     look before you try again"
+                    "{error}: the request may have been applied; retry with the same Idempotency-Key, \
+                     or check the current state before retrying"
                 ),
             ),
             ProposeError::Behind { .. } => Self::new(
                 Kind::Unavailable,
                 "behind",
-                format!("{error}; nothing happened, try again"),
+                format!("{error}; the request had no effect, try again"),
             ),
             ProposeError::OverShare { .. } => Self::new(
                 Kind::TooMany,
                 "organization_overloaded",
-                format!("{error}; nothing happened, try again with fewer requests at once"),
+                format!("{error}; the request had no effect, retry with fewer concurrent requests"),
             ),
             ProposeError::Overloaded => Self::new(
                 Kind::TooMany,
                 "overloaded",
-                format!("{error}; nothing happened, try again"),
+                format!("{error}; the request had no effect, try again"),
             ),
             ProposeError::TooNew { .. } => {
                 Self::new(Kind::Conflict, code::VERSION_NOT_ENABLED, error.to_string())
             }
             ProposeError::NoSpace(_) => {
-                Self::new(Kind::NoSpace, "no_space", format!("{error}; nothing happened"))
+                Self::new(Kind::NoSpace, "no_space", format!("{error}; the request had no effect"))
             }
             ProposeError::TooLarge { .. } => {
                 Self::new(Kind::TooLarge, "too_large", error.to_string())
@@ -201,12 +200,12 @@ impl From<MembershipError> for Error {
             MembershipError::Unavailable(_) => Self::new(
                 Kind::Unavailable,
                 "unavailable",
-                format!("{error}; nothing happened, try again"),
+                format!("{error}; the request had no effect, try again"),
             ),
             MembershipError::Unknown(_) => Self::new(
                 Kind::UnknownOutcome,
                 "unknown_outcome",
-                format!("{error}; look at the cluster's status before you try again"),
+                format!("{error}; check the cluster status before retrying"),
             ),
         }
     }
@@ -226,12 +225,12 @@ impl From<ReadIndexError> for Error {
 
 impl From<ReadError> for Error {
     fn from(error: ReadError) -> Self {
-        // The storage reports damage with this prefix, and the node has already taken itself out of
+        // The store reports corruption with this prefix. By then the node has already taken itself out of
         // service.
         if let ReadError::Store { source, .. } = &error
             && source.to_string().starts_with("Corruption")
         {
-            let detail = "this node's data is damaged; ask another node";
+            let detail = "this node's data is corrupt; send the request to another node";
             let source = Some(error.into());
             return Self { source, ..Self::new(Kind::Unavailable, "out_of_service", detail) };
         }
@@ -243,7 +242,7 @@ impl From<KeyError> for Error {
     fn from(error: KeyError) -> Self {
         match error {
             KeyError::Unavailable(_) => {
-                let detail = "the key provider is not reachable; nothing happened, try again";
+                let detail = "the key provider is unreachable; the request had no effect, try again";
                 let source = Some(error.into());
                 Self { source, ..Self::new(Kind::Unavailable, "key_provider_unavailable", detail) }
             }

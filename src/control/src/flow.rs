@@ -1,6 +1,7 @@
-//! How events flow: journal heads and sinks' cursors, now and over the last 15 minutes.
+//! Event flow: journal heads and sink cursors, currently and over the last 15 minutes.
 //!
-//! Each node samples the replicated state into its own memory, so all nodes show the same without asking the leader.
+//! Each node samples the replicated state into memory, so all nodes report the same data without querying
+//! the leader.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,38 +18,38 @@ use super::access::{Operation, Resource};
 use super::reach::Reach;
 use super::{Call, Error, Page, Reply, Service};
 
-/// Time between two samples.
+/// Sampling interval.
 const STEP_MS: u64 = 5000;
-/// Samples kept per organisation: 15 minutes.
+/// Number of samples retained per organization, which covers 15 minutes.
 const SAMPLES_KEPT: usize = 180;
 
-/// An organisation's journal head, and the progress of its sinks.
+/// An organization's journal head and the progress of its sinks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Flow {
-    /// Sequence of the journal's newest event.
+    /// The sequence number of the newest event in the journal.
     head: u64,
-    /// The sinks by id.
+    /// The sinks, keyed by ID.
     sinks: BTreeMap<String, SinkFlow>,
 }
 
 /// A sink's state and position in the journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 struct SinkFlow {
-    /// The sink's name for people; null if it has none.
+    /// The sink's display name; null if it has none.
     name: Option<String>,
     /// The kind of sink: the key of its `sink_type`, such as `Webhook`.
     kind: String,
     /// Whether the sink is delivering, or why it isn't.
     state: SinkState,
-    /// Every event up to this sequence is acknowledged.
+    /// The sequence number up to which all events are acknowledged.
     acknowledged: u64,
     /// The number of events that the sink hasn't acknowledged.
     behind: u64,
-    /// The number of dead letters: events that the sink refused, and events that wait behind them.
+    /// The number of dead letters: events that the sink rejected, and events queued after them.
     dead_letters: u64,
 }
 
-/// An organisation's flow at one moment.
+/// A sample of an organization's event flow.
 #[derive(Debug, Serialize, ToSchema)]
 struct FlowPoint {
     /// Unix time in ms at which the sample was taken.
@@ -57,24 +58,24 @@ struct FlowPoint {
     flow: Flow,
 }
 
-/// An organisation's flow over time.
+/// An organization's event flow over time.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct FlowSeries {
-    /// The organisation's id.
+    /// The organization's ID.
     pub org_id: String,
-    /// A point every 5 s, the oldest first, and a last one for now.
+    /// One point every 5 s, oldest first, followed by a point for the current time.
     points: Vec<FlowPoint>,
 }
 
-/// An organisation's flow, and its time of creation: an id that is used again must not inherit the history.
+/// An organization's flow and its creation time, which keeps a reused ID from inheriting the history.
 type Reading = (u64, Arc<Flow>);
-/// The flow of each organisation that has a formation or a sink.
+/// The flow of each organization that has a formation or a sink.
 pub(super) type Flows = BTreeMap<OrgId, Reading>;
 
 /// A node's samples.
 #[derive(Default)]
 pub(super) struct Recorder {
-    /// The last readings, with the index of the last change that they contain.
+    /// The latest readings, and the index of the last change that they include.
     newest: tokio::sync::Mutex<(u64, Arc<Flows>)>,
     history: Mutex<BTreeMap<OrgId, VecDeque<(u64, Reading)>>>,
 }
@@ -85,9 +86,9 @@ impl Recorder {
         history.retain(|org, _| flows.contains_key(org));
         for (org, reading) in flows {
             let samples = history.entry(org.clone()).or_default();
-            // The clock may have been set back.
+            // The clock may have jumped backward.
             samples.retain(|(earlier, _)| *earlier < at);
-            // Equal samples share their memory, so an idle organisation costs little.
+            // Identical samples share one allocation, so an idle organization uses little memory.
             let same = samples.back().map(|(_, last)| last).filter(|last| *last == reading);
             samples.push_back((at, same.unwrap_or(reading).clone()));
             if samples.len() > SAMPLES_KEPT {
@@ -109,7 +110,7 @@ impl Recorder {
 }
 
 impl Service {
-    /// Samples the flow for as long as it is polled, at the same moments on every node.
+    /// Samples the flow until the future is dropped. All nodes sample at the same wall-clock times.
     pub async fn record_flow(self) {
         loop {
             let now = unix_ms();
@@ -117,15 +118,15 @@ impl Service {
             tokio::time::sleep(Duration::from_millis(at - now)).await;
             match self.flows(0).await {
                 Ok(flows) => self.flow.add(at, &flows),
-                Err(error) => tracing::debug!(%error, "could not sample the flow of events"),
+                Err(error) => tracing::debug!(%error, "failed to sample the event flow"),
             }
         }
     }
 
-    /// Returns the flow from `since` (Unix ms) on, by organisation, starting behind `after`.
+    /// Lists the flow since `since` (Unix ms), ordered by organization, starting after `after`.
     ///
     /// # Errors
-    /// The caller may read no sinks within the reach.
+    /// The caller isn't allowed to read any sink in the requested scope.
     pub async fn flow(
         &self,
         call: &Call,
@@ -150,7 +151,8 @@ impl Service {
         Ok(Reply { value: Page::cut(series.collect(), limit), index })
     }
 
-    /// Returns the flows as this node has them, which has applied `min_index`. The state is read only where something has moved.
+    /// Returns the flows from this node's state, which must have applied `min_index`. Reads the state only if it
+    /// has changed.
     pub(super) async fn flows(&self, min_index: u64) -> Result<Arc<Flows>, Error> {
         let changes = *self.cluster.changes().borrow();
         let moved = changes
@@ -159,9 +161,9 @@ impl Service {
             .max(changes.sinks)
             .max(changes.formations)
             .max(changes.letters);
-        // Callers wait here for one reading instead of each making its own.
+        // Concurrent callers wait here and share one read.
         let mut newest = self.flow.newest.lock().await;
-        // A view is published a moment before its changes are announced.
+        // A view is published shortly before its change notification.
         if newest.0 < moved || changes.applied < min_index {
             let snapshot = self.read_here().await?;
             let index = snapshot.index();

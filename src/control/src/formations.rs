@@ -1,4 +1,4 @@
-//! Formations: created with a genesis that is sealed before it is proposed.
+//! Formation management. A formation's genesis is encrypted before it is proposed.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -29,34 +29,35 @@ use super::{
     Call, Error, Kind, Page, Reply, Service, app_id, binding, org_id, seal_domain, unexpected,
 };
 
-/// How often a new genesis is made where its 32-bit mesh id is taken; then the request is a conflict.
+/// Maximum number of attempts to generate a genesis with an unused 32-bit mesh ID. After that, the request
+/// fails with a conflict.
 const GENESIS_ATTEMPTS_MAX: usize = 8;
-/// Most attempts of an update that concurrent updates keep overtaking.
+/// Maximum number of attempts for an update that conflicts with concurrent updates.
 const UPDATE_ATTEMPTS_MAX: usize = 8;
-/// The record version of a genesis: it never changes.
+/// The record version of a genesis, which never changes.
 const GENESIS_VERSION: u64 = 1;
 
 /// The request to create a formation.
 #[derive(Clone, Debug)]
 pub struct NewFormation {
-    /// The formation's id; also the mesh's name.
+    /// The formation's ID, which is also the mesh name.
     pub app_id: String,
-    /// What a device needs in order to be enrolled.
+    /// The requirements that a device must meet to enroll.
     pub enrollment_policy: EnrollmentPolicy,
-    /// Mesh nodes to dial: `host:port` or `name@host:port`.
+    /// Devices to dial, as `host:port` or `name@host:port`.
     pub static_peers: Vec<String>,
-    /// How certificates are made; `None` is the default.
+    /// Settings for issuing certificates. `None` selects the defaults.
     pub enrollment: Option<EnrollmentSettings>,
 }
 
 /// Changes to a formation. A field that is `None` keeps its value.
 #[derive(Clone, Debug, Default)]
 pub struct FormationChanges {
-    /// What a device needs in order to be enrolled.
+    /// The requirements that a device must meet to enroll.
     pub enrollment_policy: Option<EnrollmentPolicy>,
-    /// Suspends or resumes the observation of the mesh.
+    /// Suspends or resumes observing the mesh.
     pub status: Option<FormationStatus>,
-    /// Mesh nodes to dial.
+    /// Devices to dial.
     pub static_peers: Option<Vec<String>>,
     /// The settings for certificates and mesh access.
     pub enrollment: Option<EnrollmentChanges>,
@@ -64,14 +65,14 @@ pub struct FormationChanges {
     pub disconnect_devices: bool,
 }
 
-/// Changes to a formation's enrolment settings. A field that is `None` keeps its value.
+/// Changes to a formation's enrollment settings. A field that is `None` keeps its value.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EnrollmentChanges {
-    /// How long a certificate is valid, ms; 0 is for ever.
+    /// Certificate lifetime in ms. With 0, certificates never expire.
     pub certificate_validity_ms: Option<u64>,
-    /// Whether an enrolled device gets the formation secret.
+    /// Whether an enrolled device receives the formation secret.
     pub shares_secret: Option<bool>,
-    /// Which mesh nodes the gateway takes changes from.
+    /// Which devices the gateway accepts changes from.
     pub mesh_access: Option<MeshAccess>,
 }
 
@@ -93,7 +94,7 @@ impl EnrollmentChanges {
 }
 
 impl NewFormation {
-    /// Checks the fields, and returns the formation's id.
+    /// Validates the fields and returns the formation's ID.
     fn check(&self) -> Result<AppId, Error> {
         let app_id = AppId::parse(&self.app_id)
             .map_err(|invalid| Error::field("invalid_app_id", "/app_id", invalid.to_string()))?;
@@ -104,11 +105,11 @@ impl NewFormation {
 }
 
 impl Service {
-    /// Creates a formation with its genesis in one step.
+    /// Creates a formation and its genesis atomically.
     ///
     /// # Errors
     /// `invalid_app_id`, `invalid_static_peers`, `implausible_value`, `organization_not_found`, `already_exists`,
-    /// `quota_exceeded`; `key_provider_unavailable` where the genesis can't be sealed.
+    /// `quota_exceeded`; `key_provider_unavailable` if the genesis can't be encrypted.
     pub async fn create_formation(
         &self,
         call: &Call,
@@ -123,7 +124,7 @@ impl Service {
     /// specifies otherwise, the shared key alone admits a device, because peat-node can't enroll.
     ///
     /// # Errors
-    /// As [`Service::create_formation`]; `invalid_shared_key`, `version_not_enabled`.
+    /// Same as [`Service::create_formation`], plus `invalid_shared_key` and `version_not_enabled`.
     pub async fn attach_formation(
         &self,
         call: &Call,
@@ -132,7 +133,7 @@ impl Service {
         shared: &SharedKey,
     ) -> Result<Reply<Formation>, Error> {
         authorize(&call.caller, Operation::CreateFormation, Resource::Organization(org))?;
-        // An older build would ignore the key in the genesis, and derive another one.
+        // An older build would ignore the key in the genesis and derive a different one.
         if self.cluster.cluster_version() < PEAT_NODE_FROM {
             let detail = format!(
                 "a shared key needs cluster version {PEAT_NODE_FROM}; finish the upgrade first"
@@ -180,12 +181,13 @@ impl Service {
         }
     }
 
-    /// Creates a formation for an existing mesh. The genesis is in base64, either plain or sealed
-    /// by an earlier single-node gateway with a key that this node has.
+    /// Creates a formation for an existing mesh. The genesis is base64-encoded, and is either plaintext or was
+    /// encrypted by an earlier single-node gateway with a key that this node has.
     ///
     /// # Errors
-    /// As [`Service::create_formation`]; `invalid_genesis` where it can't be read, or is another mesh's;
-    /// `mesh_id_taken` where the cluster has that mesh already; `key_provider_unavailable` also where it can't be opened.
+    /// Same as [`Service::create_formation`], plus `invalid_genesis` if the genesis can't be decoded or belongs to
+    /// another mesh, `mesh_id_taken` if the mesh already exists in the cluster, and `key_provider_unavailable` if
+    /// the genesis can't be decrypted.
     pub async fn import_formation(
         &self,
         call: &Call,
@@ -201,7 +203,7 @@ impl Service {
         self.create_with(call, (&org_id, &app_id), &new, &genesis, seal_domain).await
     }
 
-    /// Seals a genesis and proposes its formation.
+    /// Encrypts a genesis and proposes its formation.
     async fn create_with(
         &self,
         call: &Call,
@@ -225,7 +227,7 @@ impl Service {
         formation(self.propose(call, command).await?)
     }
 
-    /// Reads an imported genesis. Errors never quote the genesis.
+    /// Decodes an imported genesis. Errors never include the genesis.
     async fn given_genesis(&self, app: &AppId, given: &SecretText) -> Result<Genesis, Error> {
         let invalid = |why: String| Error::field("invalid_genesis", "/genesis", why);
         let decoded = STANDARD
@@ -244,16 +246,16 @@ impl Service {
         if genesis.mesh_name() != app.as_str() {
             let name = genesis.mesh_name();
             let why =
-                format!("it is the genesis of the mesh '{name}': the formation must have that id");
+                format!("the genesis belongs to mesh '{name}'; use that name as the formation ID");
             return Err(invalid(why));
         }
         Ok(genesis)
     }
 
-    /// Returns an organisation's formations by id, starting behind `after`.
+    /// Lists an organization's formations, ordered by ID, starting after `after`.
     ///
     /// # Errors
-    /// `not_found` where there is no such organisation.
+    /// `not_found` if the organization doesn't exist.
     pub async fn formations(
         &self,
         call: &Call,
@@ -293,7 +295,7 @@ impl Service {
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Changes, suspends or resumes a formation.
+    /// Updates, suspends or resumes a formation.
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`, `invalid_static_peers`, `implausible_value`,
@@ -352,7 +354,7 @@ impl Service {
         }
     }
 
-    /// Deletes a formation with its genesis, peers and documents; its events stay in the journal.
+    /// Deletes a formation with its genesis, peers and documents. Its events remain in the journal.
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`.
@@ -370,7 +372,7 @@ impl Service {
         Ok(reply.map(|_| ()))
     }
 
-    /// Returns where devices reach the gateway in their meshes.
+    /// Returns the addresses at which devices reach the gateway in their meshes.
     pub fn mesh_addresses(&self) -> &MeshAddresses {
         &self.settings.mesh
     }
@@ -391,14 +393,14 @@ fn fresh_genesis(name: &str, policy: EnrollmentPolicy) -> Result<Genesis, Error>
     };
     let mut seed = Zeroizing::new([0; 32]);
     getrandom::fill(seed.as_mut_slice()).map_err(|error| Error::internal(error.to_string()))?;
-    // Only shown to people; the formation's own creation time is the leader's stamp.
+    // For display only. The formation's own creation time is stamped by the leader.
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let created_at_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
     Genesis::create(name, policy, created_at_ms, seed)
         .map_err(|error| Error::field("invalid_app_id", "/device_app_id", error.to_string()))
 }
 
-/// Checks the form `host:port` or `name@host:port`; `apply` checks numbers and lengths.
+/// Validates the format `host:port` or `name@host:port`. `apply` checks counts and lengths.
 fn check_static_peers(peers: &[String]) -> Result<(), Error> {
     for (at, peer) in peers.iter().enumerate() {
         let address = peer.split_once('@').map_or(peer.as_str(), |(_, address)| address);

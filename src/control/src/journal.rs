@@ -1,4 +1,4 @@
-//! Use cases that read and follow an organisation's journal.
+//! Reads and follows an organization's journal.
 
 use peat_gateway_cluster::{Changes, Consistency};
 use peat_gateway_state::ids::OrgId;
@@ -13,23 +13,24 @@ use super::{
     Call, Caller, Error, READ_TIMEOUT, Reply, Service, Snapshot, existing_organization, org_id,
 };
 
-/// Most bytes of changes in one answer; an answer with less than the limit may have more behind it.
+/// Maximum size of the changes in one response, in bytes. A page with fewer events than the limit is therefore
+/// not necessarily the last.
 const PAGE_BYTES_MAX: usize = 4 << 20;
-/// Most events that a follower is given at once.
+/// Maximum number of events per batch when following a journal.
 const FOLLOWED_EVENTS_MAX: usize = 100;
 
-/// An event as people and sinks see it.
+/// An event as presented to clients and sinks.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Event {
-    /// The event's id, hexadecimal: the same in every delivery.
+    /// The event ID in hexadecimal. Identical across redeliveries.
     pub event_id: String,
-    /// Position in the organisation's journal.
+    /// The event's position in the organization's journal.
     pub sequence: u64,
-    /// Position in the document's own order.
+    /// The event's position among the document's events.
     pub document_sequence: u64,
-    /// The organisation whose journal holds the event.
+    /// The organization whose journal contains the event.
     pub org_id: String,
-    /// The formation in whose mesh the document lives.
+    /// The formation that the document belongs to.
     pub app_id: String,
     /// The document's key.
     pub document_id: String,
@@ -46,7 +47,7 @@ pub struct Event {
     /// The sending device and the document's versions; `None` before cluster version 8.
     #[serde(skip)]
     pub provenance: Option<Provenance>,
-    /// `patches` as JSON text, in which numbers keep all their digits.
+    /// `patches` as JSON text, which preserves the full precision of numbers.
     #[serde(skip)]
     pub patches_text: String,
 }
@@ -54,19 +55,19 @@ pub struct Event {
 /// A page of events, with the journal's bounds.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Tail {
-    /// The events in ascending order of sequence.
+    /// The events, in ascending order of sequence number.
     pub events: Vec<Event>,
-    /// Sequence of the newest event.
+    /// The sequence number of the newest event.
     pub head: u64,
-    /// Sequence of the newest event that was trimmed.
+    /// The sequence number of the newest trimmed event.
     pub trimmed: u64,
 }
 
 impl Service {
-    /// Returns events above sequence `after`, in sequence.
+    /// Returns the events with a sequence number greater than `after`, in order.
     ///
     /// # Errors
-    /// `not_found` where there is no such organisation.
+    /// `not_found` if the organization doesn't exist.
     pub async fn journal(
         &self,
         call: &Call,
@@ -83,10 +84,10 @@ impl Service {
         Ok(Reply { value: tail(&snapshot, &org, after, limit)?, index })
     }
 
-    /// Follows a journal: from above `after`, or from now.
+    /// Follows a journal, starting after `after` or, if that is `None`, at the current head.
     ///
     /// # Errors
-    /// `not_found` where there is no such organisation.
+    /// `not_found` if the organization doesn't exist.
     pub async fn follow_journal(
         &self,
         call: &Call,
@@ -126,7 +127,7 @@ impl Service {
     }
 }
 
-/// Follows an organisation's journal on this node.
+/// Follows an organization's journal on this node.
 pub struct Follower {
     service: Service,
     caller: Caller,
@@ -138,23 +139,22 @@ pub struct Follower {
 /// The next message for a client that follows a journal.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Followed {
-    /// Events up to this sequence were trimmed before they could be followed.
+    /// Events up to this sequence number were trimmed before they could be read.
     Trimmed(u64),
-    /// Events, in sequence; at least one.
+    /// One or more events, in order.
     Events(Vec<Event>),
 }
 
 impl Follower {
-    /// Waits for the next events; `None` when the organisation or the node has ended.
+    /// Waits for the next events. Returns `None` if the organization was deleted or the node has stopped.
     ///
-    /// Cancel-safe: a cancelled call skips no events.
+    /// Cancel-safe: a canceled call skips no events.
     ///
     /// # Errors
-    /// The state can't be read, or the caller's rights have ended; the follower is of no more use.
+    /// The state can't be read, or the caller has lost permission. The follower can't be used afterward.
     pub async fn next(&mut self) -> Result<Option<Followed>, Error> {
         loop {
-            // The counter is taken before the read, so an event journalled meanwhile ends the next
-            // wait.
+            // Load the counter before the read, so that an event appended in between wakes the next wait.
             let seen = self.changes.borrow_and_update().journal;
             let caller = self.service.refreshed(&self.caller).await?;
             authorize(&caller, Operation::ReadJournal, Resource::Organization(self.org.as_str()))?;
@@ -190,7 +190,7 @@ fn tail(snapshot: &Snapshot, org: &OrgId, after: u64, limit: usize) -> Result<Ta
 /// Converts a stored event into the form that clients see.
 ///
 /// # Errors
-/// The stored event is damaged.
+/// The stored event is corrupt.
 pub(super) fn shown(
     org: &OrgId,
     JournalledEvent { sequence, event }: JournalledEvent,

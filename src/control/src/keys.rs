@@ -1,4 +1,4 @@
-//! Use cases that show the sealing keys and move secrets to another key.
+//! Reports encryption key status and re-wraps secrets under another key.
 
 use std::collections::BTreeMap;
 
@@ -14,34 +14,33 @@ use peat_gateway_state::{Command, Outcome, query};
 use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Kind, Reply, Service, Snapshot, unexpected};
 
-/// How long members may take to report their status.
+/// Timeout for members to report their status.
 const MEMBERS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(1);
 /// The default rate of a re-wrap, in secrets per second.
 pub const REWRAP_ROWS_PER_SECOND_DEFAULT: u32 = 100;
 
-/// The status of a cluster's sealing keys.
+/// The status of a cluster's encryption keys.
 #[derive(Clone, Debug)]
 pub struct KeysStatus {
-    /// The name of the key that seals new secrets.
+    /// The name of the active key, which encrypts new secrets.
     pub sealing: String,
-    /// The key to which [`Service::rotate_keys`] on this node moves.
+    /// The key that [`Service::rotate_keys`] would rotate to on this node.
     pub configured: String,
-    /// Which keys each member can use; empty where it hasn't said so.
+    /// The keys that each member can use. Empty for a member that hasn't reported its keys.
     pub nodes: Vec<(NodeStatus, Vec<String>)>,
-    /// The newest re-wrapping.
+    /// The most recent re-wrap.
     pub rewrap: Option<KeyRewrap>,
     /// The current failures of this node's key providers.
     pub problems: Vec<String>,
 }
 
 impl Service {
-    /// Returns the known problems of this node's key providers, a sentence each. No provider is
-    /// contacted.
+    /// Returns the known problems of this node's key providers, one sentence each, without contacting them.
     pub fn key_problems(&self) -> Vec<String> {
         self.keyring.problems()
     }
 
-    /// Returns which key seals, which nodes have it, and how far a re-wrapping is.
+    /// Returns the active key, the nodes that have it, and the progress of any re-wrap.
     ///
     /// # Errors
     /// `not_initialized`.
@@ -60,23 +59,22 @@ impl Service {
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Counts sealed secrets by their sealing key. Reads every sealed secret.
+    /// Counts the secrets encrypted with each key. Scans all encrypted secrets.
     ///
     /// # Errors
-    /// `internal` where the state can't be read.
+    /// `internal` if the state can't be read.
     pub async fn keys_in_use(&self, call: &Call) -> Result<Reply<BTreeMap<String, u64>>, Error> {
         authorize(&call.caller, Operation::ReadKeys, Resource::Platform)?;
         let snapshot = self.read(call).await?;
         count(snapshot).await
     }
 
-    /// Makes this node's configured key the sealing key, and re-wraps every secret. If that key
-    /// already seals, its provider first makes a new version. A rotation that is under way is
-    /// returned unchanged.
+    /// Activates this node's configured key and re-wraps every secret. If that key is already active, its
+    /// provider first creates a new version. A rotation that is already in progress is returned unchanged.
     ///
     /// # Errors
-    /// `key_missing` where a member can't use that key; `key_has_no_versions` where it seals already and has but one;
-    /// `key_provider_unavailable`.
+    /// `key_missing` if a member can't use the key; `key_has_no_versions` if the key is already active and
+    /// isn't versioned; `key_provider_unavailable`.
     pub async fn rotate_keys(
         &self,
         call: &Call,
@@ -92,7 +90,7 @@ impl Service {
             (sealing(&snapshot)?.0 == key, under_way)
         };
         if seals_already {
-            // A repeated request, as after a lost answer, gets the running rotation.
+            // A retried request, for example after a lost response, returns the rotation in progress.
             if let Some(under_way) = under_way {
                 return Ok(under_way);
             }
@@ -101,7 +99,7 @@ impl Service {
         self.begin_rewrap(call, key, rows_per_second).await
     }
 
-    /// Re-wraps everything that isn't sealed with the newest version of the key that seals.
+    /// Re-wraps every secret that isn't encrypted with the newest version of the active key.
     ///
     /// # Errors
     /// `key_provider_unavailable`.
@@ -115,7 +113,7 @@ impl Service {
         self.begin_rewrap(call, key, rows_per_second).await
     }
 
-    /// The key that this node's configuration would seal with.
+    /// Returns the primary key in this node's configuration.
     fn configured(&self) -> String {
         self.keyring.key_names().into_iter().next().unwrap_or_default()
     }
@@ -126,20 +124,20 @@ impl Service {
         }
         let how = match key.split(':').next() {
             Some("local") => {
-                "give every node the new key as PEAT_KEK and this one as PEAT_KEK_PREVIOUS"
+                "on every node, set PEAT_KEK to the new key and PEAT_KEK_PREVIOUS to the current one"
             }
             Some("aws-kms") => {
-                "AWS rotates its material by itself; for another key give every node its ARN as \
-                 PEAT_KMS_KEY_ARN and this one as PEAT_KMS_KEY_ARN_PREVIOUS"
+                "AWS rotates its key material automatically; to switch keys, set PEAT_KMS_KEY_ARN to the new \
+                 ARN and PEAT_KMS_KEY_ARN_PREVIOUS to the current one on every node"
             }
-            _ => "give every node a key, and PEAT_KEY_ACCEPT_PLAINTEXT=true",
+            _ => "configure a key and set PEAT_KEY_ACCEPT_PLAINTEXT=true on every node",
         };
         let detail =
-            format!("the cluster seals with {key} already, and it has but one version: {how}");
+            format!("{key} is already the active key and has only one version: {how}");
         Err(Error::new(Kind::Conflict, "key_has_no_versions", detail))
     }
 
-    /// Refuses while the cluster's version is too old for nodes to report their keys.
+    /// Fails if the cluster version is too old for nodes to report their keys.
     fn check_version(&self) -> Result<(), Error> {
         let report = ReportKeys { node: self.cluster.node_id(), keys: Vec::new() };
         let needed = Command::ReportKeys(report).minimum_version();
@@ -147,7 +145,7 @@ impl Service {
             return Ok(());
         }
         let detail = format!(
-            "moving secrets to another key needs cluster version {needed}; finish the upgrade: peat-gateway \
+            "re-wrapping secrets requires cluster version {needed}; finish the upgrade: peat-gateway \
              cluster upgrade"
         );
         Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail))
@@ -171,8 +169,8 @@ impl Service {
             .collect();
         if !without.is_empty() {
             let detail = format!(
-                "these nodes don't have the key {key}, or haven't said so yet: {}; configure it on every node \
-                 and restart them, one after another",
+                "these nodes don't have the key {key}, or haven't reported it yet: {}; configure it on every node \
+                 and restart them one at a time",
                 without.join(", ")
             );
             return Err(Error::new(Kind::Conflict, "key_missing", detail));
@@ -190,7 +188,7 @@ impl Service {
     }
 }
 
-/// The name of the key that seals, and the seal domain.
+/// Returns the name of the active key, and the seal domain.
 fn sealing(snapshot: &Snapshot) -> Result<(String, [u8; 16]), Error> {
     let settings = query::settings(snapshot.reader())?.ok_or_else(|| {
         Error::new(Kind::Unavailable, "not_initialized", "the cluster is not initialized yet")
@@ -199,7 +197,7 @@ fn sealing(snapshot: &Snapshot) -> Result<(String, [u8; 16]), Error> {
         Error::from(KeyError::Refused {
             kind: "key check",
             record: "cluster".to_owned(),
-            reason: "it is no envelope".to_owned(),
+            reason: "it is not an envelope".to_owned(),
         })
     })?;
     Ok((name, settings.seal_domain))
@@ -211,7 +209,7 @@ fn with_keys(member: NodeStatus, reported: &[NodeKeys]) -> (NodeStatus, Vec<Stri
     (member, keys)
 }
 
-/// Counts sealed secrets by key; on a thread of its own, since there may be many.
+/// Counts encrypted secrets by key. Runs on a blocking thread because there may be many.
 async fn count(snapshot: Snapshot) -> Result<Reply<BTreeMap<String, u64>>, Error> {
     let counting = tokio::task::spawn_blocking(move || {
         let mut keys = BTreeMap::new();

@@ -1,19 +1,18 @@
-//! Use cases: authorise, check, propose or read.
+//! The service layer: authorizes and validates a request, then proposes a command or reads the state.
 //!
 //! ```text
-//!   api, cli ──► Service ── may this caller? ─── ─► check the input ─► seal what is secret
-//!                   │                                                      │
-//!                   │ read: a view as new as asked                         ▼ write
+//!   api, cli ──► Service ──► authorize ──► validate input ──► encrypt secrets
+//!                   │                                                │
+//!                   │ read, with the requested consistency           ▼ write
 //!                   └────────► Cluster (the node's Handle) ◄──── propose a command; `apply` decides
 //! ```
 //!
-//! Only this module proposes clients' commands. The service makes the checks that `apply` can't:
-//! the caller's rights, a webhook's address, the form of credentials. Uniqueness, quotas and
-//! revisions are decided by `apply` alone, whose refusals come back as [`Error`]s with the same
-//! code.
+//! Only this module proposes client commands. The service performs the checks that `apply` can't: the
+//! caller's permissions, webhook addresses and credential formats. Only `apply` enforces uniqueness, quotas
+//! and revisions. Its rejections are returned as [`Error`]s with the same code.
 //!
-//! Every use case takes a [`Call`]: the caller, and how new a read must be. Its answer is a
-//! [`Reply`]: the value, and an index that contains it.
+//! Every operation takes a [`Call`], the request context with the caller and the required read consistency.
+//! It returns a [`Reply`], which holds the value and a log index at which the state contains it.
 
 pub mod access;
 pub mod audit;
@@ -78,25 +77,25 @@ use peat_gateway_cdc::sinks::NodeSettings;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use place::{app_id, org_id};
 
-/// How long a proposal may take before its outcome counts as unknown.
+/// Timeout for a proposal, after which its outcome is unknown.
 pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a read may wait for its index before being refused as unavailable.
+/// How long a read waits for its index before failing as unavailable.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The part of the node's configuration that the service needs.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
-    /// The settings for checking and testing sinks.
+    /// The settings for validating and testing sinks.
     pub sinks: NodeSettings,
-    /// The gateway's node name in every mesh; its endpoint id is derived from it.
+    /// The gateway's node name in every mesh. Its endpoint ID is derived from this name.
     pub mesh_node_name: String,
-    /// Where devices reach the gateway in their meshes.
+    /// The addresses at which devices reach the gateway in their meshes.
     pub mesh: MeshAddresses,
-    /// How identity providers are reached, and the one from the configuration.
+    /// Network settings for identity providers, and the provider defined in the configuration.
     pub providers: providers::Settings,
 }
 
-/// The entry point to all use cases of a node. Cheap to clone.
+/// The entry point to all of a node's operations. Cheap to clone.
 #[derive(Clone)]
 pub struct Service {
     cluster: Arc<dyn Cluster>,
@@ -115,27 +114,27 @@ pub struct Service {
     usage: Arc<access::Usage>,
 }
 
-/// The context of a request: its caller, id, idempotency key and consistency.
+/// The context of a request: its caller, ID, idempotency key and consistency.
 #[derive(Clone, Debug)]
 pub struct Call {
     /// The authenticated caller, with its grants.
     pub caller: Caller,
-    /// The client's address without port.
+    /// The client's address, without the port.
     pub source: String,
-    /// The request's id, for logs and the audit log.
+    /// The request ID, for logs and the audit log.
     pub request_id: String,
     /// For writes: identifies a retry of the same request.
     pub idempotency: Option<Idempotency>,
-    /// For writes: why the caller asks, for the audit log.
+    /// For writes: the caller's reason for the change, recorded in the audit log.
     pub reason: Option<String>,
-    /// For reads: how new the answer must be. Writes take only `min_index` from it.
+    /// For reads: the required consistency. Writes use only `min_index`.
     pub consistency: Consistency,
 }
 
-/// An answer with its log index. A later read that demands this index sees the answer's effect.
+/// A result and its log index. A later read that requires this index observes the request's effects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply<T> {
-    /// The result of the use case.
+    /// The result of the operation.
     pub value: T,
     /// A log index at which the state contains the value.
     pub index: u64,
@@ -167,7 +166,7 @@ impl<T> Page<T> {
 }
 
 impl Call {
-    /// Returns the caller as the audit log names them.
+    /// Returns the caller as recorded in the audit log.
     fn actor(&self) -> Actor {
         Actor {
             principal: self.caller.name().to_owned(),
@@ -184,7 +183,7 @@ impl Service {
         Self::over(Arc::new(handle), keyring, settings)
     }
 
-    /// Creates the service over any implementation of the cluster interface.
+    /// Creates the service on top of any implementation of the cluster interface.
     pub fn over(cluster: Arc<dyn Cluster>, keyring: Keyring, settings: Settings) -> Self {
         Self {
             cluster,
@@ -204,17 +203,17 @@ impl Service {
         }
     }
 
-    /// Returns this node's room for requests and streams.
+    /// Returns this node's concurrency limits for requests and streams.
     pub fn capacity(&self) -> &limits::Capacity {
         &self.capacity
     }
 
-    /// Returns the counts of refusals that have no audit entry of their own.
+    /// Returns the counters for rejected requests that have no audit entry of their own.
     pub fn refusals(&self) -> &Refusals {
         &self.refusals
     }
 
-    /// Returns a view that is as new as the call demands.
+    /// Returns a view with the consistency that the request specifies.
     async fn read(&self, call: &Call) -> Result<Snapshot, Error> {
         self.cluster.read(call.consistency, READ_TIMEOUT).await.map_err(Error::from)
     }
@@ -237,15 +236,15 @@ impl Service {
         self.cluster.read(consistency, READ_TIMEOUT).await.map_err(Error::from)
     }
 
-    /// Proposes a client's command; a refusal becomes an error.
+    /// Proposes a client command. A rejection is returned as an error.
     async fn propose(&self, call: &Call, command: Command) -> Result<Reply<Outcome>, Error> {
         let envelope =
             Envelope::new(call.actor(), command).with_idempotency(call.idempotency.clone());
         if let Some(reason) = &call.reason
             && self.cluster.cluster_version() < IDENTITY_FROM
         {
-            // Entries have no place for a reason until the upgrade is finished, and that must not block the write.
-            tracing::info!(request_id = call.request_id, reason, "a write gives a reason");
+            // Log entries can't carry a reason until the upgrade is finished. That must not block the write.
+            tracing::info!(request_id = call.request_id, reason, "write request includes a reason");
             return self.propose_envelope(&envelope).await;
         }
         self.propose_envelope(&envelope.with_reason(call.reason.clone())).await
@@ -272,7 +271,7 @@ fn seal_domain(snapshot: &Snapshot) -> Result<[u8; 16], Error> {
     })
 }
 
-/// Returns the binding under which a secret of this record version is sealed.
+/// Returns the binding used to encrypt a secret with this record version.
 fn binding<'a>(
     seal_domain: [u8; 16],
     org: &'a OrgId,
@@ -283,7 +282,7 @@ fn binding<'a>(
     Binding { seal_domain, org: org.as_str(), kind, record, version }
 }
 
-/// Refuses where the organisation doesn't exist in this view.
+/// Fails if the organization doesn't exist in this view.
 fn existing_organization(snapshot: &Snapshot, org: &OrgId) -> Result<(), Error> {
     match query::organization(snapshot.reader(), org)? {
         Some(_) => Ok(()),
@@ -291,7 +290,7 @@ fn existing_organization(snapshot: &Snapshot, org: &OrgId) -> Result<(), Error> 
     }
 }
 
-/// Builds the internal error for an outcome that doesn't fit the proposed command.
+/// Builds the internal error for an outcome that doesn't match the proposed command.
 fn unexpected(outcome: &Outcome) -> Error {
-    Error::internal(format!("the state answered another command: {outcome:?}"))
+    Error::internal(format!("unexpected outcome for the proposed command: {outcome:?}"))
 }

@@ -1,4 +1,4 @@
-//! A node's limits on requests, independent of the protocol that serves them.
+//! A node's request limits, independent of the transport.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,31 +7,31 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::error::{Error, Kind};
 
-/// Most bytes of a request's body; a larger one is refused as `too_large`.
+/// Maximum size of a request body in bytes. Larger bodies are rejected with `too_large`.
 pub const BODY_BYTES_MAX: usize = 1 << 20;
-/// Entries of a page where the request names no limit.
+/// Default page size, used if the request specifies no limit.
 pub const PAGE_LIMIT_DEFAULT: usize = 100;
-/// Most entries of a page; a larger limit is refused.
+/// Maximum page size. A larger limit is rejected.
 pub const PAGE_LIMIT_MAX: usize = 1000;
-/// How long a request may take; then a read is unavailable, and a write's outcome is unknown.
+/// Request timeout. A read that times out fails as unavailable, and a write has an unknown outcome.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// Most requests that are worked on at once.
+/// Maximum number of in-flight requests.
 pub const REQUESTS_MAX: usize = 4096;
-/// Most journal streams and audit exports at once.
+/// Maximum number of concurrent journal streams and audit exports.
 pub const STREAMS_MAX: usize = 256;
-/// Most clients that watch for changes at once, apart from other streams.
+/// Maximum number of concurrent watch clients, counted separately from other streams.
 pub const WATCHERS_MAX: usize = 1024;
-/// Most snapshots that are read from this node at once.
+/// Maximum number of concurrent snapshot downloads from this node.
 pub const SNAPSHOTS_MAX: usize = 2;
 
-/// One node's slots for concurrent work. Work beyond a bound is refused as `overloaded`.
+/// A node's concurrency limits. Work that exceeds a limit is rejected with `overloaded`.
 pub struct Capacity {
     requests: Slots,
     /// The slots for journal streams and audit exports.
     pub streams: Slots,
-    /// The slots for clients that watch for changes.
+    /// The slots for watch clients.
     pub watchers: Slots,
-    /// The slots for downloads of snapshots.
+    /// The slots for snapshot downloads.
     pub snapshots: Slots,
 }
 
@@ -41,7 +41,7 @@ pub struct Slots {
     refusal: String,
 }
 
-/// Whether a request may change something, which decides what its timeout means.
+/// Whether a request can modify state, which determines how a timeout is reported.
 #[derive(Clone, Copy, Debug)]
 pub enum Effect {
     /// The request only reads.
@@ -55,13 +55,13 @@ impl Default for Capacity {
         Self {
             requests: Slots::new(
                 REQUESTS_MAX,
-                "requests are being worked on; nothing happened, try again",
+                "requests are already in flight; the request had no effect, try again",
             ),
             streams: Slots::new(STREAMS_MAX, "live streams are open on this node; try again"),
-            watchers: Slots::new(WATCHERS_MAX, "clients watch this node already; try another one"),
+            watchers: Slots::new(WATCHERS_MAX, "watches are open on this node; try another node"),
             snapshots: Slots::new(
                 SNAPSHOTS_MAX,
-                "snapshots are being read from this node; try again, or ask another node",
+                "snapshot downloads are in progress on this node; try again, or use another node",
             ),
         }
     }
@@ -71,7 +71,7 @@ impl Capacity {
     /// Runs a request in one of [`REQUESTS_MAX`] slots, for at most [`REQUEST_TIMEOUT`].
     ///
     /// # Errors
-    /// `overloaded`, and the request was not begun; `timeout` for a read; `unknown_outcome` for a write.
+    /// `overloaded` if the request was not started; `timeout` for a read; `unknown_outcome` for a write.
     pub async fn run<T>(
         &self,
         effect: Effect,
@@ -87,10 +87,10 @@ impl Slots {
         Self { free: Arc::new(Semaphore::new(count)), refusal: format!("{count} {when_full}") }
     }
 
-    /// Takes a slot until the permit is dropped.
+    /// Acquires a slot, which is released when the permit is dropped.
     ///
     /// # Errors
-    /// `overloaded` where none is free.
+    /// `overloaded` if no slot is free.
     pub fn take(&self) -> Result<OwnedSemaphorePermit, Error> {
         let taken = self.free.clone().try_acquire_owned();
         taken.map_err(|_| Error::new(Kind::TooMany, "overloaded", self.refusal.clone()))
@@ -98,13 +98,13 @@ impl Slots {
 }
 
 fn timed_out(effect: Effect) -> Error {
-    let late = format!("the request was not answered within {} s", REQUEST_TIMEOUT.as_secs());
+    let late = format!("the request timed out after {} s", REQUEST_TIMEOUT.as_secs());
     match effect {
         Effect::Read => Error::new(Kind::Unavailable, "timeout", format!("{late}; try again")),
         Effect::Write => {
             let detail = format!(
-                "{late}: it may have happened; ask again with the same Idempotency-Key, or look \
-                 before you try again"
+                "{late}: it may have been applied; retry with the same Idempotency-Key, or check \
+                 the current state before retrying"
             );
             Error::new(Kind::UnknownOutcome, "unknown_outcome", detail)
         }

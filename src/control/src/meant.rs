@@ -1,4 +1,4 @@
-//! Refuses implausible numbers, which were probably given in the wrong unit.
+//! Rejects implausible values, which were probably given in the wrong unit.
 
 use std::ops::RangeInclusive;
 
@@ -8,21 +8,21 @@ use peat_gateway_state::record::EnrollmentSettings;
 
 use super::Error;
 
-/// The allowed validity of certificates, ms: 10 s to a hundred years. A smaller number was probably
-/// meant as days or seconds.
+/// Allowed certificate lifetimes in ms: 10 s to 100 years. A smaller value was probably meant as days or
+/// seconds.
 pub(super) const VALIDITY_MS: RangeInclusive<u64> = 10_000..=100 * 365 * 24 * 3600 * 1000;
-/// The smallest journal quota other than 0, in bytes. A smaller number was probably meant as MiB.
+/// Minimum nonzero journal quota in bytes. A smaller value was probably meant as MiB.
 const JOURNAL_BYTES_MIN: u64 = 64 << 10;
 
-/// Checks for how long certificates are to be valid; 0 is for ever.
+/// Validates a certificate lifetime. With 0, certificates never expire.
 ///
 /// # Errors
-/// `implausible_value`, with the field.
+/// `implausible_value`, with a pointer to the field.
 pub(super) fn check_validity(pointer: &str, validity_ms: Option<u64>) -> Result<(), Error> {
     match validity_ms {
         Some(ms) if ms != 0 && !VALIDITY_MS.contains(&ms) => {
             let why = format!(
-                "certificates can't be valid for {ms} ms: the field is in milliseconds, 30 days are 2592000000"
+                "a certificate lifetime of {ms} ms is out of range: the field is in milliseconds (30 days is 2592000000)"
             );
             Err(implausible(pointer, &why))
         }
@@ -30,19 +30,19 @@ pub(super) fn check_validity(pointer: &str, validity_ms: Option<u64>) -> Result<
     }
 }
 
-/// Checks the certificate validity in a formation's enrolment settings.
+/// Validates the certificate lifetime in a formation's enrollment settings.
 ///
 /// # Errors
-/// `implausible_value`, with the field.
+/// `implausible_value`, with a pointer to the field.
 pub(super) fn check_enrollment(settings: Option<&EnrollmentSettings>) -> Result<(), Error> {
     let validity_ms = settings.map(|settings| settings.certificate_validity_ms);
     check_validity("/enrollment/certificate_validity_ms", validity_ms)
 }
 
-/// Checks that an expiry (Unix ms) lies within the next hundred years.
+/// Checks that an expiry time (Unix ms) is within the next 100 years.
 ///
 /// # Errors
-/// `implausible_value`, with the field.
+/// `implausible_value`, with a pointer to the field.
 pub(super) fn check_end(pointer: &str, end_ms: Option<u64>) -> Result<(), Error> {
     let Some(end) = end_ms else { return Ok(()) };
     let now = unix_ms();
@@ -50,20 +50,20 @@ pub(super) fn check_end(pointer: &str, end_ms: Option<u64>) -> Result<(), Error>
         return Ok(());
     }
     let why = format!(
-        "{end} is over already, or never comes: the field is Unix time in milliseconds, now {now}"
+        "{end} is in the past or too far in the future: the field is Unix time in milliseconds (currently {now})"
     );
     Err(implausible(pointer, &why))
 }
 
-/// Checks an organisation's quotas.
+/// Validates an organization's quotas.
 ///
 /// # Errors
-/// `implausible_value`, with the field.
+/// `implausible_value`, with a pointer to the field.
 pub(super) fn check_quotas(quotas: &QuotaChanges) -> Result<(), Error> {
     match quotas.max_journal_bytes {
         Some(bytes) if (1..JOURNAL_BYTES_MIN).contains(&bytes) => {
             let why = format!(
-                "{bytes} bytes hold no journal: the field is in bytes, 512 MiB are 536870912"
+                "a journal quota of {bytes} bytes is too small: the field is in bytes (512 MiB is 536870912)"
             );
             Err(implausible("/quotas/max_journal_bytes", &why))
         }
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_in_another_unit_are_refused_with_the_right_one() {
+    fn values_in_the_wrong_unit_are_rejected_and_the_error_names_the_right_unit() {
         for ms in [None, Some(0), Some(20_000), Some(30 * 24 * 3600 * 1000)] {
             assert!(check_validity("/v", ms).is_ok(), "{ms:?}");
         }

@@ -1,4 +1,4 @@
-//! Use cases that change the cluster's members.
+//! Cluster membership changes.
 
 use std::time::Duration;
 
@@ -8,17 +8,17 @@ use peat_gateway_state::ids::NodeId;
 use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Kind, Reply, Service};
 
-/// How long an order may take before its outcome counts as unknown.
+/// Timeout for a membership change, after which its outcome is unknown.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(20);
-/// Most addresses that one request to join may name.
+/// Maximum number of addresses in a join request.
 const JOIN_ADDRESSES_MAX: usize = 16;
 
 impl Service {
-    /// Changes the cluster's members, or hands leadership on. `expected` is the log index of the
-    /// membership that the order was decided on.
+    /// Changes the cluster membership or transfers leadership. `expected` is the log index of the membership
+    /// that the request is based on.
     ///
     /// # Errors
-    /// `precondition_failed` where the membership is another one; what [`MembershipOrder`] names.
+    /// `precondition_failed` if the membership has changed, and the errors listed on [`MembershipOrder`].
     pub async fn change_members(
         &self,
         call: &Call,
@@ -34,20 +34,20 @@ impl Service {
         Ok(Reply { value: changed, index: changed.index })
     }
 
-    /// Founds the cluster that this waiting node's configuration describes.
+    /// Bootstraps the cluster described by this waiting node's configuration.
     ///
     /// # Errors
-    /// `already_in_a_cluster`; unavailable where other first members are missing.
+    /// `already_in_a_cluster`; unavailable if other initial members are missing.
     pub async fn found_cluster(&self, call: &Call) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::ChangeMembers, Resource::Platform)?;
         self.cluster.found(ORDER_TIMEOUT).await?;
         Ok(Reply { value: (), index: self.applied_index() })
     }
 
-    /// Asks the members at these addresses to add this waiting node.
+    /// Sends a join request for this waiting node to the members at these addresses.
     ///
     /// # Errors
-    /// `already_in_a_cluster`; unavailable where no member takes it in.
+    /// `already_in_a_cluster`; unavailable if no member accepts the node.
     pub async fn join_cluster(
         &self,
         call: &Call,
@@ -55,7 +55,7 @@ impl Service {
     ) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::ChangeMembers, Resource::Platform)?;
         if addresses.is_empty() || addresses.len() > JOIN_ADDRESSES_MAX {
-            let detail = format!("name 1 to {JOIN_ADDRESSES_MAX} addresses of members");
+            let detail = format!("specify 1 to {JOIN_ADDRESSES_MAX} member addresses");
             return Err(Error::field("invalid_addresses", "/addresses", detail));
         }
         for address in addresses {
@@ -66,7 +66,7 @@ impl Service {
     }
 }
 
-/// Parses a node's id from a path. A malformed id is reported as not found.
+/// Parses a node ID from a path. A malformed ID is reported as not found.
 ///
 /// # Errors
 /// `not_found`.

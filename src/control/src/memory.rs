@@ -1,4 +1,4 @@
-//! A cluster of one in memory for tests: the real `apply` over a map, without consensus.
+//! An in-memory single-node cluster for tests. Runs the real `apply` on a map, without consensus.
 
 #![allow(clippy::unwrap_used, reason = "only tests use this module")]
 
@@ -74,32 +74,32 @@ struct State {
     index: u64,
 }
 
-/// A cluster that applies each proposal at once, and can be told to lose answers.
+/// A cluster that applies each proposal immediately and can simulate lost responses.
 pub struct Memory {
     state: Mutex<State>,
     changes: watch::Sender<Changes>,
     fence: Fence,
-    /// While set, proposals are applied but answered as unknown.
+    /// While set, proposals are applied but return an unknown outcome.
     pub loses_answers: AtomicBool,
-    /// While set, nothing is proposed or read.
+    /// While set, proposals and linearizable reads fail.
     pub has_no_leader: AtomicBool,
-    /// The reads so far for which a real node would have asked its leader.
+    /// The number of reads for which a real node would have contacted the leader.
     pub(crate) linearizable_reads: AtomicU64,
 }
 
-/// Returns the real time for stamping entries, because certificates are signed by the same clock.
+/// Returns the wall-clock time for stamping entries, because certificates are issued using the same clock.
 fn now_ms() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     now.as_millis().try_into().unwrap()
 }
 
 impl Memory {
-    /// Starts an initialised cluster.
+    /// Starts an initialized cluster.
     pub fn start() -> Self {
         Self::start_with(Vec::new())
     }
 
-    /// Starts an initialised cluster with the given key check.
+    /// Starts an initialized cluster with the given key check.
     pub(crate) fn start_with(key_check: Vec<u8>) -> Self {
         let mut memory = Self {
             state: Mutex::new(State {
@@ -129,12 +129,12 @@ impl Memory {
         memory
     }
 
-    /// Returns the fence that commands of leader work carry.
+    /// Returns the fence for commands proposed by leader tasks.
     pub fn fence(&self) -> Fence {
         self.fence
     }
 
-    /// Applies leader work.
+    /// Applies a command as a leader task.
     pub fn lead(&self, command: Command) -> Outcome {
         let principal = format!("node:{NODE}");
         let actor =
@@ -142,7 +142,7 @@ impl Memory {
         self.apply(&Envelope::new(actor, command)).outcome
     }
 
-    /// Writes a row past `apply`, as somebody with access to the disk could.
+    /// Writes a row directly, bypassing `apply`, as someone with disk access could.
     pub fn put_back(&self, space: Space, key: Vec<u8>, value: Vec<u8>) {
         self.state.lock().unwrap().rows.0.insert((space, key), value);
     }
@@ -296,7 +296,7 @@ impl Cluster for Memory {
         async move { raised }.boxed()
     }
 
-    /// Checks the precondition as a leader would, and changes no members.
+    /// Checks the precondition as a leader would, but doesn't change the membership.
     fn change_members(
         &self,
         order: MembershipOrder,
@@ -310,7 +310,7 @@ impl Cluster for Memory {
                 return Err(MembershipError::Refused(Refusal::new(
                     RefusalKind::PreconditionFailed,
                     "precondition_failed",
-                    "the membership is another one",
+                    "the membership has changed",
                 )));
             }
             let node = match order {

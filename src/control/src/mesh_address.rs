@@ -1,15 +1,15 @@
-//! Where devices reach the gateway in each formation's mesh.
+//! The addresses at which devices reach the gateway in each formation's mesh.
 
 use std::net::SocketAddr;
 
 use peat_gateway_config::addresses::split;
 
-/// This node's listening address for meshes, and the addresses advertised to devices.
+/// This node's mesh listen address, and the addresses advertised to devices.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MeshAddresses {
-    /// The address of `PEAT_MESH_BIND`, to whose port a formation's slot is added.
+    /// The value of `PEAT_MESH_BIND`. A formation's slot is added to its port.
     pub bind: SocketAddr,
-    /// `PEAT_MESH_ADVERTISE`, as checked by the configuration.
+    /// The validated value of `PEAT_MESH_ADVERTISE`.
     pub advertise: Vec<String>,
 }
 
@@ -21,8 +21,8 @@ impl Default for MeshAddresses {
 }
 
 impl MeshAddresses {
-    /// Returns a formation's UDP port on every node: the configured one plus the formation's place among all. `None` where
-    /// the configured port is 0, or the formation has no place.
+    /// Returns a formation's UDP port, which is the same on every node: the configured port plus the formation's
+    /// slot. Returns `None` if the configured port is 0 or the formation has no slot.
     pub fn port(&self, slot: Option<u16>) -> Option<u16> {
         match self.bind.port() {
             0 => None,
@@ -30,7 +30,7 @@ impl MeshAddresses {
         }
     }
 
-    /// Returns where devices reach a formation, as `host:port`; none where that isn't known.
+    /// Returns the addresses at which devices reach a formation, as `host:port`. Empty if unknown.
     pub fn of(&self, slot: Option<u16>) -> Vec<String> {
         let Some(port) = self.port(slot) else { return Vec::new() };
         if self.advertise.is_empty() {
@@ -58,18 +58,18 @@ mod tests {
     }
 
     #[test]
-    fn each_formation_has_its_port_after_the_first() {
+    fn formation_port_is_the_base_port_plus_its_slot() {
         let fixed = addresses("192.0.2.1:11204", &[]);
         assert_eq!(fixed.of(Some(0)), ["192.0.2.1:11204"]);
         assert_eq!(fixed.of(Some(7)), ["192.0.2.1:11211"]);
         assert_eq!(fixed.of(None), [""; 0]);
-        assert_eq!(addresses("0.0.0.0:11204", &[]).of(Some(1)), [""; 0], "which of the addresses?");
+        assert_eq!(addresses("0.0.0.0:11204", &[]).of(Some(1)), [""; 0], "wildcard address");
         assert_eq!(addresses("192.0.2.1:0", &["a.example"]).of(Some(1)), [""; 0]);
         assert_eq!(addresses("192.0.2.1:65535", &[]).port(Some(1)), None);
     }
 
     #[test]
-    fn advertised_addresses_have_the_port_of_the_formation_there() {
+    fn advertised_addresses_use_the_formation_port() {
         let told = ["mesh.example.org", "198.51.100.7:30000", "[2001:db8::1]:30000", "2001:db8::2"];
         let expected = [
             "mesh.example.org:11206",

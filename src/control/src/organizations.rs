@@ -1,4 +1,4 @@
-//! Use cases that create, read, change and delete organisations.
+//! Creates, reads, updates and deletes organizations.
 
 use peat_gateway_state::command::{
     CreateOrganization, DeleteOrganization, QuotaChanges, UpdateOrganization,
@@ -12,7 +12,7 @@ use super::meant::check_quotas;
 use super::{Call, Error, Page, Reply, Service, org_id, unexpected};
 
 impl Service {
-    /// Creates an organisation; quotas that aren't given have their defaults.
+    /// Creates an organization. Omitted quotas take their default values.
     ///
     /// # Errors
     /// `invalid_org_id`, `invalid_display_name`, `implausible_value`, `already_exists`.
@@ -32,10 +32,10 @@ impl Service {
         organization(self.propose(call, Command::CreateOrganization(command)).await?)
     }
 
-    /// Returns the organisations that the caller may see by id, starting behind `after`.
+    /// Lists the organizations visible to the caller, ordered by ID, starting after `after`.
     ///
     /// # Errors
-    /// As every read.
+    /// The errors common to all reads.
     pub async fn organizations(
         &self,
         call: &Call,
@@ -62,7 +62,7 @@ impl Service {
         Ok(Reply { value: Page::cut(found, limit), index: snapshot.index() })
     }
 
-    /// Returns an organisation.
+    /// Returns an organization.
     ///
     /// # Errors
     /// `not_found`.
@@ -75,7 +75,7 @@ impl Service {
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Changes an organisation. A field that is `None` keeps its value.
+    /// Updates an organization. A field that is `None` keeps its value.
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`, `invalid_display_name`, `implausible_value`.
@@ -97,7 +97,7 @@ impl Service {
         organization(self.propose(call, Command::UpdateOrganization(command)).await?)
     }
 
-    /// Deletes an organisation with all it holds; its audit chain stays.
+    /// Deletes an organization and all of its resources. Its audit chain is retained.
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`.

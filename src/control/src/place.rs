@@ -1,4 +1,4 @@
-//! The organisation or formation that a request names, and pages of its records.
+//! Resolves the organization or formation that a request refers to, and paginates its records.
 
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::Formation;
@@ -7,14 +7,14 @@ use peat_gateway_state::{ReadError, Reader, query};
 use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Page, Reply, Service, Snapshot, existing_organization};
 
-/// The checked ids of an organisation and one of its formations.
+/// The validated IDs of an organization and one of its formations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Place {
     pub(super) org: OrgId,
     pub(super) app: AppId,
 }
 
-/// A query for a limited number of an organisation's rows after a key.
+/// A query for a limited number of an organization's rows after a key.
 type InOrganization<K, T> = fn(&dyn Reader, &OrgId, Option<&K>, usize) -> Result<Vec<T>, ReadError>;
 
 /// A query for a limited number of a formation's rows after a key.
@@ -22,7 +22,7 @@ type InFormation<K, T> =
     fn(&dyn Reader, &OrgId, &AppId, Option<&K>, usize) -> Result<Vec<T>, ReadError>;
 
 impl Place {
-    /// Parses both ids from a path. A malformed id is reported as not found.
+    /// Parses both IDs from a path. A malformed ID is reported as not found.
     pub(super) fn parse(org: &str, app: &str) -> Result<Self, Error> {
         Ok(Self { org: org_id(org)?, app: app_id(app)? })
     }
@@ -33,18 +33,18 @@ impl Place {
     }
 }
 
-/// Parses an organisation's id from a path. A malformed id is reported as not found.
+/// Parses an organization ID from a path. A malformed ID is reported as not found.
 pub(super) fn org_id(text: &str) -> Result<OrgId, Error> {
     OrgId::parse(text).map_err(|_| Error::not_found("organization", text))
 }
 
-/// Parses a formation's id from a path. A malformed id is reported as not found.
+/// Parses a formation ID from a path. A malformed ID is reported as not found.
 pub(super) fn app_id(text: &str) -> Result<AppId, Error> {
     AppId::parse(text).map_err(|_| Error::not_found("formation", text))
 }
 
 impl Service {
-    /// Returns a page of an organisation's records.
+    /// Returns a page of an organization's records.
     pub(super) async fn page_of_organization<K, T>(
         &self,
         (call, operation): (&Call, Operation),

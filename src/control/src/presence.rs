@@ -1,4 +1,4 @@
-//! Lists mesh nodes with their certificates, and certified devices with their connections.
+//! Lists known peers with their certificates, and certified devices with their connection status.
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::codec::after_prefix;
@@ -11,14 +11,14 @@ use super::place::Place;
 use super::reach::{Bookmark, Reach};
 use super::{Call, Error, Page, Reply, Service};
 
-/// A mesh node that the gateway has met.
+/// A peer that the gateway has seen.
 #[derive(Debug)]
 pub struct MetPeer {
-    /// The leader's latest record of the node.
+    /// The leader's latest record of the peer.
     pub peer: Peer,
-    /// Unix time in ms since which the node is connected, if it is.
+    /// Unix time in ms at which the peer connected. `None` if it is disconnected.
     pub connected_since: Option<u64>,
-    /// The node id under which the node's key is certified.
+    /// The node ID in the certificate for the peer's key.
     pub node_id: Option<MeshNodeId>,
 }
 
@@ -27,22 +27,22 @@ pub struct MetPeer {
 pub struct Device {
     /// The device's newest certificate.
     pub certificate: Certificate,
-    /// Unix time in ms since which the device is connected, if it is.
+    /// Unix time in ms at which the device connected. `None` if it is disconnected.
     pub connected_since: Option<u64>,
-    /// Unix time in ms at which the leader last reported the device connected.
+    /// Unix time in ms at which the leader last reported the device as connected.
     pub last_seen: Option<u64>,
 }
 
 /// Selects the devices to list.
 #[derive(Debug)]
 pub struct DeviceFilter {
-    /// A prefix of the node id.
+    /// A prefix of the node ID.
     pub name: String,
     /// Only valid certificates that expire within this time.
     pub expiring_within_ms: Option<u64>,
 }
 
-/// Tells which of a formation's reported links are still up.
+/// Determines which of a formation's reported links are still up.
 pub(super) struct Links {
     /// The epoch of the leader that observes the formation; `None` while it is suspended.
     epoch: Option<Epoch>,
@@ -61,8 +61,7 @@ impl Links {
 }
 
 impl Service {
-    /// Returns the mesh nodes that the gateway has met in a formation by endpoint id, starting
-    /// behind `after`.
+    /// Lists the peers that the gateway has seen in a formation, ordered by endpoint ID, starting after `after`.
     ///
     /// # Errors
     /// `not_found`.
@@ -106,10 +105,10 @@ impl Service {
         .await
     }
 
-    /// Returns certified devices by organisation, formation and node id, starting behind `after`.
+    /// Lists certified devices, ordered by organization, formation and node ID, starting after `after`.
     ///
     /// # Errors
-    /// The caller may read no certificates within the reach.
+    /// The caller isn't allowed to read any certificate in the requested scope.
     pub async fn devices(
         &self,
         call: &Call,
@@ -152,7 +151,7 @@ impl Service {
 }
 
 impl DeviceFilter {
-    /// Returns at most `limit` matching certificates of a formation whose keys are above `last`.
+    /// Returns up to `limit` matching certificates of a formation whose storage keys sort after `last`.
     fn find(
         &self,
         reader: &dyn Reader,

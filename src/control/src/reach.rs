@@ -1,4 +1,4 @@
-//! Requests that span organisations and formations: which of them a caller asks for and may see.
+//! Scopes requests that span organizations and formations to those that the caller selected and may see.
 
 use std::fmt::Display;
 
@@ -10,33 +10,33 @@ use peat_gateway_state::{Reader, Space, keys, query};
 use super::access::{Caller, Operation, Resource, authorize};
 use super::{Call, Error, Reply, Service};
 
-/// The formations that a request is about; the default is all that the caller may see.
+/// The formations that a request covers. Defaults to all that are visible to the caller.
 #[derive(Clone, Debug, Default)]
 pub struct Reach {
-    /// Only formations of this organisation.
+    /// Only formations of this organization.
     pub org: Option<String>,
-    /// Only formations of this id.
+    /// Only formations with this ID.
     pub app: Option<String>,
 }
 
 impl Reach {
-    /// Refuses a caller that may do the operation nowhere within the reach.
+    /// Denies a caller that isn't allowed to perform the operation anywhere in this scope.
     ///
     /// # Errors
-    /// As [`authorize`].
+    /// Same as [`authorize`].
     pub fn authorize(&self, caller: &Caller, operation: Operation) -> Result<(), Error> {
         let mut places =
             caller.grants().map(|grant| Resource::of(grant.org_id.as_ref(), grant.app_id.as_ref()));
         if places.any(|place| self.shows(caller, operation, place)) {
             return Ok(());
         }
-        // With the caller's own organisation, the refusal names roles that the caller could get.
+        // Check against the caller's own organization, so that the error lists roles that the caller could get.
         let org =
             self.org.as_deref().or_else(|| caller.organizations().pop_first().map(OrgId::as_str));
         authorize(caller, operation, org.map_or(Resource::Platform, Resource::Organization))
     }
 
-    /// Whether the reach includes a resource and the caller may do the operation to it.
+    /// Returns whether a resource is in this scope and the caller may perform the operation on it.
     pub(super) fn shows(
         &self,
         caller: &Caller,
@@ -53,7 +53,7 @@ impl Reach {
         is_within && caller.may(operation, resource)
     }
 
-    /// Returns the key ranges to read, in order. A tenant's request reads no row of another tenant.
+    /// Returns the key ranges to read, in order. A tenant's request never reads another tenant's rows.
     pub(super) fn ranges(&self, caller: &Caller) -> Vec<KeyRange> {
         match &self.org {
             Some(org) => vec![keys::organization_range(&OrgId::from_trusted(org))],
@@ -64,14 +64,14 @@ impl Reach {
         }
     }
 
-    /// Returns the formations within the reach in which the caller may do the operation, in the order of their ids.
+    /// Returns the formations in this scope on which the caller may perform the operation, ordered by ID.
     pub(super) fn formations(
         &self,
         reader: &dyn Reader,
         caller: &Caller,
         operation: Operation,
     ) -> Result<Vec<Formation>, Error> {
-        // An empty list would hide a mistyped id.
+        // Returning an empty list would hide a mistyped ID.
         if let Some(org) = &self.org
             && !query::has_organization(reader, &OrgId::from_trusted(org))?
         {
@@ -100,7 +100,7 @@ impl Reach {
     }
 }
 
-/// Where a page of a list over formations ended.
+/// A pagination cursor for lists that span formations.
 #[derive(Debug)]
 pub struct Bookmark {
     pub(super) org: OrgId,
@@ -109,12 +109,12 @@ pub struct Bookmark {
 }
 
 impl Bookmark {
-    /// Returns the text for a page that ends with this item.
+    /// Encodes the cursor for a page that ends with this item.
     pub fn write(org: &OrgId, app: &AppId, id: &impl Display) -> String {
         format!("{org}/{app}/{id}")
     }
 
-    /// Reads what [`Bookmark::write`] gave; `None` stands before the first item.
+    /// Parses the output of [`Bookmark::write`]. `None` is the position before the first item.
     pub fn read(text: Option<&str>) -> Self {
         let mut parts = text.unwrap_or_default().splitn(3, '/');
         let mut next = || parts.next().unwrap_or_default().to_owned();
@@ -123,7 +123,7 @@ impl Bookmark {
 }
 
 impl Service {
-    /// Reads many rows on a blocking thread, from a view that is as new as the call demands.
+    /// Runs a long read on a blocking thread, with the consistency that the request specifies.
     pub(super) async fn read_at_length<T: Send + 'static>(
         &self,
         call: &Call,

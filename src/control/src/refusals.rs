@@ -1,4 +1,4 @@
-//! Refused requests, counted per source and minute, so that nobody can flood the audit log.
+//! Aggregates rejected requests per source and minute, so that clients can't flood the audit log.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -11,18 +11,18 @@ use tokio_util::sync::CancellationToken;
 use super::place::Place;
 use super::{Caller, Error, Kind, Service};
 
-/// How long refusals are collected before they are written.
+/// How long rejections are aggregated before they are written.
 pub(super) const WINDOW: Duration = Duration::from_secs(60);
-/// How long the last refusals may take to be written when the node drains.
+/// Timeout for the final flush when the node drains.
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Most distinct refusals of one source that are counted apart. Further refusals share one count,
-/// so that a single source can't fill the table.
+/// Maximum number of separate counters per source. Further rejections share one counter, so that a single
+/// source can't fill the table.
 const PLACES_PER_SOURCE_MAX: usize = 16;
-/// The source, target or code under which refusals beyond the bounds are counted together.
+/// The source, target or code under which rejections beyond the limits are aggregated.
 const OTHER: &str = "other";
 
-/// Counts that wait to be written. Holds at most [`REFUSALS_PER_COMMAND_MAX`]; what comes from
-/// further sources is counted together.
+/// Counters that haven't been written yet. Holds at most [`REFUSALS_PER_COMMAND_MAX`] of them. Rejections from
+/// further sources share one counter.
 #[derive(Default)]
 pub struct Refusals(Mutex<BTreeMap<Refused, u32>>);
 
@@ -35,7 +35,8 @@ struct Refused {
 }
 
 impl Refusals {
-    /// Counts one refusal. `target` and `code` are from small fixed sets; a target may name a formation that exists.
+    /// Counts one rejection. `target` and `code` come from small fixed sets, except that a target may include an
+    /// existing formation.
     pub fn count(&self, source: &str, caller: &Caller, target: String, code: String) {
         let mut counts = self.0.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
         let mut refused = Refused {
@@ -68,8 +69,8 @@ impl Refusals {
         std::mem::take(&mut *counts)
             .into_iter()
             .map(|(refused, count)| RefusalRecord {
-                // Refusals go to the cluster's chain, so that a refused caller can't fill an
-                // organisation's chain.
+                // Rejections go to the cluster's chain, so that a rejected caller can't fill an
+                // organization's chain.
                 org_id: None,
                 actor: Actor {
                     principal: refused.principal,
@@ -85,28 +86,28 @@ impl Refusals {
     }
 }
 
-/// The facts about a failed request that the audit log needs.
+/// The details of a failed request that the audit log needs.
 pub struct FailedRequest<'a> {
-    /// The client's address without port.
+    /// The client's address, without the port.
     pub source: &'a str,
-    /// The caller; anonymous where authentication failed.
+    /// The caller. Anonymous if authentication failed.
     pub caller: &'a Caller,
-    /// The operation, from a small fixed set; never the client's own words.
+    /// The operation, from a small fixed set. Never client-supplied text.
     pub asked: String,
     /// Whether the operation is for devices, which have no account.
     pub is_device: bool,
-    /// The organisation and formation that a device named.
+    /// The organization and formation that a device specified.
     pub formation: Option<(&'a str, &'a str)>,
 }
 
 impl Service {
-    /// Counts a failure for the audit log if access was denied or a device was refused. The API
-    /// reports every failed request here.
+    /// Counts a failure for the audit log if access was denied or a device was rejected. The API reports every
+    /// failed request here.
     pub async fn note_failure(&self, request: FailedRequest<'_>, error: &Error) {
         let FailedRequest { source, caller, asked, is_device, formation } = request;
         let is_refusal = match error.kind {
             Kind::Internal | Kind::Unavailable | Kind::NoSpace | Kind::UnknownOutcome => false,
-            // A refusal by `apply` has an audit entry of its own.
+            // A rejection by `apply` already has an audit entry.
             _ if is_device => !error.audited,
             kind => matches!(kind, Kind::Unauthenticated | Kind::Forbidden),
         };
@@ -120,8 +121,8 @@ impl Service {
         self.refusals.count(source, caller, target, error.code.to_string());
     }
 
-    /// Returns the audit target of a device's refused request: the operation and the formation. An
-    /// unknown formation is left out, so that a device can't put its own text into the audit log.
+    /// Returns the audit target for a rejected device request: the operation and the formation. An unknown
+    /// formation is omitted, so that a device can't inject text into the audit log.
     async fn refusal_target(&self, asked: String, org: &str, app: &str) -> String {
         let Ok(place) = Place::parse(org, app) else { return asked };
         match self.read_here().await {
@@ -131,13 +132,13 @@ impl Service {
     }
 }
 
-/// Refusals that wait to be written, under a name that makes the write idempotent.
+/// A pending batch of rejections. Its name makes the write idempotent.
 struct Batch {
     name: String,
     refusals: Vec<RefusalRecord>,
 }
 
-/// Writes refusals into the audit log once a minute, and a last time when the node drains.
+/// Flushes rejections to the audit log once a minute, and once more when the node drains.
 pub async fn record(service: Service, shutdown: CancellationToken) {
     let mut batch = None;
     while !shutdown.is_cancelled() {
@@ -147,12 +148,12 @@ pub async fn record(service: Service, shutdown: CancellationToken) {
         }
     }
     if tokio::time::timeout(LAST_WRITE_TIMEOUT, write(&service, &mut batch)).await.is_err() {
-        tracing::warn!("the last refusals were not written into the audit log in time");
+        tracing::warn!("timed out writing the remaining rejected requests to the audit log");
     }
 }
 
-/// Writes the pending batch, or else a new batch of the current counts. A batch that can't be
-/// written now is kept for the next call.
+/// Writes the pending batch, or a new batch of the current counts if none is pending. After a transient
+/// failure, the batch is kept for the next call.
 async fn write(service: &Service, batch: &mut Option<Batch>) {
     if batch.is_none() {
         let refusals = service.refusals.take();
@@ -167,10 +168,10 @@ async fn write(service: &Service, batch: &mut Option<Batch>) {
         Err(error)
             if matches!(error.kind, Kind::Unavailable | Kind::UnknownOutcome | Kind::TooMany) =>
         {
-            tracing::warn!(%error, "refusals wait to be written into the audit log");
+            tracing::warn!(%error, "failed to write rejected requests to the audit log; will retry");
         }
         Err(error) => {
-            tracing::error!(%error, "refusals could not be written into the audit log");
+            tracing::error!(%error, "failed to write rejected requests to the audit log; dropping them");
             *batch = None;
         }
     }
@@ -186,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_are_counted_per_source() {
+    fn rejections_are_counted_per_source() {
         let refusals = Refusals::default();
         for source in ["10.0.0.1", "10.0.0.2", "10.0.0.1"] {
             count(&refusals, source);
@@ -199,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_with_many_different_refusals_leaves_others_their_places() {
+    fn one_source_with_many_distinct_rejections_does_not_crowd_out_others() {
         let refusals = Refusals::default();
         for number in 0..1000 {
             let target = format!("GET /{number}");

@@ -1,4 +1,4 @@
-//! What a deletion would remove. Asking needs the right to delete, and changes nothing.
+//! Previews what a deletion would remove. A preview requires permission to delete, and changes nothing.
 
 use peat_gateway_state::ids::SinkId;
 use peat_gateway_state::outcome::code;
@@ -12,14 +12,14 @@ use super::disconnections::{self, AffectedDevice};
 use super::usage::Enrolled;
 use super::{Call, Error, Kind, Reply, Service, app_id, org_id};
 
-/// The part of an organisation that would be deleted.
+/// The part of an organization that would be deleted.
 #[derive(Clone, Debug)]
 pub enum Part {
-    /// The organisation with all that it holds.
+    /// The organization and all of its resources.
     Whole,
-    /// The formation of this id.
+    /// The formation with this ID.
     Formation(String),
-    /// The sink of this id.
+    /// The sink with this ID.
     Sink(String),
 }
 
@@ -31,9 +31,9 @@ pub struct Removal {
     formations: u64,
     /// The number of valid certificates that would be deleted.
     certificates: u64,
-    /// The number of enrolment tokens that would be deleted.
+    /// The number of enrollment tokens that would be deleted.
     tokens: u64,
-    /// The number of devices that wait for approval.
+    /// The number of devices that are pending approval.
     waiting_devices: u64,
     /// The number of documents that would be removed, including documents marked as deleted.
     documents: u64,
@@ -49,10 +49,10 @@ pub struct Removal {
 }
 
 impl Service {
-    /// Counts what deleting a part of an organisation would remove.
+    /// Counts the resources that a deletion would remove.
     ///
     /// # Errors
-    /// `not_found` and `precondition_failed`, as the deletion would.
+    /// `not_found` and `precondition_failed`, in the same cases as the deletion itself.
     pub async fn removal(
         &self,
         call: &Call,

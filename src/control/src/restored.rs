@@ -1,7 +1,7 @@
-//! A restored cluster: what its backup can't know, and its release.
+//! Warns about changes that a restored cluster may be missing, and releases the cluster.
 //!
-//! A backup doesn't know what was revoked, used up, closed or deleted after it was made, and sinks
-//! have had later events. So a restored cluster neither delivers nor observes meshes until an
+//! A backup doesn't include what was revoked, used up, closed or deleted after it was taken, and sinks have
+//! received later events. A restored cluster therefore doesn't deliver events or observe meshes until an
 //! operator releases it.
 
 use peat_gateway_state::command::{RELEASE_FROM, UpdateSettings};
@@ -12,7 +12,7 @@ use peat_gateway_state::{Command, query};
 use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Reply, Service, Snapshot};
 
-/// Most formations that are named one by one.
+/// Maximum number of formations listed by name.
 const NAMED_MAX: usize = 10;
 
 /// The origin of a restored cluster, with warnings for the operator.
@@ -20,7 +20,7 @@ const NAMED_MAX: usize = 10;
 pub struct Restored {
     /// The record that the restore wrote into the state.
     pub origin: ClusterOrigin,
-    /// Warnings about possible changes since the backup, a sentence each; empty once the cluster is
+    /// Warnings about possible changes since the backup, one sentence each. Empty once the cluster is
     /// released.
     pub unknown: Vec<String>,
 }
@@ -41,10 +41,10 @@ impl Service {
         Ok(Some(Restored { origin, unknown }))
     }
 
-    /// Lets a restored cluster deliver and observe meshes. Idempotent.
+    /// Allows a restored cluster to deliver events and observe meshes. Idempotent.
     ///
     /// # Errors
-    /// `upgrade_held_back` where a member's build is too old for it.
+    /// `upgrade_held_back` if a member's build is too old to support the release.
     pub async fn release_restored(&self, call: &Call) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::ReleaseCluster, Resource::Platform)?;
         if self.cluster_version() < RELEASE_FROM {
@@ -57,7 +57,7 @@ impl Service {
     }
 }
 
-/// Lists the settings of admission and delivery that may have changed after the backup was made.
+/// Lists the admission and delivery settings that may have changed after the backup was taken.
 fn unknown(snapshot: &Snapshot) -> Result<Vec<String>, Error> {
     let reader = snapshot.reader();
     let sinks = query::all_sinks(reader)?.iter().filter(|sink| sink.enabled).count();
@@ -82,7 +82,7 @@ fn unknown(snapshot: &Snapshot) -> Result<Vec<String>, Error> {
     let mut unknown = Vec::new();
     if certificates > 0 {
         unknown.push(format!(
-            "which of {certificates} certificates were revoked since: revoke them again"
+            "which of {certificates} certificates were revoked after the backup: revoke them again"
         ));
     }
     if !open.is_empty() {
@@ -90,18 +90,18 @@ fn unknown(snapshot: &Snapshot) -> Result<Vec<String>, Error> {
         open.truncate(NAMED_MAX);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         unknown.push(format!(
-            "whether these formations, open to anyone here, were closed since: {}{more}",
+            "whether these formations, which have open enrollment, were closed after the backup: {}{more}",
             open.join(", ")
         ));
     }
     if sinks > 0 {
         unknown.push(format!(
-            "which of {sinks} enabled sinks were changed or deleted since, and what they have got: events after the \
-             backup may come again"
+            "which of {sinks} enabled sinks were changed or deleted after the backup, and what they received: \
+             later events may be redelivered"
         ));
     }
     unknown.push(
-        "which organisations, formations and settings were changed or deleted since".to_owned(),
+        "which organizations, formations and settings were changed or deleted after the backup".to_owned(),
     );
     Ok(unknown)
 }

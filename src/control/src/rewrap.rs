@@ -1,16 +1,16 @@
-//! Moves all sealed secrets to the current sealing key. Leader work.
+//! Leader task that re-wraps all encrypted secrets under the active key.
 //!
 //! ```text
-//!   keys rotate ─► key check under the new key (all nodes seal with it from here on)
+//!   keys rotate ─► key check under the new key (all nodes then encrypt with it)
 //!                      │
-//!                      ▼   a few secrets at a time, at a bounded rate
+//!                      ▼   in small batches, rate-limited
 //!        read ─► unwrap with the old key ─► wrap with the new one ─► unwrap again, compare ─► command
 //!                                                                                               │
-//!        replaced only if nobody has changed it since it was read; how far it is stands beside it ◄┘
+//!        replace each secret only if unchanged since it was read, and record the progress ◄─────┘
 //! ```
 //!
-//! A new leader goes on where the last one's newest command ended. Nothing is unreadable at any moment: a secret is
-//! under the old key or under the new one, and every node has both.
+//! A new leader resumes after the previous leader's last command. Secrets stay readable throughout: each is
+//! encrypted with either the old key or the new one, and every node has both.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -25,28 +25,28 @@ use peat_gateway_state::{Command, Outcome, ReadError, Reader, keys};
 use sha2::{Digest, Sha256};
 use tracing::{info, warn};
 
-/// Most secrets that one command is about.
+/// Maximum number of secrets per command.
 const STEP_SECRETS_MAX: usize = 32;
-/// Bytes of envelopes after which a command takes no more.
+/// Total envelope size in bytes at which no more secrets are added to a command.
 const STEP_BYTES: usize = 512 << 10;
-/// Pause before a step that failed is tried again: a provider that doesn't answer, a proposal that was lost.
+/// Delay before retrying a failed step, for example after an unresponsive provider or a lost proposal.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// The leader's operations that a re-wrap needs. Tests use an implementation in memory.
+/// The leader operations that a re-wrap needs. Tests use an in-memory implementation.
 trait Leader {
     /// Returns the fence that every command of this leader carries.
     fn fence(&self) -> Fence;
 
-    /// Returns the keyring that opens and re-wraps the secrets.
+    /// Returns the keyring that decrypts and re-wraps the secrets.
     fn keyring(&self) -> &Keyring;
 
-    /// Reads from what this node has applied.
+    /// Reads from this node's applied state.
     fn look<T>(
         &self,
         read: impl FnOnce(&dyn Reader) -> Result<T, ReadError>,
     ) -> Result<T, ReadError>;
 
-    /// Proposes a command of leader work.
+    /// Proposes a command on behalf of the leader task.
     fn commit(
         &self,
         command: Command,
@@ -74,7 +74,7 @@ impl Leader for LeaderWork {
     }
 }
 
-/// Re-wraps while there is something to re-wrap, until this node leads no more.
+/// Runs pending re-wraps until this node loses leadership.
 pub async fn run(work: LeaderWork) {
     let shutdown = work.shutdown.clone();
     tokio::select! {
@@ -94,7 +94,7 @@ async fn follow(work: LeaderWork) {
                 Ok(false) => configuration = newest,
                 Err(Stop::Deposed) => return std::future::pending().await,
                 Err(Stop::Retry(reason)) => {
-                    warn!(reason, "re-wrapping secrets waits");
+                    warn!(reason, "failed to re-wrap secrets; retrying");
                     tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
@@ -109,9 +109,9 @@ async fn follow(work: LeaderWork) {
 /// Why a step failed.
 #[derive(Debug)]
 enum Stop {
-    /// This node leads no more; the next leader goes on.
+    /// This node lost leadership. The next leader resumes the re-wrap.
     Deposed,
-    /// The step may succeed when tried again.
+    /// The step may succeed on retry.
     Retry(String),
 }
 
@@ -130,7 +130,7 @@ struct Part {
     last: bool,
 }
 
-/// Re-wraps the next few secrets; returns `false` if there is nothing to do.
+/// Re-wraps the next batch of secrets. Returns `false` if there is nothing to do.
 async fn step(leader: &impl Leader) -> Result<bool, Stop> {
     let Some(Part { rewrap, settings, rows, last }) = leader.look(next_part)? else {
         return Ok(false);
@@ -158,7 +158,7 @@ async fn step(leader: &impl Leader) -> Result<bool, Stop> {
                 waits_for = Some(reason);
                 break;
             }
-            // The secret isn't damaged, and another node may have its key.
+            // The secret isn't corrupt, and another node may have its key.
             Err(error @ KeyError::WrongKey { .. }) => {
                 waits_for = Some(error.to_string());
                 break;
@@ -188,7 +188,7 @@ async fn step(leader: &impl Leader) -> Result<bool, Stop> {
     Ok(true)
 }
 
-/// Reads the secrets of the next step; `None` if no re-wrap is under way.
+/// Reads the secrets for the next step. Returns `None` if no re-wrap is in progress.
 fn next_part(view: &dyn Reader) -> Result<Option<Part>, ReadError> {
     let under_way = query::key_rewrap(view)?.filter(|rewrap| rewrap.finished_at.is_none());
     let (Some(rewrap), Some(settings)) = (under_way, query::settings(view)?) else {
@@ -208,7 +208,7 @@ fn next_part(view: &dyn Reader) -> Result<Option<Part>, ReadError> {
     Ok(Some(Part { rewrap, settings, rows, last }))
 }
 
-/// Returns a secret's envelope under the new key; `None` where the secret already uses that key.
+/// Returns a secret's envelope under the new key, or `None` if the secret already uses that key.
 async fn rewrapped(
     keyring: &Keyring,
     seal_domain: [u8; 16],
@@ -240,25 +240,25 @@ fn replacement(row: &SealedRow, envelope: Vec<u8>) -> RewrappedRow {
 async fn commit(leader: &impl Leader, step: RewrapSecrets) -> Result<(), Stop> {
     let (ended, key_found) = (step.after.is_empty(), step.rows.len());
     match leader.commit(Command::RewrapSecrets(step)).await {
-        // Another re-wrap has begun, which the next read finds.
+        // Another re-wrap has started. The next read picks it up.
         Ok(Outcome::Refused(refusal)) => Err(Stop::Retry(refusal.detail)),
         Ok(_) => {
             if ended {
-                info!(rewrapped = key_found, "a pass over all sealed secrets has ended");
+                info!(rewrapped = key_found, "finished a re-wrap pass over all secrets");
             }
             Ok(())
         }
         Err(ProposeError::NotLeader) => Err(Stop::Deposed),
-        // The next read shows whether the step was applied, and repeating a step changes nothing.
+        // The next read shows whether the step was applied, and steps are idempotent.
         Err(error) => Err(Stop::Retry(error.to_string())),
     }
 }
 
-/// Returns how much longer writes sealed with the old key may still arrive.
+/// Returns how much longer writes encrypted with the old key may still arrive.
 fn late_writes_left(rewrap: &KeyRewrap) -> Duration {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let over_at = Duration::from_millis(rewrap.began_at + REWRAP_LATE_WRITES_MS);
-    // The bound limits the wait if the clock was set back.
+    // Cap the wait in case the clock jumped backward.
     over_at.saturating_sub(now).min(Duration::from_millis(REWRAP_LATE_WRITES_MS))
 }
 
@@ -283,7 +283,7 @@ mod tests {
     const SECRETS: u32 = 2 * STEP_SECRETS_MAX as u32 + 6;
     const SECRETS_PER_SECOND: u32 = 10;
 
-    /// Leads a cluster in memory, and notes when it has looked at how many secrets.
+    /// The leader of an in-memory cluster. Records the time of each commit and how many secrets it covered.
     struct Watched {
         cluster: Arc<Memory>,
         keyring: Keyring,
@@ -325,7 +325,7 @@ mod tests {
         }
     }
 
-    /// Has a cluster that seals with one of two keys begin to move its secrets to the other.
+    /// Creates a cluster with two keys and starts rotating from one to the other.
     async fn moving() -> Watched {
         let key = |byte| KeySource::Local(Kek::from_bytes(&[byte; 32]));
         let keyring = Keyring::new(vec![key(2), key(1)]);
@@ -353,13 +353,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn no_more_secrets_are_looked_at_in_a_second_than_was_asked_for() {
+    async fn rewrap_does_not_exceed_the_requested_rate() {
         let leader = moving().await;
         let began = Instant::now();
         let looked_at =
             || leader.commits.lock().unwrap().iter().map(|(_, count)| count).sum::<u32>();
         while looked_at() < SECRETS {
-            assert!(step(&leader).await.unwrap(), "there is more to do");
+            assert!(step(&leader).await.unwrap(), "the re-wrap finished early");
         }
         let mut before = 0;
         for (at, count) in leader.commits.lock().unwrap().iter() {

@@ -1,7 +1,8 @@
-//! Finds things by the beginning of their id, name or key, within the caller's rights.
+//! Prefix search by ID, name or key, limited to the resources that the caller may read.
 //!
-//! Devices, tokens and documents are found by key ranges, so their number doesn't matter, and their case does.
-//! Organisations, formations and sinks are few: they are read and compared without case.
+//! Devices, tokens and documents are found with key range scans, so the cost doesn't depend on their number,
+//! but matching is case-sensitive. Organizations, formations and sinks are few, so they are all read and
+//! compared case-insensitively.
 
 use peat_gateway_state::codec::{after_prefix, take_text};
 use peat_gateway_state::ids::PublicKey;
@@ -16,13 +17,13 @@ use super::access::{Caller, Operation, Resource};
 use super::reach::Reach;
 use super::{Call, Error, Reply, Service};
 
-/// Most hits of a search.
+/// Maximum number of search results.
 const HITS_MAX: usize = 20;
-/// Most organisations whose names are compared. Further ones are found by their id, as it is written.
+/// Maximum number of organizations whose names are compared. The rest are found only by ID, case-sensitively.
 const ORGANIZATIONS_COMPARED_MAX: usize = 10_000;
-/// Fewest hexadecimal digits that are taken for the beginning of a key.
+/// Minimum number of hexadecimal digits for a query to be treated as a public key prefix.
 const KEY_DIGITS_MIN: usize = 8;
-/// What is escaped in a segment of a path.
+/// The characters that are percent-encoded in a path segment.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 /// The kind of resource that a search found. Hits are listed in this order.
@@ -47,21 +48,21 @@ pub struct SearchHit {
     is_partial: bool,
     /// The kind of resource that was found.
     kind: HitKind,
-    /// The hit's name, or its id where it has no name.
+    /// The resource's name, or its ID if it has no name.
     name: String,
-    /// The path of this API that shows or lists the resource.
+    /// The API path that returns or lists the resource.
     path: String,
-    /// The hit's organisation; null for a member of the cluster.
+    /// The resource's organization; null for a cluster member.
     org_id: Option<String>,
-    /// The hit's formation, where it has one.
+    /// The resource's formation, if it has one.
     app_id: Option<String>,
 }
 
 impl Service {
-    /// Returns at most 20 things whose id, name or key begins with a text; nothing for an empty text.
+    /// Returns up to 20 resources whose ID, name or key starts with `text`. An empty query matches nothing.
     ///
     /// # Errors
-    /// The state can't be read as new as the call demands.
+    /// The state can't be read with the requested consistency.
     pub async fn search(&self, call: &Call, text: &str) -> Result<Reply<Vec<SearchHit>>, Error> {
         let text = text.trim().to_owned();
         let members = self.cluster.named_members();
@@ -105,8 +106,8 @@ struct Search<'s> {
 }
 
 impl Search<'_> {
-    /// Keeps a thing if one of its names matches and the caller may read it. The first name is the one shown, and `rest`
-    /// follows the path of the owner.
+    /// Adds a resource to the results if one of its names matches and the caller may read it. The first name is
+    /// the one displayed, and `rest` is appended to the owner's path.
     fn offer(&mut self, kind: HitKind, owner: Resource<'_>, names: &[&str], rest: &str) {
         let lowered = names.iter().map(|name| name.to_lowercase());
         let matches = lowered.filter(|name| name.starts_with(&self.lowered));
@@ -205,7 +206,7 @@ impl Search<'_> {
                 );
             }
         }
-        // Requests are stored by key alone, and a formation has 2000 at most.
+        // Requests are indexed only by public key, but a formation has at most 2000, so scan them all.
         for EnrollmentRequest { node_id, subject, .. } in
             query::enrollment_requests(self.reader, org_id, app_id, None, usize::MAX)?
         {
@@ -216,7 +217,7 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Returns a formation's first ids that begin with the text as typed, in small letters or in capitals.
+    /// Returns the first IDs in a formation that start with the query as typed, in lowercase or in uppercase.
     fn ids(&self, space: Space, base: &[u8]) -> Result<Vec<String>, Error> {
         let mut spellings = vec![self.lowered.clone(), self.text.clone(), self.text.to_uppercase()];
         spellings.dedup();
@@ -236,7 +237,7 @@ impl Search<'_> {
         Ok(keys.into_iter().filter_map(|key| key.try_into().ok()).map(PublicKey).collect())
     }
 
-    /// Returns what follows `base` in the first keys that go on with `prefix`.
+    /// Returns the first keys that start with `base` followed by `prefix`, with `base` stripped.
     fn keys(&self, space: Space, base: &[u8], prefix: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
         let (start, end) = beginning(base, prefix);
         let mut found = Vec::new();

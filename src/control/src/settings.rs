@@ -1,4 +1,4 @@
-//! Use cases that read and change the cluster's settings.
+//! Reads and updates the cluster settings.
 
 use peat_gateway_state::command::UpdateSettings;
 use peat_gateway_state::record::ClusterSettings;
@@ -11,13 +11,13 @@ impl Service {
     /// Returns the cluster's settings.
     ///
     /// # Errors
-    /// `not_initialized` until the first leader wrote them.
+    /// `not_initialized` until the first leader has written them.
     pub async fn settings(&self, call: &Call) -> Result<Reply<ClusterSettings>, Error> {
         authorize(&call.caller, Operation::ReadSettings, Resource::Platform)?;
         stored(&self.read(call).await?)
     }
 
-    /// Changes the settings that are given, and returns all settings.
+    /// Updates the specified settings and returns all settings.
     ///
     /// # Errors
     /// `invalid_settings`.

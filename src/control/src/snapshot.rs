@@ -8,14 +8,14 @@ use super::{Call, Error, READ_TIMEOUT, Reply, Service};
 
 /// The target that the audit log records for a snapshot.
 const ASKED: &str = "GET /cluster/snapshot";
-/// The result that the audit log records in place of a refusal's code.
+/// The result that the audit log records instead of a rejection code.
 const DONE: &str = "done";
 
 impl Service {
-    /// Returns a snapshot of this node's state, as new as the call demands, ready to be written.
+    /// Returns a snapshot of this node's state with the requested consistency, ready to be written.
     ///
     /// # Errors
-    /// The caller may not save snapshots, or the read can't be served.
+    /// The caller isn't allowed to save snapshots, or the read can't be served.
     pub async fn save_snapshot(&self, call: &Call) -> Result<Reply<SnapshotSource>, Error> {
         authorize(&call.caller, Operation::SaveSnapshot, Resource::Platform)?;
         let source = self.cluster.snapshot(call.consistency, READ_TIMEOUT).await?;
@@ -25,15 +25,15 @@ impl Service {
             source = call.source,
             request_id = call.request_id,
             index = source.index,
-            "a snapshot of the whole state is read"
+            "exporting a snapshot of the full state"
         );
         self.audit_snapshot(call, ASKED).await;
         let index = source.index;
         Ok(Reply { value: source, index })
     }
 
-    /// Records in the cluster's audit log which caller takes the state. Uses the command for
-    /// refusals, which nodes of every version know.
+    /// Records in the cluster's audit log who exported the state. Reuses the command for rejected requests,
+    /// because nodes of every version support it.
     pub(super) async fn audit_snapshot(&self, call: &Call, asked: &str) {
         let taken = RefusalRecord {
             org_id: None,
@@ -44,9 +44,9 @@ impl Service {
         };
         let batch = ulid::Ulid::generate().to_string();
         if let Err(error) = self.record_refusals(&batch, vec![taken]).await {
-            // A snapshot is needed most without a quorum or with a full disk, so the audit entry is
-            // deferred.
-            tracing::warn!(%error, "the audit log will say later that a snapshot was read");
+            // Snapshots matter most when there is no quorum or the disk is full, so defer the audit entry
+            // instead of failing.
+            tracing::warn!(%error, "failed to audit the snapshot export; deferring the audit entry");
             self.refusals.count(&call.source, &call.caller, asked.to_owned(), DONE.to_owned());
         }
     }

@@ -8,31 +8,31 @@ use peat_gateway_state::ids::NodeId;
 use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Reply, Service};
 
-/// How long members may take to answer; one that doesn't is shown as down.
+/// Timeout for members to respond. A member that doesn't is reported as down.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The cluster's nodes and leader.
 #[derive(Clone, Debug)]
 pub struct ClusterStatus {
-    /// The cluster's id; `None` until this node belongs to one.
+    /// The cluster ID. `None` until this node belongs to a cluster.
     pub cluster_id: Option<[u8; 16]>,
-    /// The leader as this node knows it.
+    /// The leader known to this node.
     pub leader: Option<NodeId>,
-    /// The cluster's version, as applied on this node: commands up to it are used.
+    /// The cluster version as applied on this node. Commands up to this version are enabled.
     pub version: u16,
-    /// The upgrade that isn't finished; `None` where no member's build is newer than the cluster.
+    /// The unfinished upgrade. `None` if no member's build is newer than the cluster version.
     pub upgrade: Option<Upgrade>,
-    /// Every member, including learners and nodes that don't answer.
+    /// Every member, including learners and unreachable nodes.
     pub nodes: Vec<NodeStatus>,
-    /// The membership that an order may name, and the removed nodes.
+    /// The current membership, which a change request can use as a precondition, and the removed nodes.
     pub membership: MembershipView,
 }
 
 impl Service {
-    /// Asks all members for their status.
+    /// Queries all members for their status.
     ///
     /// # Errors
-    /// The caller may not read the cluster's status.
+    /// The caller isn't allowed to read the cluster status.
     pub async fn cluster_status(&self, call: &Call) -> Result<Reply<ClusterStatus>, Error> {
         authorize(&call.caller, Operation::ReadCluster, Resource::Platform)?;
         let nodes = self.cluster.members(MEMBERS_TIMEOUT).await;
@@ -62,23 +62,23 @@ impl Service {
         self.cluster.changes().borrow().applied
     }
 
-    /// Whether this process works.
+    /// Checks this process's liveness.
     ///
     /// # Errors
-    /// What is stuck, so that only a restart can help.
+    /// Describes the component that is stuck. Only a restart can fix it.
     pub fn alive(&self) -> Result<(), String> {
         self.cluster.alive()
     }
 
-    /// Returns the results of this node's checks of its disk and data.
+    /// Returns the results of this node's disk and data checks.
     pub fn node_health(&self) -> NodeHealth {
         self.cluster.health()
     }
 
-    /// Whether this node is ready to serve.
+    /// Checks whether this node is ready to serve requests.
     ///
     /// # Errors
-    /// A sentence that says what the node still waits for.
+    /// Describes what the node is still waiting for.
     pub fn ready(&self) -> Result<(), String> {
         self.cluster.ready()
     }

@@ -1,4 +1,4 @@
-//! Whether a node may be stopped now without stopping the cluster.
+//! Determines whether a node can be stopped without making the cluster unavailable.
 
 use peat_gateway_cluster::{NodeStatus, Role};
 use serde::Serialize;
@@ -6,34 +6,35 @@ use utoipa::ToSchema;
 
 use super::status::ClusterStatus;
 
-/// A voter that lacks more log entries than this doesn't count, because writes would wait for the voter to catch up.
+/// Maximum lag, in log entries, for a voter to count as healthy. Beyond that, writes would stall until it
+/// catches up.
 const LAG_ENTRIES_MAX: u64 = 5000;
 
-/// Whether a node may be stopped.
+/// Whether a node can be stopped safely.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum StopVerdict {
-    /// The cluster goes on without the node.
+    /// The cluster remains available without the node.
     MayStop,
-    /// The cluster can do without the node, but the node leads: transfer leadership first.
+    /// The cluster remains available without the node, but the node is the leader. Transfer leadership first.
     HandOnFirst,
     /// The cluster needs the node.
     MustStay,
-    /// The node doesn't answer.
+    /// The node isn't responding.
     Stopped,
 }
 
-/// Whether a node may be stopped, and why. Holds for one node at a time.
+/// Whether a node can be stopped safely, and why. Assumes that only one node is stopped at a time.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct StopAdvice {
-    /// Whether the node may be stopped now.
+    /// Whether the node can be stopped now.
     pub verdict: StopVerdict,
-    /// The reason for the verdict, in a sentence.
+    /// A human-readable reason for the verdict.
     pub reason: String,
 }
 
 impl ClusterStatus {
-    /// Says whether one of the members may be stopped now.
+    /// Returns whether a member can be stopped safely now.
     pub fn stop_advice(&self, node: &NodeStatus) -> StopAdvice {
         let voters = self.nodes.iter().filter(|member| member.voter);
         let needed = voters.clone().count() / 2 + 1;
@@ -42,17 +43,17 @@ impl ClusterStatus {
         let left = others.count() - unfit.len();
         let count = format!("healthy voters without this node: {left}, needed: {needed}");
         let (verdict, reason) = if !node.reachable {
-            (StopVerdict::Stopped, "the node doesn't answer".to_owned())
+            (StopVerdict::Stopped, "the node is not responding".to_owned())
         } else if !node.voter {
-            (StopVerdict::MayStop, "the node has no vote".to_owned())
+            (StopVerdict::MayStop, "the node is not a voter".to_owned())
         } else if self.membership.joint {
-            (StopVerdict::MustStay, "a change of members is under way".to_owned())
+            (StopVerdict::MustStay, "a membership change is in progress".to_owned())
         } else if left < needed {
             (StopVerdict::MustStay, [unfit, vec![count]].concat().join("; "))
         } else if node.role == Role::Leader {
             (
                 StopVerdict::HandOnFirst,
-                "the node leads: hand on leadership, or stop it with SIGTERM, which does so"
+                "the node is the leader: transfer leadership, or stop it with SIGTERM, which transfers it"
                     .to_owned(),
             )
         } else {
@@ -62,7 +63,7 @@ impl ClusterStatus {
     }
 }
 
-/// Says why a majority can't count on a voter.
+/// Returns the reason that a voter can't be counted toward a quorum, if any.
 fn unfitness(voter: &NodeStatus) -> Option<String> {
     let name = &voter.name;
     if voter.role == Role::Down {

@@ -8,7 +8,7 @@ use peat_gateway_state::ids::NodeId;
 use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Kind, Reply, Service};
 
-/// How long raising the version may take: members are asked, and a command is proposed.
+/// Timeout for raising the version, which includes querying the members and proposing a command.
 const RAISE_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Service {
@@ -16,7 +16,7 @@ impl Service {
     /// are ignored while they are down.
     ///
     /// # Errors
-    /// `upgrade_held_back` names the members that don't support it, or don't answer.
+    /// `upgrade_held_back`, listing the members that don't support the version or don't respond.
     pub async fn finish_upgrade(
         &self,
         call: &Call,

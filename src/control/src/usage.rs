@@ -1,4 +1,4 @@
-//! What an organisation uses of its quotas.
+//! An organization's quota usage.
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::record::{Due, Formation, OrganizationQuotas, Peer};
@@ -13,20 +13,20 @@ use super::{Call, Error, Reply, Service, org_id};
 /// A quota and how much of it is used.
 #[derive(Debug, Serialize, ToSchema)]
 struct QuotaUse {
-    /// What counts against the quota now.
+    /// The current usage.
     used: u64,
-    /// The limit that the quota sets.
+    /// The quota limit.
     allowed: u64,
 }
 
-/// An organisation's usage of its quotas.
+/// An organization's quota usage.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Usage {
     /// Existing formations, against the quota `max_formations`.
     formations: QuotaUse,
     /// Existing sinks, against the quota `max_cdc_sinks`.
     sinks: QuotaUse,
-    /// Enrolments of the last hour, against the quota `max_enrollments_per_hour`.
+    /// Enrollments in the last hour, against the quota `max_enrollments_per_hour`.
     enrollments_last_hour: QuotaUse,
     /// The journal's size, against the quota `max_journal_bytes`.
     journal_bytes: QuotaUse,
@@ -34,25 +34,25 @@ pub struct Usage {
     by_formation: Vec<FormationUsage>,
 }
 
-/// A formation's usage of quotas, and its numbers of devices and tokens.
+/// A formation's quota usage, and its device and token counts.
 #[derive(Debug, Serialize, ToSchema)]
 struct FormationUsage {
-    /// The formation's id.
+    /// The formation's ID.
     app_id: String,
     /// Valid certificates, against `max_peers_per_formation`.
     certificates: QuotaUse,
-    /// Documents, deleted ones included, against `max_documents_per_formation`.
+    /// Documents, including deleted ones, against `max_documents_per_formation`.
     documents: QuotaUse,
-    /// The number of mesh nodes that are connected to the gateway.
+    /// The number of devices that are connected to the gateway.
     connected: u64,
-    /// The number of devices that wait for approval.
+    /// The number of devices that are pending approval.
     waiting: u64,
-    /// The number of enrolment tokens, usable or not.
+    /// The number of enrollment tokens, including those that can no longer be used.
     tokens: u32,
 }
 
 impl Service {
-    /// Returns what an organisation uses of each quota.
+    /// Returns an organization's usage of each quota.
     ///
     /// # Errors
     /// `not_found`.
@@ -127,7 +127,8 @@ fn of_formation(
     })
 }
 
-/// A formation's enrolment counters as of now. The stored ones still count what has expired since the last enrolment.
+/// A formation's current enrollment counts. The stored counters still include items that have expired since
+/// the last enrollment.
 pub(super) struct Enrolled {
     pub(super) certificates: u64,
     pub(super) waiting: u64,

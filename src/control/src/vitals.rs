@@ -1,4 +1,4 @@
-//! What each member knows of itself alone, collected by whichever node is asked.
+//! Node-local status, collected from all members by the node that receives the request.
 
 use std::time::Duration;
 
@@ -11,23 +11,24 @@ use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Kind, Reply, Service};
 use crate::backup::BackupStatus;
 
-/// How long a member may take to answer; then it is listed with that problem.
+/// Timeout for a member to respond. A member that times out is listed with that error.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What members ask each other, as JSON. Other builds read questions and answers, so fields that are added must be optional.
+/// A query between members, encoded as JSON. Other builds read these queries and their responses, so new
+/// fields must be optional.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum Question {
-    /// Answered with [`Vitals`].
+    /// Returns [`Vitals`].
     Vitals,
-    /// Answered with a [`BackupStatus`], or null where the node saves no backups.
+    /// Returns a [`BackupStatus`], or null if the node doesn't save backups.
     Backups,
-    /// Orders a snapshot, and is answered like [`Question::Backups`].
+    /// Triggers a snapshot, and returns the same as [`Question::Backups`].
     BackUpNow,
     /// Returns the completeness of the formations that the node observes; none unless it is the leader.
     Completeness,
 }
 
-/// A node's uptime, disk space, clock offset and certificate expiries.
+/// A node's uptime, disk space, clock offset and certificate expiry times.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct Vitals {
     /// The time since the node started, in ms.
@@ -36,48 +37,48 @@ pub struct Vitals {
     pub disk_free_bytes: u64,
     /// The size of the data directory's file system, in bytes.
     pub disk_total_bytes: u64,
-    /// How far the node's clock is ahead of the voters' median, in ms; null until a majority has
-    /// reported its time.
+    /// How far the node's clock is ahead of the voters' median, in ms; null until a quorum has reported
+    /// clock readings.
     pub clock_offset_ms: Option<i64>,
-    /// Unix time in ms at which the certificate for other nodes expires; null without one.
+    /// Unix time in ms at which the node's peer TLS certificate expires; null if it has none.
     pub peer_certificate_expires_at: Option<u64>,
-    /// Unix time in ms at which the HTTP API's certificate expires; null without one.
+    /// Unix time in ms at which the HTTP API's TLS certificate expires; null if it has none.
     pub api_certificate_expires_at: Option<u64>,
     /// The hash of the UI that the node serves.
     pub ui: String,
 }
 
-/// An answer from each member.
+/// One response per member.
 pub type Survey<T> = Reply<Vec<MemberAnswer<T>>>;
 
 impl Service {
     /// Returns each member's vitals.
     ///
     /// # Errors
-    /// The caller may not read the cluster.
+    /// The caller isn't allowed to read the cluster status.
     pub async fn vitals(&self, call: &Call) -> Result<Survey<Vitals>, Error> {
         self.survey(call, Operation::ReadCluster, Question::Vitals).await
     }
 
-    /// Returns each member's backups.
+    /// Returns each member's backup status.
     ///
     /// # Errors
-    /// The caller may not read the cluster.
+    /// The caller isn't allowed to read the cluster status.
     pub async fn backups(&self, call: &Call) -> Result<Survey<Option<BackupStatus>>, Error> {
         self.survey(call, Operation::ReadCluster, Question::Backups).await
     }
 
-    /// Has each member that saves backups begin one now.
+    /// Starts a backup immediately on every member that is configured to save backups.
     ///
     /// # Errors
-    /// `backups_not_configured` where no member that answers has a directory for them.
+    /// `backups_not_configured` if no responding member has a backup directory.
     pub async fn back_up_now(&self, call: &Call) -> Result<Survey<Option<BackupStatus>>, Error> {
         let reply = self.survey(call, Operation::SaveSnapshot, Question::BackUpNow).await?;
         if !reply.value.iter().any(|member| matches!(member.answer, Ok(Some(_)))) {
-            let detail = "no node that answers saves backups: set PEAT_BACKUP_DIR, or download one with `peat-gateway snapshot save`";
+            let detail = "no responding node is configured to save backups: set PEAT_BACKUP_DIR, or download one with `peat-gateway snapshot save`";
             return Err(Error::new(Kind::Conflict, "backups_not_configured", detail));
         }
-        // A new backup pushes the oldest one out, so the audit log must say who ordered it.
+        // A new backup evicts the oldest one, so the audit log must record who requested it.
         self.audit_snapshot(call, "POST /cluster/backups").await;
         Ok(reply)
     }
@@ -92,7 +93,7 @@ impl Service {
         self.ask_members(question).await
     }
 
-    /// Asks all members, and returns their answers by name.
+    /// Queries all members and returns their responses, sorted by member name.
     pub(super) async fn ask_members<T: DeserializeOwned>(
         &self,
         question: Question,
@@ -100,7 +101,7 @@ impl Service {
         let question = serde_json::to_string(&question).map_err(Error::internal)?;
         let read = |text: String| {
             serde_json::from_str(&text)
-                .map_err(|error| format!("could not read the node's answer: {error}"))
+                .map_err(|error| format!("failed to parse the node's response: {error}"))
         };
         let mut members = self.cluster.survey(&question, ANSWER_TIMEOUT).await;
         members.sort_by(|one, other| one.name.cmp(&other.name));

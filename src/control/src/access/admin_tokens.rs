@@ -1,4 +1,4 @@
-//! The administrator's tokens from the configuration: the way in when all else fails.
+//! The admin tokens from the configuration, which provide break-glass access.
 
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -8,17 +8,17 @@ use peat_gateway_state::ids::Hash32;
 use sha2::{Digest, Sha256};
 use subtle::{Choice, ConstantTimeEq};
 
-/// Administrators' tokens. Only their hashes are kept. Clones share them: a replacement counts for all.
+/// The set of admin tokens, stored only as hashes. Clones share the set, so a replacement affects all of them.
 #[derive(Clone)]
 pub struct Tokens(Arc<RwLock<Vec<[u8; 32]>>>);
 
 impl Tokens {
-    /// Builds the set from configured tokens. An empty token admits nobody.
+    /// Builds the set from the configured tokens. Empty tokens are ignored.
     pub fn new<'a>(tokens: impl IntoIterator<Item = &'a str>) -> Self {
         Self(Arc::new(RwLock::new(hashes(tokens))))
     }
 
-    /// Replaces all tokens; returns `false` if the set is unchanged.
+    /// Replaces all tokens. Returns `false` if the set is unchanged.
     pub fn replace<'a>(&self, tokens: impl IntoIterator<Item = &'a str>) -> bool {
         let new = hashes(tokens);
         let mut kept = self.0.write().unwrap_or_else(PoisonError::into_inner);
@@ -27,7 +27,7 @@ impl Tokens {
         changed
     }
 
-    /// Whether the presented token is in the set. Compares with every token, each in constant time.
+    /// Returns whether the presented token is in the set. Compares against every token in constant time.
     pub fn contain(&self, presented: &str) -> bool {
         let digest: [u8; 32] = Sha256::digest(presented.as_bytes()).into();
         let kept = self.0.read().unwrap_or_else(PoisonError::into_inner);
@@ -35,12 +35,12 @@ impl Tokens {
         found.into()
     }
 
-    /// Signs a session's text with one token, so that the session ends when that token is replaced.
+    /// Signs a session's text with one token, so that replacing the token invalidates the session.
     pub(super) fn sign(token: &str, text: &str) -> Hash32 {
         signature(&Sha256::digest(token.as_bytes()).into(), text)
     }
 
-    /// Whether one of the present tokens made this signature.
+    /// Returns whether one of the current tokens produced this signature.
     pub(super) fn have_signed(&self, text: &str, signed: &[u8]) -> bool {
         let kept = self.0.read().unwrap_or_else(PoisonError::into_inner);
         kept.iter().any(|token| signature(token, text).0.as_slice().ct_eq(signed).into())
@@ -63,6 +63,6 @@ impl fmt::Debug for Tokens {
 }
 
 fn signature(token_hash: &[u8; 32], text: &str) -> Hash32 {
-    let mac = Hmac::<Sha256>::new_from_slice(token_hash).expect("HMAC takes keys of any length");
+    let mac = Hmac::<Sha256>::new_from_slice(token_hash).expect("HMAC accepts keys of any length");
     Hash32(mac.chain_update(text).finalize().into_bytes().into())
 }

@@ -1,4 +1,4 @@
-//! API tokens: credentials of programs. A secret is in the answer that made it, and nowhere else.
+//! API tokens, the credentials for programs. A secret is returned once, on creation, and is never stored.
 
 use std::ops::RangeInclusive;
 
@@ -14,33 +14,33 @@ use super::{Listing, Purpose, Secret};
 use crate::{Call, Error, Page, Reply, Service, unexpected};
 
 const DAY_MS: u64 = 86_400_000;
-/// How long a secret may last, in ms.
+/// Allowed lifetimes of a secret, in ms.
 const VALIDITY_MS: RangeInclusive<u64> = 1000..=365 * DAY_MS;
-/// How long a secret lasts where the request doesn't say, in ms.
+/// Default lifetime of a secret, in ms.
 const VALIDITY_MS_DEFAULT: u64 = 90 * DAY_MS;
-/// How long a replaced secret still works where the request doesn't say, in ms.
+/// Default time for which the old secret remains valid after a rotation, in ms.
 const OVERLAP_MS_DEFAULT: u64 = 3_600_000;
-/// Most networks that one token is limited to.
+/// Maximum number of networks in a token's allowlist.
 const NETWORKS_MAX: usize = 32;
 
 /// The request to create an API token.
 #[derive(Debug)]
 pub struct NewApiToken {
-    /// The name in the audit log.
+    /// The name shown in the audit log.
     pub name: String,
-    /// The token's role, and where the role counts.
+    /// The token's role and its scope.
     pub grant: Grant,
-    /// The networks from which the token is accepted; empty for all.
+    /// The networks from which the token is accepted. Empty means any network.
     pub networks: Vec<String>,
-    /// How long the token lasts; `None` for 90 days.
+    /// The token's lifetime. `None` means 90 days.
     pub valid_for_ms: Option<u64>,
 }
 
-/// A token with its new secret. The answer to a retry has no secret, because only the hash was kept.
+/// A token and its new secret. The response to a retry has no secret, because only the hash is stored.
 pub type MadeApiToken = (ApiToken, Option<Secret>);
 
 impl Service {
-    /// Makes an API token.
+    /// Creates an API token.
     ///
     /// # Errors
     /// `invalid_grant`, `invalid_networks`, `invalid_validity`, `already_exists`, `quota_exceeded`.
@@ -66,7 +66,8 @@ impl Service {
         made(self.propose(call, ChangeAccess::CreateApiToken(command).into()).await?, secret)
     }
 
-    /// Gives a token a new secret. The old secret works on for `overlap_ms`, so that programs can be changed without a gap.
+    /// Rotates a token's secret. The old secret remains valid for `overlap_ms`, so that clients can switch
+    /// without downtime.
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`, `invalid_validity`.
@@ -92,7 +93,7 @@ impl Service {
         made(self.propose(call, ChangeAccess::RotateApiToken(command).into()).await?, secret)
     }
 
-    /// Deletes a token, and ends the sessions that were opened with the token.
+    /// Deletes a token and revokes the sessions that were opened with it.
     ///
     /// # Errors
     /// `not_found`.
@@ -101,10 +102,10 @@ impl Service {
         Ok(self.propose(call, ChangeAccess::DeleteApiToken(id).into()).await?.map(drop))
     }
 
-    /// Returns a page of API tokens, ended ones included.
+    /// Returns a page of API tokens, including expired ones.
     ///
     /// # Errors
-    /// `not_found` for an unknown organisation.
+    /// `not_found` for an unknown organization.
     pub async fn api_tokens(
         &self,
         call: &Call,
@@ -128,7 +129,7 @@ fn validity(asked_ms: Option<u64>) -> Result<u64, Error> {
             Error::field(
                 "invalid_validity",
                 "/valid_for_ms",
-                "an API token lasts from 1 second to 365 days, given in ms",
+                "an API token's lifetime must be between 1 second and 365 days, in ms",
             )
         },
     )
@@ -137,7 +138,7 @@ fn validity(asked_ms: Option<u64>) -> Result<u64, Error> {
 fn networks(given: &[String]) -> Result<Vec<String>, Error> {
     let invalid = |detail: String| Error::field("invalid_networks", "/networks", detail);
     if given.len() > NETWORKS_MAX {
-        return Err(invalid(format!("name at most {NETWORKS_MAX} networks, not {}", given.len())));
+        return Err(invalid(format!("specify at most {NETWORKS_MAX} networks, not {}", given.len())));
     }
     let read = |(place, text): (usize, &String)| match text.trim().parse::<Network>() {
         Ok(_) => Ok(text.trim().to_owned()),

@@ -1,4 +1,5 @@
-//! The two-person rule: asking for consent and giving it. `apply` holds the acts themselves to the rule.
+//! The two-person rule: requesting and granting approvals. `apply` enforces the rule on the actions
+//! themselves.
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::ChangeAccess;
@@ -12,7 +13,7 @@ use crate::{
 };
 
 impl Service {
-    /// Says whether dangerous acts take two people in an organisation.
+    /// Returns whether an organization requires a second person's approval for dangerous actions.
     ///
     /// # Errors
     /// `not_found`.
@@ -24,7 +25,7 @@ impl Service {
         })
     }
 
-    /// Switches the two-person rule on, or with a second person's approval off.
+    /// Enables or disables the two-person rule. Disabling it requires a second person's approval.
     ///
     /// # Errors
     /// `organization_not_found`, `approval_required`.
@@ -39,8 +40,8 @@ impl Service {
         Ok(self.propose(call, change.into()).await?.map(|_| enabled))
     }
 
-    /// Returns the open approvals, oldest first. A caller without the right to read access sees
-    /// only approvals of acts that the caller may do.
+    /// Lists the open approvals, oldest first. A caller without permission to read access records sees only
+    /// approvals for actions that the caller may perform.
     ///
     /// # Errors
     /// `not_found`.
@@ -55,7 +56,7 @@ impl Service {
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Asks for a second person's consent to an act that the caller's roles allow.
+    /// Requests a second person's approval for an action that the caller's roles allow.
     ///
     /// # Errors
     /// `person_needed`, `invalid_reason`, `formation_not_found`, `quota_exceeded`.
@@ -71,7 +72,7 @@ impl Service {
         self.propose_in_person(call, ChangeAccess::RequestApproval { id, act, reason }).await
     }
 
-    /// Consents to another person's request. The caller's own roles must allow the act.
+    /// Approves another person's request. The caller's own roles must allow the action.
     ///
     /// # Errors
     /// `not_found`, `person_needed`, `own_request`.
@@ -106,7 +107,7 @@ impl Service {
         Ok(snapshot)
     }
 
-    /// Returns an approval's id, where the caller may do the approval's act.
+    /// Returns an approval's ID, if the caller may perform its action.
     async fn decidable(&self, call: &Call, org: &str, approval: &str) -> Result<ScopedId, Error> {
         let snapshot = self.read_as_member(call, org).await?;
         let id = ScopedId { org: Some(org_id(org)?), id: approval.to_owned() };
@@ -119,7 +120,7 @@ impl Service {
         Ok(id)
     }
 
-    /// Refuses API tokens: one person could make a token, and be both requester and approver.
+    /// Denies API tokens, because one person could create a token and act as both requester and approver.
     async fn propose_in_person(
         &self,
         call: &Call,
@@ -130,7 +131,7 @@ impl Service {
             .named()
             .is_some_and(|named| matches!(named.signed_in, SignedIn::ApiToken(_)));
         if is_token || matches!(call.caller, Caller::Open) {
-            let detail = "approvals are asked for and given by people: sign in under your own name";
+            let detail = "only people can request or grant approvals: sign in with your own account";
             return Err(Error::new(Kind::Forbidden, "person_needed", detail));
         }
         let reply = self.propose(call, change.into()).await?;

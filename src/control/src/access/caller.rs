@@ -1,4 +1,4 @@
-//! Callers, resources, and the check whether a caller may act on a resource.
+//! Callers, resources and the authorization check.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -14,62 +14,62 @@ use crate::{Error, Kind};
 pub enum Caller {
     /// A caller without a credential.
     Anonymous,
-    /// The holder of an administrator's token from the configuration.
+    /// The holder of an admin token from the configuration.
     Admin,
-    /// A process on the node's own machine, while no token is configured.
+    /// A process on the node's own host, if no token is configured.
     Loopback,
-    /// Anybody, where the configuration serves everybody.
+    /// Any client, if the configuration allows unauthenticated access.
     Open,
-    /// A person, an API token or a session, whose rights are in the replicated state.
+    /// A person, API token or session whose permissions are stored in the replicated state.
     Named(Arc<Named>),
 }
 
 /// A caller with roles.
 #[derive(Debug)]
 pub struct Named {
-    /// The name in the audit log, and the owner of idempotency keys.
+    /// The name recorded in the audit log. Also scopes idempotency keys.
     pub principal: String,
     /// How the caller authenticated.
     pub signed_in: SignedIn,
     /// The caller's roles as of this request.
     pub grants: Vec<HeldGrant>,
-    /// The stored session, where the caller showed one.
+    /// The stored session, if the caller presented one.
     pub session: Option<Session>,
-    /// Unix time in ms at which the credential ends, however much it is used.
+    /// Unix time in ms at which the credential expires, regardless of activity.
     pub until: u64,
-    /// The caller's credential, which a running stream checks again.
+    /// The caller's credential, which open streams revalidate.
     pub(super) credential: Credential,
 }
 
-/// The ways in which a named caller can have authenticated.
+/// How a named caller authenticated.
 #[derive(Debug)]
 pub enum SignedIn {
-    /// The administrator's token, exchanged for a session.
+    /// An admin token that was exchanged for a session.
     AdminToken,
     /// An API token, or a session that the token was exchanged for.
     ApiToken(Box<ApiToken>),
-    /// A person whom an identity provider vouched for.
+    /// A person authenticated by an identity provider.
     Person(Person),
 }
 
 /// The credential that a request presents.
 #[derive(Clone, Debug)]
 pub enum Credential {
-    /// A secret that the gateway handed out.
+    /// A secret issued by the gateway.
     Secret {
-        /// The API token, or the value of the cookie.
+        /// The API token or the cookie value.
         secret: Secret,
-        /// The client's address, for tokens that are limited to networks.
+        /// The client's address, for tokens that are restricted to specific networks.
         address: Option<IpAddr>,
-        /// This node's administrator's tokens. A session opened with such a token ends when the
-        /// token is replaced.
+        /// This node's admin tokens. A session opened with one of them becomes invalid when that token is
+        /// replaced.
         admin_tokens: Option<Tokens>,
     },
-    /// A provider's proof that was checked.
+    /// A verified credential from an identity provider.
     Person {
-        /// The person whom the provider vouches for.
+        /// The person that the provider authenticated.
         person: Person,
-        /// Unix time in ms at which the proof ends.
+        /// Unix time in ms at which the credential expires.
         until: u64,
     },
 }
@@ -77,9 +77,9 @@ pub enum Credential {
 /// A role that a caller has.
 #[derive(Clone, Debug)]
 pub struct HeldGrant {
-    /// The role, and where the role counts.
+    /// The role and its scope.
     pub grant: Grant,
-    /// The binding that gives the role; `None` for a token's own role.
+    /// The binding that grants the role. `None` for a token's own role.
     pub binding_id: Option<ScopedId>,
 }
 
@@ -92,21 +92,21 @@ impl From<RoleBinding> for HeldGrant {
 /// The target of an operation, against which grants are checked.
 #[derive(Clone, Copy, Debug)]
 pub enum Resource<'a> {
-    /// The cluster, or all organisations at once.
+    /// The cluster, or all organizations together.
     Platform,
-    /// The organisation with this id, or something of it that is in no single formation.
+    /// The organization with this ID, or one of its resources that doesn't belong to a single formation.
     Organization(&'a str),
-    /// The formation with these ids of organisation and formation, or something within.
+    /// The formation with this organization ID and formation ID, or one of its resources.
     Formation(&'a str, &'a str),
 }
 
 impl<'a> Resource<'a> {
-    /// Returns the owner of a record: an organisation, or with `None` the platform.
+    /// Returns the owner of a record: an organization, or the platform for `None`.
     pub fn owner(org: Option<&'a OrgId>) -> Self {
         Self::of(org, None)
     }
 
-    /// Returns the narrowest resource that the ids name.
+    /// Returns the most specific resource that the IDs identify.
     pub fn of(org: Option<&'a OrgId>, app: Option<&'a AppId>) -> Self {
         match (org, app) {
             (Some(org), Some(app)) => Self::Formation(org.as_str(), app.as_str()),
@@ -123,7 +123,7 @@ impl<'a> Resource<'a> {
             (Resource::Organization(own), Self::Organization(org) | Self::Formation(org, _)) => {
                 own == org
             }
-            // A role in a formation also lets its holder see the formation's organisation.
+            // A role in a formation also lets its holder see the formation's organization.
             (Resource::Formation(own, _), Self::Organization(org)) => {
                 own == org && operation == Operation::ReadOrganization
             }
@@ -136,7 +136,7 @@ impl<'a> Resource<'a> {
 }
 
 impl Caller {
-    /// Returns the name in the audit log, which also owns the caller's idempotency keys.
+    /// Returns the name recorded in the audit log, which also scopes the caller's idempotency keys.
     pub fn name(&self) -> &str {
         match self {
             Caller::Anonymous => "anonymous",
@@ -147,7 +147,7 @@ impl Caller {
         }
     }
 
-    /// Returns how a person or a program signed in; `None` where the caller's name says so already.
+    /// Returns the authentication method of a person or program, or `None` if the caller's name implies it.
     pub fn method(&self) -> Option<&str> {
         match &self.named()?.signed_in {
             SignedIn::AdminToken => None,
@@ -156,7 +156,7 @@ impl Caller {
         }
     }
 
-    /// Returns the caller's identity and roles; `None` for callers that the configuration lets in.
+    /// Returns the caller's identity and roles, or `None` for callers admitted by the configuration.
     pub fn named(&self) -> Option<&Named> {
         match self {
             Caller::Named(named) => Some(named),
@@ -164,7 +164,7 @@ impl Caller {
         }
     }
 
-    /// Whether the caller may do an operation to a resource.
+    /// Returns whether the caller may perform an operation on a resource.
     pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
         match self {
             Caller::Anonymous => false,
@@ -174,12 +174,13 @@ impl Caller {
         }
     }
 
-    /// Returns the organisations in which the caller has a role, by id. Roles of the platform add none.
+    /// Returns the IDs of the organizations in which the caller has a role. Platform roles don't add any.
     pub fn organizations(&self) -> std::collections::BTreeSet<&OrgId> {
         self.grants().filter_map(|grant| grant.org_id.as_ref()).collect()
     }
 
-    /// Returns the formations of an organisation for which alone the caller has a role that allows the operation.
+    /// Returns an organization's formations in which the caller has a formation-scoped role and may perform
+    /// the operation.
     pub fn formations(
         &self,
         operation: Operation,
@@ -189,17 +190,17 @@ impl Caller {
         named.filter(|app| self.may(operation, Resource::Formation(org, app.as_str()))).collect()
     }
 
-    /// Returns the caller's roles, each with where it counts.
+    /// Returns the caller's roles with their scopes.
     pub(crate) fn grants(&self) -> impl Iterator<Item = &Grant> {
         self.named().into_iter().flat_map(|named| &named.grants).map(|held| &held.grant)
     }
 }
 
-/// Refuses what the caller's roles don't allow. The first step of every use case.
+/// Denies operations that the caller's roles don't allow. The first step of every service operation.
 ///
 /// # Errors
-/// `unauthenticated` without a credential; `not_found` for an organisation that the caller may not see, whether or not
-/// the organisation exists; else `forbidden`.
+/// `unauthenticated` if there is no credential; `not_found` for an organization that the caller may not see,
+/// whether or not it exists; otherwise `forbidden`.
 pub fn authorize(
     caller: &Caller,
     operation: Operation,
@@ -223,14 +224,14 @@ pub fn authorize(
     let roles = fitting.map(|role| role.name()).collect::<Vec<_>>().join(", ");
     let (name, permission) = (caller.name(), operation.permission());
     let detail = format!(
-        "'{name}' may not {permission} here; ask an administrator for one of these roles: {roles}"
+        "'{name}' lacks the permission {permission} here; ask an administrator for one of these roles: {roles}"
     );
     Err(Error::new(Kind::Forbidden, "forbidden", detail))
 }
 
-/// Returns the answer to a request without a valid credential.
+/// Returns the error for a request without a valid credential.
 pub fn unauthenticated() -> Error {
     let detail =
-        "a valid token or session is needed: send `Authorization: Bearer <token>`, or sign in";
+        "a valid token or session is required: send `Authorization: Bearer <token>`, or sign in";
     Error::new(Kind::Unauthenticated, "unauthenticated", detail)
 }

@@ -17,10 +17,10 @@ use super::{Caller, Credential, HeldGrant, Named, Purpose, SignedIn, Tokens};
 use crate::{Error, Kind, READ_TIMEOUT, Service};
 
 impl Service {
-    /// Returns the caller that a credential stands for, in a view that is as new as asked.
+    /// Resolves a credential to a caller, reading with the requested consistency.
     ///
     /// # Errors
-    /// `unauthenticated` with the reason; `unavailable` where no such view can be had.
+    /// `unauthenticated` with the reason; `unavailable` if the read can't be served with that consistency.
     pub async fn identify(
         &self,
         credential: &Credential,
@@ -31,7 +31,7 @@ impl Service {
             credential,
             unix_ms(),
         );
-        // The credential may be a moment old, and made through another node.
+        // The credential may have just been created through another node.
         if found.is_err()
             && consistency.stale
             && let Ok(newest) = self.read_newest(0).await
@@ -41,10 +41,10 @@ impl Service {
         found
     }
 
-    /// Returns a caller's rights as this node knows them now. A stream asks every few seconds.
+    /// Reloads a caller's permissions from this node's current state. Streams call this every few seconds.
     ///
     /// # Errors
-    /// `unauthenticated` once the credential has ended.
+    /// `unauthenticated` once the credential has expired or been revoked.
     pub async fn refreshed(&self, before: &Caller) -> Result<Caller, Error> {
         match before.named() {
             Some(named) => caller(self.read_here().await?.reader(), &named.credential, unix_ms()),
@@ -73,7 +73,7 @@ fn caller(state: &dyn Reader, credential: &Credential, now: u64) -> Result<Calle
     Ok(Caller::Named(Arc::new(Named { principal, signed_in, grants, session, until, credential })))
 }
 
-/// Checks a credential except for its expiry. Returns its identity, its expiry and its session.
+/// Validates a credential, except for its expiry. Returns its identity, expiry time and session.
 fn check(
     state: &dyn Reader,
     credential: &Credential,
@@ -134,7 +134,7 @@ fn api_token(
         address.is_some_and(|address| networks.any(|network| network.contains(address)));
     if !token.networks.is_empty() && !is_within {
         return Err(refused(
-            "this API token is limited to networks that the request did not come from",
+            "the request came from outside this API token's allowed networks",
         ));
     }
     Ok((SignedIn::ApiToken(Box::new(token)), until))
@@ -144,12 +144,12 @@ fn check_person(state: &dyn Reader, person: &Person) -> Result<(), Error> {
     if !query::scoped::<Provider>(state, &person.provider)?.is_some_and(|provider| provider.enabled)
     {
         return Err(refused(
-            "the identity provider is switched off or deleted; sign in another way",
+            "the identity provider is disabled or deleted; use another sign-in method",
         ));
     }
     if person.groups.len() > GROUPS_MAX {
         return Err(refused(format!(
-            "the identity provider names {} groups, and at most {GROUPS_MAX} are taken; have the provider send only \
+            "the identity provider returned {} groups, but the limit is {GROUPS_MAX}; configure it to send only \
              the groups that have roles here",
             person.groups.len()
         )));
@@ -160,8 +160,8 @@ fn check_person(state: &dyn Reader, person: &Person) -> Result<(), Error> {
         .all(|name| is_plain_name(name))
     {
         return Err(refused(format!(
-            "the identity provider gave a name or group that is empty, has control characters or more than \
-             {PERSON_NAME_BYTES_MAX} bytes; check which claims the provider's settings name"
+            "the identity provider returned a name or group that is empty, contains control characters or exceeds \
+             {PERSON_NAME_BYTES_MAX} bytes; check the claims selected in the provider's settings"
         )));
     }
     Ok(())
@@ -176,11 +176,10 @@ pub(super) fn bindings(state: &dyn Reader, person: &Person) -> Result<Vec<RoleBi
     Ok(found)
 }
 
-/// Returns the same error for an ended and for an unknown credential, so that guessing reveals
-/// nothing.
+/// Returns the same error for expired, revoked and unknown credentials, so that guessing reveals nothing.
 fn ended() -> Error {
     refused(
-        "this token or session has ended or was withdrawn; sign in again, or ask for a new token",
+        "this token or session has expired or was revoked; sign in again, or request a new token",
     )
 }
 

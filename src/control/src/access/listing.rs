@@ -1,4 +1,4 @@
-//! Pages of role bindings, API tokens and sessions, over all owners whose records the caller may read.
+//! Paginates role bindings, API tokens and sessions across all owners whose records the caller may read.
 
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::keys::{self, KeyRange};
@@ -10,16 +10,16 @@ use crate::{Call, Error, Kind, Page, Reply, Service, existing_organization, org_
 /// Selects a page of access records.
 #[derive(Clone, Debug)]
 pub struct Listing {
-    /// The one organisation to list; `None` lists all that the caller may read.
+    /// The organization to list. `None` lists all that the caller may read.
     pub org_id: Option<String>,
-    /// The id with which the page before ended.
+    /// The last ID of the previous page.
     pub after: Option<String>,
-    /// Most records of the page.
+    /// Maximum number of records per page.
     pub limit: usize,
 }
 
 impl Service {
-    /// Returns a page of the records that `keep` lets through, by owner and id.
+    /// Returns a page of the records that `keep` accepts, ordered by owner and ID.
     pub(super) async fn list<T: Scoped>(
         &self,
         call: &Call,
@@ -31,7 +31,7 @@ impl Service {
             Error::new(
                 Kind::Invalid,
                 "invalid_query",
-                "the cursor is not one that a header Link gave",
+                "invalid cursor; use the one from the Link header",
             )
         })?;
         let after = after.as_ref().map(keys::scoped).unwrap_or_default();
@@ -77,7 +77,7 @@ fn readable(call: &Call, listing: &Listing) -> Result<Vec<KeyRange>, Error> {
         .ok_or(refusal)
 }
 
-/// Reads a record's id from a path, and refuses a caller that may not change the access to the record's owner.
+/// Parses a record ID from a path, and denies a caller that may not manage access for the record's owner.
 pub(super) fn changeable<T: Scoped>(call: &Call, id: &str) -> Result<ScopedId, Error> {
     let id = ScopedId::parse(id).map_err(|_| Error::not_found(T::NOUN, id))?;
     authorize(&call.caller, Operation::ChangeAccess, Resource::owner(id.org.as_ref()))?;

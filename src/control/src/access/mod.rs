@@ -1,12 +1,12 @@
-//! Authentication and authorisation: finds a request's caller, and decides what the caller may do.
+//! Authentication and authorization: identifies a request's caller and decides what the caller may do.
 //!
 //! ```text
-//!   cookie, API token, provider's proof ─► identify ─► Caller: a name and grants
-//!                                                         │
-//!   use case ─► authorize(caller, operation, resource) ◄──┘── the table of operations
+//!   cookie, API token, IdP credential ─► identify ─► Caller: a name and grants
+//!                                                          │
+//!   operation ─► authorize(caller, operation, resource) ◄──┘── the permission table
 //! ```
 //!
-//! Grants are read from the state for each request, so a withdrawn role or an ended session counts at once.
+//! Grants are read from the state on every request, so revoking a role or session takes effect immediately.
 
 mod admin_tokens;
 pub mod api_tokens;

@@ -1,4 +1,4 @@
-//! Giving roles to people and groups, and trying out what somebody may do.
+//! Grants roles to people and groups, and checks a person's access.
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::ChangeAccess;
@@ -15,34 +15,34 @@ use super::{Listing, Operation, Resource, authorize};
 use crate::place::Place;
 use crate::{Call, Error, Page, Reply, Service, existing_organization, unexpected};
 
-/// A query whether a person would be allowed an operation.
+/// An access check: whether a person would be allowed to perform an operation.
 #[derive(Debug)]
 pub struct Question {
-    /// The provider at which the person signs in.
+    /// The identity provider that the person signs in with.
     pub provider: ScopedId,
     /// The person's name at that provider.
     pub name: String,
-    /// The person's groups; `None` takes those of the person's newest session.
+    /// The person's groups. `None` uses the groups from the person's most recent session.
     pub groups: Option<Vec<String>>,
     /// The operation to check.
     pub operation: Operation,
-    /// The organisation in which the person would act; `None` is the platform.
+    /// The organization in which the person would act. `None` means the platform.
     pub org_id: Option<OrgId>,
     /// The formation in which the person would act.
     pub app_id: Option<AppId>,
 }
 
-/// The answer to a [`Question`].
+/// The result of a [`Question`].
 #[derive(Debug)]
 pub struct Verdict {
-    /// The bindings that allow the operation; none means that the operation is denied.
+    /// The bindings that allow the operation. Empty if it is denied.
     pub allowed_by: Vec<RoleBinding>,
-    /// Why the operation is allowed or denied, in a sentence.
+    /// A human-readable reason that the operation is allowed or denied.
     pub reason: String,
 }
 
 impl Service {
-    /// Gives a role to a person or a group.
+    /// Grants a role to a person or group.
     ///
     /// # Errors
     /// `invalid_grant`, `already_exists`, `quota_exceeded`; `not_found` for an unknown provider.
@@ -60,10 +60,10 @@ impl Service {
         }
     }
 
-    /// Returns the binding that [`Service::grant_role`] would make, and stores nothing.
+    /// Returns the binding that [`Service::grant_role`] would create, without storing it.
     ///
     /// # Errors
-    /// `invalid_grant`; `not_found` for an unknown provider, organisation or formation.
+    /// `invalid_grant`; `not_found` for an unknown provider, organization or formation.
     pub async fn preview_grant(
         &self,
         call: &Call,
@@ -86,7 +86,7 @@ impl Service {
         Ok(Reply { value: RoleBinding { grantee, grant, stamp }, index: snapshot.index() })
     }
 
-    /// Takes a role away. The grantee's next request lacks the role, on every node.
+    /// Revokes a role. Takes effect on every node with the grantee's next request.
     ///
     /// # Errors
     /// `not_found`.
@@ -98,7 +98,7 @@ impl Service {
     /// Returns a page of role bindings.
     ///
     /// # Errors
-    /// `not_found` for an unknown organisation.
+    /// `not_found` for an unknown organization.
     pub async fn role_bindings(
         &self,
         call: &Call,
@@ -107,10 +107,10 @@ impl Service {
         self.list(call, listing, |_| true).await
     }
 
-    /// Says whether a person may do something, and why, by the same rule that decides real requests.
+    /// Returns whether a person may perform an operation, and why, using the same logic as real requests.
     ///
     /// # Errors
-    /// `not_found` for an unknown provider, or one of another organisation.
+    /// `not_found` for a provider that is unknown or belongs to another organization.
     pub async fn try_out(&self, call: &Call, question: Question) -> Result<Reply<Verdict>, Error> {
         let Question { provider: at, name, groups, operation, org_id, app_id } = question;
         authorize(&call.caller, Operation::ReadAccess, Resource::owner(org_id.as_ref()))?;
@@ -121,7 +121,7 @@ impl Service {
             return Err(Error::field(
                 "too_many_groups",
                 "/groups",
-                format!("name at most {GROUPS_MAX} groups"),
+                format!("specify at most {GROUPS_MAX} groups"),
             ));
         }
         let snapshot = self.read(call).await?;
@@ -136,7 +136,7 @@ impl Service {
         };
         let groups = if groups.is_some() { groups } else { last_groups(state, &person)? };
         let unknown = if groups.is_none() {
-            "; the person's groups are unknown without a session, so name them"
+            "; the person's groups are unknown without a session, so specify them"
         } else {
             ""
         };
@@ -150,7 +150,7 @@ impl Service {
             Some(RoleBinding { grantee, grant, .. }) => {
                 format!("{grantee} is {grant}, which includes {permission}")
             }
-            None if !is_enabled => format!("the provider {} is switched off", person.provider),
+            None if !is_enabled => format!("the provider {} is disabled", person.provider),
             None => {
                 format!("no role of {} includes {permission} here{unknown}", person.principal())
             }
@@ -159,7 +159,7 @@ impl Service {
     }
 }
 
-/// Refuses a caller that may not give roles here, or that would give a permission which the caller lacks.
+/// Denies a caller that may not grant roles in this scope, or that lacks a permission it would be granting.
 pub(super) fn authorize_grant(call: &Call, grant: &Grant) -> Result<(), Error> {
     let owner = Resource::owner(grant.org_id.as_ref());
     authorize(&call.caller, Operation::ChangeAccess, owner)?;

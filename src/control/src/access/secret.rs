@@ -1,11 +1,11 @@
-//! The text of API tokens and session cookies.
+//! The text format of API tokens and session cookies.
 //!
 //! ```text
 //!   peatapi_acme.01JG…_9f3c…(64 digits)_1a2b3c4d
-//!   purpose owner id    256 random bits  CRC-32C of all before
+//!   purpose owner id    256 random bits  CRC-32C of the preceding text
 //! ```
 //!
-//! The prefix and the checksum let a scanner find a leaked token without asking the gateway.
+//! The prefix and checksum let secret scanners detect a leaked token without contacting the gateway.
 
 use std::fmt;
 
@@ -15,14 +15,14 @@ use zeroize::Zeroizing;
 
 use crate::Error;
 
-/// The kind of credential that a secret is.
+/// The type of credential that a secret represents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     /// An API token, which carries its own role.
     ApiToken,
     /// A session in the replicated state.
     Session,
-    /// An administrator's session that could not be stored. The id is the session's end, the bits are a signature.
+    /// An admin session that could not be stored. The ID is its expiry time, and the bits are a signature.
     Interim,
 }
 
@@ -36,7 +36,7 @@ impl Purpose {
     }
 }
 
-/// An API token or a cookie's value. `Debug` shows the id only.
+/// An API token or cookie value. `Debug` shows only the ID.
 #[derive(Clone)]
 pub struct Secret {
     pub(super) purpose: Purpose,
@@ -51,7 +51,7 @@ impl Secret {
         Ok(Self { purpose, id, bits })
     }
 
-    /// Reads what [`Secret::text`] wrote; `None` for any other text.
+    /// Parses the output of [`Secret::text`]. Returns `None` for any other input.
     pub fn parse(text: &str) -> Option<Self> {
         let (prefix, rest) = text.split_once('_')?;
         let purposes = [Purpose::ApiToken, Purpose::Session, Purpose::Interim];
@@ -65,7 +65,7 @@ impl Secret {
 
     /// Returns the text that the holder sends.
     pub fn text(&self) -> Zeroizing<String> {
-        // A bearer token may hold a dot, but no colon (RFC 6750 §2.1).
+        // A bearer token may contain a dot, but not a colon (RFC 6750 §2.1).
         let id = self.id.to_string().replace(':', ".");
         let digits = Zeroizing::new(hex::encode(self.bits.as_slice()));
         let checked = Zeroizing::new(format!("{}_{id}_{}", self.purpose.prefix(), *digits));
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secret_is_read_back_and_every_cut_or_changed_one_is_refused() {
+    fn secret_round_trips_and_any_truncated_or_modified_one_is_rejected() {
         for id in ["01JG", "a_b-c_:01JG"] {
             let secret = Secret::random(Purpose::ApiToken, ScopedId::parse(id).unwrap()).unwrap();
             let text = secret.text();

@@ -1,4 +1,5 @@
-//! Signing in and out. A session is in the replicated state, so every node knows the session and its end.
+//! Sign-in and sign-out. Sessions are stored in the replicated state, so every node knows whether a session
+//! is still valid.
 
 use peat_gateway_cluster::Consistency;
 use peat_gateway_host::clock::unix_ms;
@@ -14,12 +15,13 @@ use super::{Caller, Credential, Listing, Purpose, Secret, SignedIn, Tokens};
 use crate::{Call, Error, Kind, Page, Reply, Service};
 
 impl Service {
-    /// Signs in a person whose proof was checked, and returns the cookie's value. The call's own caller doesn't count.
+    /// Signs in a person whose credential has been verified, and returns the cookie value. Ignores the caller in
+    /// the request context.
     ///
-    /// `proof` opens no second session. `provider_session` is the provider's own id of the sign-in.
+    /// `proof` can be used for only one session. `provider_session` is the provider's own session ID.
     ///
     /// # Errors
-    /// `proof_used`; `unauthenticated` where the provider is switched off or gave names that can't be stored.
+    /// `proof_used`; `unauthenticated` if the provider is disabled or returned names that can't be stored.
     pub async fn open_session(
         &self,
         call: &Call,
@@ -33,10 +35,10 @@ impl Service {
         self.store_session(&call, proof, |_| Holder::Person { person, provider_session }).await
     }
 
-    /// Exchanges the token that the caller was identified by for a session, which ends with the token.
+    /// Exchanges the caller's token for a session, which is valid only as long as the token is.
     ///
     /// # Errors
-    /// `token_needed` where the caller has shown neither the administrator's token nor an API token.
+    /// `token_needed` if the caller presented neither an admin token nor an API token.
     pub async fn exchange_for_session(
         &self,
         call: &Call,
@@ -52,15 +54,15 @@ impl Service {
                 .await
             }
             _ => {
-                let detail = "a session is given for the administrator's token or an API token: send \
+                let detail = "creating a session requires the admin token or an API token: send \
                               `Authorization: Bearer <token>`";
                 Err(Error::new(Kind::Invalid, "token_needed", detail))
             }
         }
     }
 
-    /// The administrator is needed most when nothing can be stored: without a majority, with full disks, or before an
-    /// upgrade is finished. Then the session is a short one that the token signs.
+    /// Opens an admin session. Admin access matters most when nothing can be stored: without a quorum, with full
+    /// disks, or before an upgrade is finished. In those cases, returns a short session signed with the token.
     async fn open_admin_session(&self, call: &Call, token: &str) -> Result<Reply<Secret>, Error> {
         match self
             .store_session(call, None, |secret| {
@@ -74,7 +76,7 @@ impl Service {
                     Kind::Unavailable | Kind::UnknownOutcome | Kind::NoSpace
                 ) || error.code == code::VERSION_NOT_ENABLED =>
             {
-                tracing::warn!(%error, source = call.source, "the administrator signed in with a session that is not stored");
+                tracing::warn!(%error, source = call.source, "failed to store the admin session; issued a temporary signed session");
                 let id = ScopedId { org: None, id: (unix_ms() + SESSION_IDLE_MS).to_string() };
                 let bits = Zeroizing::new(Tokens::sign(token, &id.to_string()).0);
                 Ok(Reply {
@@ -97,15 +99,15 @@ impl Service {
         let secret = Secret::random(Purpose::Session, id.clone())?;
         let command =
             OpenSession { id, secret_hash: secret.hash(), holder: holder(&secret), proof };
-        // No idempotency key: a retry needs a session of its own, because the first one's secret is lost.
+        // No idempotency key: a retry needs a new session, because the first session's secret is lost.
         let envelope = Envelope::new(call.actor(), ChangeAccess::OpenSession(command).into());
         Ok(self.propose_envelope(&envelope).await?.map(|_| secret))
     }
 
-    /// Ends the caller's session, or all sessions of the caller.
+    /// Revokes the caller's current session, or all of the caller's sessions.
     ///
     /// # Errors
-    /// As every write.
+    /// The errors common to all writes.
     pub async fn sign_out(&self, call: &Call, everywhere: bool) -> Result<Reply<()>, Error> {
         let change = match call.caller.named().and_then(|named| named.session.as_ref()) {
             _ if everywhere => ChangeAccess::EndOwnSessions(home(&call.caller).cloned()),
@@ -115,7 +117,7 @@ impl Service {
         Ok(self.propose(call, change.into()).await?.map(drop))
     }
 
-    /// Ends one session: the caller's own, or one of an organisation whose access the caller administers.
+    /// Revokes one session: the caller's own, or one in an organization for which the caller manages access.
     ///
     /// # Errors
     /// `not_found`.
@@ -128,10 +130,10 @@ impl Service {
         Ok(self.propose(call, ChangeAccess::EndSession(id).into()).await?.map(drop))
     }
 
-    /// Ends sessions at their provider's request. The caller has checked the provider's signature.
+    /// Revokes sessions at their provider's request. The caller must have verified the provider's signature.
     ///
     /// # Errors
-    /// As every write.
+    /// The errors common to all writes.
     pub async fn end_provider_sessions(
         &self,
         call: &Call,
@@ -142,10 +144,10 @@ impl Service {
         Ok(self.propose_envelope(&envelope).await?.map(drop))
     }
 
-    /// Returns a page of the sessions that have not ended.
+    /// Returns a page of active sessions.
     ///
     /// # Errors
-    /// `not_found` for an unknown organisation.
+    /// `not_found` for an unknown organization.
     pub async fn sessions(
         &self,
         call: &Call,
@@ -154,10 +156,10 @@ impl Service {
         self.list(call, listing, is_live).await
     }
 
-    /// Returns all of the caller's own sessions that have not ended.
+    /// Returns all of the caller's own active sessions.
     ///
     /// # Errors
-    /// As every read.
+    /// The errors common to all reads.
     pub async fn own_sessions(&self, call: &Call) -> Result<Reply<Page<Session>>, Error> {
         let snapshot = self.read(call).await?;
         let mut items =
@@ -171,7 +173,7 @@ fn is_live(session: &Session) -> bool {
     unix_ms() < session.idle_until()
 }
 
-/// Returns the organisation that owns a caller's sessions; `None` is the platform.
+/// Returns the organization that owns a caller's sessions. `None` means the platform.
 fn home(caller: &Caller) -> Option<&OrgId> {
     match &caller.named()?.signed_in {
         SignedIn::AdminToken => None,

@@ -13,12 +13,13 @@ use peat_gateway_state::{Actor, Envelope, query};
 use super::{Caller, SignedIn};
 use crate::Service;
 
-/// How old the noted use of a session or API token gets before a new one is written, in ms.
+/// Minimum interval between updates of a session's or API token's last-used time, in ms.
 const NOTE_INTERVAL_MS: u64 = 5 * 60_000;
-/// How long the use of the administrator's token stays among a node's problems, in ms.
+/// How long a node reports a use of the admin token as a problem, in ms.
 const NOTICE_MS: u64 = 3_600_000;
 
-/// Whether a use at `now` is written, where the last written use was at `noted`. Both are Unix ms.
+/// Returns whether a use at `now` should be recorded, given that the last recorded use was at `noted`. Both are
+/// Unix ms.
 pub fn use_is_due(noted: u64, now: u64) -> bool {
     noted.saturating_add(NOTE_INTERVAL_MS) <= now
 }
@@ -26,9 +27,9 @@ pub fn use_is_due(noted: u64, now: u64) -> bool {
 /// This node's record of recently used credentials.
 #[derive(Default)]
 pub(crate) struct Usage {
-    /// Credentials whose use is being proposed. Each has one proposal at a time.
+    /// Credentials with an in-flight last-used update. Each has at most one at a time.
     being_noted: Mutex<BTreeSet<ScopedId>>,
-    /// Unix time in ms at which this node last took the administrator's token.
+    /// Unix time in ms at which this node last accepted the admin token.
     admin_token_used_at: AtomicU64,
 }
 
@@ -39,7 +40,7 @@ impl Usage {
 }
 
 impl Service {
-    /// Notes a request of a caller. A request that a page sends by itself doesn't keep a session alive.
+    /// Records a caller's request. Background requests from the UI don't keep a session alive.
     pub fn note_use(&self, caller: &Caller, is_background: bool) {
         let now = unix_ms();
         let is_old = |noted: u64| use_is_due(noted, now);
@@ -60,8 +61,7 @@ impl Service {
         }
     }
 
-    /// Proposes the record in the background, because the request must be answered even without a
-    /// majority.
+    /// Proposes the update in the background, because the request must be served even without a quorum.
     fn write_use(&self, caller: &Caller, id: &ScopedId, note: fn(ScopedId) -> ChangeAccess) {
         if !self.usage.being_noted().insert(id.clone()) {
             return;
@@ -74,15 +74,14 @@ impl Service {
             if let Err(error) =
                 service.propose_envelope(&Envelope::new(actor, note(id.clone()).into())).await
             {
-                tracing::debug!(%error, %id, "could not note the use of a credential; its next request tries again");
+                tracing::debug!(%error, %id, "failed to record credential use; will retry on its next request");
             }
             service.usage.being_noted().remove(&id);
         });
     }
 
-    /// Returns a warning if this node accepted the administrator's token within the last hour
-    /// although named people administer the platform. Until a person or group has that role, the
-    /// token is the ordinary way in.
+    /// Returns a warning if this node accepted the admin token within the last hour even though a person or
+    /// group has the platform administrator role. Until then, the token is the normal way to sign in.
     pub async fn admin_token_notice(&self) -> Option<String> {
         let used_at = self.usage.admin_token_used_at.load(Ordering::Relaxed);
         let ago_ms = unix_ms().saturating_sub(used_at);
@@ -94,8 +93,8 @@ impl Service {
         let mut earlier = bindings.iter().filter(|binding| binding.stamp.changed_at < used_at);
         earlier.any(|binding| binding.grant.role == Role::PlatformAdmin).then(|| {
             format!(
-                "access: the administrator's token, which is meant for emergencies, was used {} min ago; the audit \
-                 log shows what 'admin' did",
+                "access: the admin token, which is meant for emergencies, was used {} min ago; check the audit \
+                 log for actions by 'admin'",
                 ago_ms / 60_000
             )
         })

@@ -1,8 +1,9 @@
-//! The audit of reads. A read waits for no write: its node counts the read in memory, and writes
-//! entries in the background.
+//! Audits reads. A read never waits for a write: the node counts it in memory and writes audit entries in the
+//! background.
 //!
-//! A caller's first access to a target is written within seconds; repetitions are counted and written once a minute.
-//! Without a majority the counts wait. A node that is killed loses its counts, so first accesses also go to the node's log.
+//! A caller's first access to a target is written within seconds. Repeated accesses are counted and written
+//! once a minute. Without a quorum, the counts stay in memory. A node that is killed loses them, so first
+//! accesses are also written to the node's log.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -18,23 +19,23 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Call, Error, Service};
 
-/// Pause between two writes.
+/// Interval between flushes.
 const WRITE_INTERVAL: Duration = Duration::from_secs(2);
-/// Shortest time between two entries about the same access.
+/// Minimum interval between two entries for the same access.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
-/// How long the last accesses may take to be written when the node stops.
+/// Timeout for the final flush when the node shuts down.
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Different accesses that are counted apart. Further accesses are counted per caller and organisation; beyond twice this
-/// number, per organisation.
+/// Maximum number of distinct accesses that are counted separately. Further accesses are aggregated per caller
+/// and organization and, beyond twice this number, per organization.
 const COUNTED_MAX: usize = 20_000;
-/// Bytes after which a command takes no further access.
+/// Size in bytes at which no more accesses are added to a command.
 const COMMAND_BYTES: usize = 128 << 10;
 
 /// The accesses that this node has counted.
 #[derive(Default)]
 pub(crate) struct Accesses(Mutex<BTreeMap<Access, Count>>);
 
-/// The key under which repeated accesses are counted together.
+/// The key by which repeated accesses are aggregated.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Access {
     organization: Option<(OrgId, u64)>,
@@ -56,7 +57,7 @@ struct Count {
 }
 
 impl Service {
-    /// Counts an access for the audit log. `reader` is the view that the caller is shown.
+    /// Counts an access for the audit log. `reader` is the view that serves the caller's read.
     pub(crate) fn note_access(
         &self,
         call: &Call,
@@ -85,7 +86,7 @@ impl Service {
                 request_id,
                 ?action,
                 on = target,
-                "an access waits for its audit entry"
+                "access queued for the audit log"
             );
         }
         Ok(())
@@ -93,7 +94,7 @@ impl Service {
 }
 
 impl Accesses {
-    /// Counts an access; returns whether it is the first of its entry.
+    /// Counts an access. Returns whether it is the first one for its audit entry.
     fn count(&self, mut access: Access, request_id: &str) -> bool {
         let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if counts.len() >= COUNTED_MAX && !counts.contains_key(&access) {
@@ -160,10 +161,10 @@ impl Access {
     }
 }
 
-/// Accesses that are being written, under an idempotency key that makes a repeated write the same write.
+/// The batch being written, with an idempotency key that makes retries safe.
 type Batch = Option<(String, Vec<AccessRecord>)>;
 
-/// Writes accesses into the audit log until `drained` says that no request is left, and then a last time.
+/// Flushes accesses to the audit log until `drained` signals that no requests remain, then flushes once more.
 pub async fn record(service: Service, drained: CancellationToken) {
     let mut batch = None;
     let regularly = async {
@@ -172,7 +173,7 @@ pub async fn record(service: Service, drained: CancellationToken) {
             tokio::time::sleep(WRITE_INTERVAL).await;
             let written = write(&service, &mut batch, REPEAT_INTERVAL).await;
             if let (Err(error), false) = (&written, was_failing) {
-                tracing::warn!(%error, "reads wait to be written into the audit log");
+                tracing::warn!(%error, "failed to write reads to the audit log; retrying");
             }
             was_failing = written.is_err();
         }
@@ -181,11 +182,11 @@ pub async fn record(service: Service, drained: CancellationToken) {
     let last =
         tokio::time::timeout(LAST_WRITE_TIMEOUT, write(&service, &mut batch, Duration::ZERO));
     if !matches!(last.await, Ok(Ok(()))) {
-        tracing::warn!("the last reads were not written into the audit log; this log names them");
+        tracing::warn!("failed to write the remaining reads to the audit log; they appear in this log");
     }
 }
 
-/// Writes all accesses that are due. Cancel-safe: a batch stays until it is committed.
+/// Writes all accesses that are due. Cancel-safe: a batch is retained until it is committed.
 async fn write(service: &Service, batch: &mut Batch, rest: Duration) -> Result<(), Error> {
     loop {
         let (key, accesses) = batch.get_or_insert_with(|| {
@@ -198,7 +199,8 @@ async fn write(service: &Service, batch: &mut Batch, rest: Duration) -> Result<(
             service.record_once(key, Command::RecordAccesses(command)).await?;
         }
         *batch = None;
-        // While requests come, only a backlog is written without a pause. Else each read would get a write of its own.
+        // While serving requests, continue immediately only if there is a backlog. Otherwise every read would
+        // cause a write.
         if is_empty || !is_full && !rest.is_zero() {
             return Ok(());
         }

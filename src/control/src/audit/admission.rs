@@ -1,4 +1,4 @@
-//! Answers "who let this device in, and when?".
+//! Looks up who admitted a device, and when.
 
 use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_state::ids::MeshNodeId;
@@ -11,14 +11,14 @@ use super::Chain;
 use crate::place::Place;
 use crate::{Call, Error, Reply, Service};
 
-/// The last admission of a device. Renewals don't change it.
+/// A device's most recent admission. Renewals don't change it.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct DeviceAdmission {
-    /// The device's id in the mesh.
+    /// The device's ID in the mesh.
     node_id: String,
-    /// The principal responsible for the admission, who approved or issued the certificate, made
-    /// the token, opened the formation, admitted the delegate, or signed in at the provider. Null
-    /// if that happened before cluster version 7 and left no record.
+    /// The principal responsible for the admission: whoever approved or issued the certificate, created the
+    /// token, made the formation open, admitted the delegate, or signed in with the identity provider. Null if
+    /// that happened before cluster version 7 and left no record.
     admitted_by: Option<String>,
     /// Unix time in ms at which the device was admitted.
     admitted_at: u64,
@@ -27,12 +27,12 @@ pub struct DeviceAdmission {
     grounds: String,
     /// The device's Ed25519 key, hexadecimal.
     public_key: String,
-    /// The entry that records the admission.
+    /// The audit entry that records the admission.
     entry: AuditEntryView,
 }
 
 impl Service {
-    /// Returns the last admission of a device, also after its certificate, token or formation is gone.
+    /// Returns a device's most recent admission, even if its certificate, token or formation no longer exists.
     pub async fn device_admission(
         &self,
         call: &Call,
@@ -85,7 +85,8 @@ fn reconstructed(
     })?;
     let Some(entry) = found else { return Ok(None) };
     let admitted_by = match grounds {
-        // The marks of the policy and of the delegate are younger than this admission, and would name the wrong person.
+        // The marks for the policy and the delegate are newer than this admission, so they would identify the
+        // wrong person.
         Grounds::Open | Grounds::Delegate(_) => None,
         _ => query::admitted_by(reader, certificate, &entry.actor.principal)?,
     };

@@ -1,7 +1,8 @@
-//! Signing the chains: on request, and by the leader at each interval.
+//! Signs audit chains, on request and periodically on the leader.
 //!
-//! A round signs every organisation's chain that has new entries, and the cluster's chain last. So the cluster's last
-//! scheduled checkpoint tells a new leader when the next round is due, and an interrupted round is due at once.
+//! A round signs every organization's chain that has new entries, and signs the cluster's chain last. A new
+//! leader can therefore tell from the cluster's last scheduled checkpoint when the next round is due, and an
+//! interrupted round is due immediately.
 
 use std::time::Duration;
 
@@ -18,11 +19,12 @@ use zeroize::Zeroizing;
 
 use crate::{Call, Error, Reply, Service, seal_domain};
 
-/// Longest pause before a failed round is tried again.
+/// Maximum delay before retrying a failed round.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 
 impl Service {
-    /// Signs a chain now and returns the checkpoint. A chain that ends with a checkpoint of all before gets no second one.
+    /// Signs a chain immediately and returns the checkpoint. If the chain already ends with a checkpoint that
+    /// covers all earlier entries, returns that one.
     pub async fn sign_audit(
         &self,
         call: &Call,
@@ -39,7 +41,7 @@ impl Service {
         Ok(Reply { value: AuditEntryView::of(chain, entry), index: snapshot.index() })
     }
 
-    /// Signs the chains once per `interval`, for ever. Leader work; cancel-safe.
+    /// Leader task that signs the chains once per `interval`, indefinitely. Cancel-safe.
     pub async fn sign_regularly(&self, interval: Duration) {
         let mut pause = self.until_first_round(interval).await.unwrap_or_default();
         loop {
@@ -49,7 +51,7 @@ impl Service {
                 match self.sign_all().await {
                     Ok(()) => pause = interval,
                     Err(error) => {
-                        tracing::warn!(%error, "could not sign the audit log, will try again")
+                        tracing::warn!(%error, "failed to sign the audit log; retrying")
                     }
                 }
             }
@@ -60,7 +62,7 @@ impl Service {
         let snapshot = self.read_here().await?;
         let last_round = match query::marked_entry(snapshot.reader(), None, AuditMark::Checkpoint)?
         {
-            // A requested checkpoint hides when the last round was.
+            // After an on-demand checkpoint, the time of the last scheduled round is unknown.
             Some(entry) => Some(entry).filter(|entry| entry.actor.request_id.is_empty()),
             None => query::audit_entry(snapshot.reader(), None, 1)?,
         };
@@ -85,7 +87,7 @@ impl Service {
         Ok(())
     }
 
-    /// Signs a chain's head. The cluster's first checkpoint makes the key.
+    /// Signs a chain's head. The cluster's first checkpoint generates the signing key.
     async fn checkpoint(&self, chain: Option<&OrgId>) -> Result<Command, Error> {
         let snapshot = self.read_here().await?;
         let head = query::audit_head(snapshot.reader(), chain)?;
@@ -118,7 +120,7 @@ impl Service {
     }
 }
 
-/// Whether a chain has entries that no checkpoint covers, the closing checkpoint itself aside.
+/// Returns whether a chain has entries that no checkpoint covers, excluding the final checkpoint itself.
 fn has_unsigned(reader: &dyn Reader, chain: Option<&OrgId>) -> Result<bool, Error> {
     let closes = |entry: &AuditEntry| {
         entry.action == AuditAction::Checkpoint

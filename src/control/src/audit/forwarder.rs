@@ -1,6 +1,6 @@
-//! Copies audit chains to their destinations, in order and at least once. Leader work.
+//! Leader task that forwards audit chains to their destinations, in order and at least once.
 //!
-//! A chain is never trimmed, so a destination may be down for any time, and needs neither a queue nor dead letters.
+//! A chain is never trimmed, so a destination can be down indefinitely without needing a queue or dead letters.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -21,24 +21,26 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::Service;
 use crate::notices::Notices;
 
-/// Shortest pause between two looks for new entries, and the first pause after a failure.
+/// Minimum interval between polls for new entries, and the initial retry delay.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// An idle forwarding rests this many times as long as its look took, so that many chains cost little processor time.
+/// An idle forwarder sleeps for this multiple of its poll's duration, which limits CPU usage with many chains.
 const REST_FACTOR: u32 = 20;
-/// Longest pause after a failure.
+/// Maximum retry delay.
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
-/// Most entries that are delivered between two reports, and therefore repeated after a change of leader.
+/// Maximum number of entries delivered between two progress reports, and therefore redelivered after a leader
+/// change.
 const STEP_ENTRIES_MAX: usize = 256;
-/// Most entries that one step looks through for checkpoints.
+/// Maximum number of entries that one step scans for checkpoints.
 const STEP_SCANNED_MAX: u64 = 50_000;
-/// Stands where events have their formation, and names the directory of files. No formation or organisation has this id.
+/// Used in place of an event's formation ID, and as the directory name for files. No formation or organization
+/// has this ID.
 const PLACE: &str = "_audit";
 /// The name of the notice in `/health`.
 const NOTICE: &str = "audit_forwarding";
 
 type Attempted<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
-/// Runs a task for each forwarding until this node leads no more.
+/// Runs one task per forwarding configuration until this node loses leadership.
 pub async fn run(work: LeaderWork, service: Service, mut node: NodeSettings, notices: Notices) {
     node.file_sink_root.push(PLACE);
     let mut tasks = BTreeMap::new();
@@ -46,12 +48,12 @@ pub async fn run(work: LeaderWork, service: Service, mut node: NodeSettings, not
         let forwardings = match work.look(query::forwardings).await {
             Ok(forwardings) => forwardings,
             Err(error) => {
-                tracing::error!(%error, "could not read where audit chains are forwarded to");
+                tracing::error!(%error, "failed to read the audit forwarding configuration");
                 continue;
             }
         };
         let failing = forwardings.iter().filter(|forwarding| forwarding.failure.is_some()).count();
-        let notice = || format!("{failing} failing; `peat-gateway audit forward show` says why");
+        let notice = || format!("{failing} failing; run `peat-gateway audit forward show` for details");
         notices.note(NOTICE, (failing > 0).then(notice));
         let mut former = std::mem::take(&mut tasks);
         for forwarding in forwardings {
@@ -89,8 +91,8 @@ impl Forwarder {
             let failure = Some(error.to_string());
             if failure != self.forwarding.failure {
                 let chain = chain_name(self.forwarding.org_id.as_ref());
-                tracing::warn!(chain, %error, "could not forward audit entries, will try again");
-                // A report that fails is repeated after the next attempt.
+                tracing::warn!(chain, %error, "failed to forward audit entries; retrying");
+                // If the report fails, it is retried after the next attempt.
                 self.report(None, failure).await.ok();
             }
             tokio::time::sleep(delay).await;
@@ -98,7 +100,7 @@ impl Forwarder {
         }
     }
 
-    /// Takes one step in each chain that has new entries, and rests unless a chain has more.
+    /// Runs one step for each chain that has new entries, then sleeps unless a backlog remains.
     async fn round(&mut self, destination: &mut Option<Arc<dyn Destination>>) -> Attempted<()> {
         let destination = match destination {
             Some(open) => open,
@@ -132,7 +134,7 @@ impl Forwarder {
         Ok(SinkType::read(&self.forwarding.settings.sink_type)?.open(&opening)?)
     }
 
-    /// Delivers the next entries of a chain, and returns the number that the chain has reached.
+    /// Delivers a chain's next entries, and returns the number of the last entry processed.
     async fn step(&mut self, destination: &dyn Destination, backlog: &Backlog) -> Attempted<u64> {
         let (unread, checkpoints_only) =
             (backlog.clone(), self.forwarding.settings.checkpoints_only);
@@ -143,7 +145,7 @@ impl Forwarder {
         let mut acknowledged = None;
         for batch in events.chunks(shape.batch_events.min(shape.batch_bytes / largest).max(1)) {
             if let Err(failure) = destination.deliver(batch).await {
-                // Without this report, a destination that limits its rate would get the same entries for ever.
+                // Without this report, a rate-limited destination would receive the same entries indefinitely.
                 if acknowledged.is_some() {
                     self.report(acknowledged, None).await?;
                 }
@@ -177,7 +179,7 @@ impl Forwarder {
     }
 }
 
-/// The entries `first..=last` of a chain, which a destination doesn't have yet.
+/// The entries `first..=last` of a chain, which haven't been delivered to a destination yet.
 #[derive(Clone)]
 struct Backlog {
     chain: Option<OrgId>,
@@ -186,7 +188,7 @@ struct Backlog {
 }
 
 impl Backlog {
-    /// Returns the events of one step, and the number of the last entry that was looked at.
+    /// Returns the events for one step, and the number of the last entry scanned.
     fn next(
         &self,
         view: &dyn Reader,
@@ -207,7 +209,7 @@ impl Backlog {
 
 fn backlogs(view: &dyn Reader, forwarding: &Forwarding) -> Result<Vec<Backlog>, ReadError> {
     let owner = forwarding.org_id.as_ref();
-    // The task outlives its forwarding by a moment, in which the organisation's id may get a new owner.
+    // The task briefly outlives its configuration, and the organization ID may be reused in that time.
     if query::forwarding(view, owner)?.is_none_or(|now| now.revision != forwarding.revision) {
         return Ok(Vec::new());
     }
@@ -243,7 +245,7 @@ fn delivery(chain: Option<&OrgId>, entry: AuditEntry) -> Delivery {
         kind: AUDIT_KIND,
         observed_at: entry.time,
         body: json!(AuditEntryView::of(chain, entry)).to_string().into(),
-        // Each chain has its own numbers, so a destination must deduplicate by id and not by position.
+        // Entries are numbered per chain, so a destination must deduplicate by ID rather than by position.
         is_letter: true,
         unjournalled: None,
     }

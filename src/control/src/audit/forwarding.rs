@@ -1,7 +1,7 @@
-//! Setting where a chain is forwarded to.
+//! Configures audit log forwarding.
 //!
-//! The destination is not one of the organisation's sinks: an operator who may change sinks must neither get the audit log
-//! nor be able to stop its export.
+//! The destination is separate from the organization's sinks, because an operator who may change sinks must
+//! not be able to read the audit log or stop its export.
 
 use peat_gateway_cdc::sinks::SinkType;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
@@ -17,19 +17,19 @@ use crate::access::{Operation, Resource, authorize};
 use crate::sinks::sealing::complete;
 use crate::{Call, Error, Reply, Service, Snapshot, org_id, seal_domain};
 
-/// The forwarding of a chain, and how far it is.
+/// A chain's forwarding configuration and progress.
 #[derive(Debug)]
 pub struct ForwardingStatus {
-    /// `None` where the chain is not forwarded.
+    /// `None` if the chain is not forwarded.
     pub forwarding: Option<Forwarding>,
-    /// The last entry of the owner's own chain that the forwarding is done with.
+    /// The number of the last processed entry in the owner's own chain.
     pub through: u64,
-    /// A webhook's secret that this request made.
+    /// The webhook signing secret, if this request generated one.
     pub signing_secret: Option<SecretText>,
 }
 
 impl Service {
-    /// Returns the forwarding of a chain.
+    /// Returns a chain's forwarding status.
     pub async fn forwarding(
         &self,
         call: &Call,
@@ -39,8 +39,8 @@ impl Service {
         status(&snapshot, chain.org.as_ref(), None)
     }
 
-    /// Sets the forwarding of a chain. Of former credentials only a webhook's signing secret stays, so a changed address
-    /// never gets the former destination's token.
+    /// Configures forwarding for a chain. Of the previous credentials, only a webhook's signing secret is kept,
+    /// so that a new address never receives the previous destination's token.
     pub async fn set_forwarding(
         &self,
         call: &Call,
@@ -51,7 +51,7 @@ impl Service {
     ) -> Result<Reply<ForwardingStatus>, Error> {
         let owner = changeable(call, org)?;
         if settings.all_chains && owner.is_some() {
-            let detail = "only the cluster's forwarding can carry all chains";
+            let detail = "only the cluster's audit forwarding can include all chains";
             return Err(Error::field(code::INVALID_SETTINGS, "/all_chains", detail));
         }
         let sink_type = self.checked_type(
@@ -61,7 +61,7 @@ impl Service {
             &mut credentials,
         )?;
         if matches!(sink_type, SinkType::Postgres(_)) {
-            let detail = "the tables of a Postgres sink hold documents; forward to a file, webhook, NATS, Kafka or Redis";
+            let detail = "a Postgres sink can only store documents; forward to a file, webhook, NATS, Kafka or Redis";
             return Err(Error::field(code::INVALID_SINK_TYPE, "/sink_type", detail));
         }
         settings.sink_type = sink_type.stored();
@@ -85,7 +85,7 @@ impl Service {
         status(&self.read_since(index).await?, owner.as_ref(), made)
     }
 
-    /// Ends the forwarding of a chain.
+    /// Stops forwarding a chain.
     pub async fn end_forwarding(
         &self,
         call: &Call,
@@ -101,8 +101,8 @@ impl Service {
         Ok(self.propose(call, Command::SetForwarding(command)).await?.map(drop))
     }
 
-    /// Opens the credentials of a forwarding, and returns them with their binding. With a `revision`, credentials that were
-    /// given for other settings are refused.
+    /// Decrypts the forwarding credentials and returns them with their binding. If `revision` is set, fails
+    /// unless the credentials belong to that revision of the settings.
     pub(crate) async fn forwarding_credentials<'o>(
         &self,
         owner: Option<&'o OrgId>,
@@ -129,7 +129,7 @@ impl Service {
     }
 }
 
-/// Authorises a change, and returns the forwarding's owner.
+/// Authorizes a change and returns the owner of the forwarding configuration.
 fn changeable(call: &Call, org: Option<&str>) -> Result<Option<OrgId>, Error> {
     authorize(
         &call.caller,

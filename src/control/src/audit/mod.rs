@@ -1,6 +1,6 @@
-//! The audit log: searched, exported, verified, signed and forwarded.
+//! Searches, exports, verifies, signs and forwards the audit log.
 //!
-//! Every use case takes the chain as an organisation's id, or as `None` for the cluster's chain.
+//! Every operation identifies a chain by its organization ID, or by `None` for the cluster's chain.
 
 pub mod accesses;
 pub mod admission;
@@ -23,9 +23,9 @@ use super::{Call, Error, Reply, Service, Snapshot, org_id};
 /// The part of a chain that a caller may read.
 #[derive(Clone, Debug)]
 pub struct Chain {
-    /// The chain's organisation; `None` for the cluster.
+    /// The chain's organization. `None` for the cluster.
     pub org: Option<OrgId>,
-    /// Entries before this number belong to a deleted organisation of the same id.
+    /// Entries before this number belong to a deleted organization with the same ID.
     pub first: u64,
     /// The newest entry.
     pub head: AuditHead,
@@ -46,7 +46,7 @@ impl Service {
         Ok(Reply { value: AuditEntryView::of(org.as_ref(), entry), index: snapshot.index() })
     }
 
-    /// Returns a chain's ends and its newest checkpoint.
+    /// Returns a chain's bounds and its newest checkpoint.
     pub async fn audit_status(
         &self,
         call: &Call,
@@ -61,7 +61,7 @@ impl Service {
         Ok(Reply { value: (chain, checkpoint), index: snapshot.index() })
     }
 
-    /// Walks a chain from its first entry to its head.
+    /// Verifies a chain from its first entry to its head.
     pub async fn verify_audit(
         &self,
         call: &Call,
@@ -71,10 +71,10 @@ impl Service {
         snapshot.read_long(move |reader| Ok(query::verify_audit(reader, chain.org.as_ref())?)).await
     }
 
-    /// Writes refusals into the audit log, at most 256. Called again with the same `batch`, it writes nothing again.
+    /// Writes up to 256 rejection records to the audit log. Idempotent for the same `batch`.
     ///
     /// # Errors
-    /// As every write.
+    /// The errors common to all writes.
     pub async fn record_refusals(
         &self,
         batch: &str,
@@ -90,7 +90,7 @@ impl Service {
         self.propose_envelope(&envelope).await.map(drop)
     }
 
-    /// Returns how the audit log names this node.
+    /// Returns the actor that represents this node in the audit log.
     fn own_actor(&self) -> Actor {
         Actor {
             principal: format!("node:{}", self.cluster.node_id()),
@@ -100,9 +100,9 @@ impl Service {
         }
     }
 
-    /// Authorises reading a chain, or with `app` only the entries about that formation.
+    /// Authorizes reading a chain or, if `app` is set, only the entries for that formation.
     ///
-    /// A chain outlives its organisation. Only the platform's auditors read the entries of a deleted organisation.
+    /// A chain outlives its organization. Only platform auditors can read a deleted organization's entries.
     async fn chain(
         &self,
         call: &Call,

@@ -1,4 +1,4 @@
-//! Searching and exporting a chain. Times are found by binary search; other conditions by a bounded scan.
+//! Searches and exports a chain. Time ranges use binary search, and other filters use a bounded scan.
 
 use std::ops::Range;
 
@@ -11,57 +11,57 @@ use super::{Chain, authorize_reading};
 use crate::access::Caller;
 use crate::{Call, Error, Reply, Service, refusals};
 
-/// Entries that one request looks through; the answer says where to go on.
+/// Maximum number of entries scanned per request. The response indicates where to continue.
 const SCANNED_ENTRIES_MAX: u64 = 10_000;
-/// Entries that one count looks through; the answer says where to go on.
+/// Maximum number of entries scanned per count. The response indicates where to continue.
 pub const COUNTED_ENTRIES_MAX: u64 = 100_000;
-/// Most entries that an export holds in memory.
+/// Maximum number of entries that an export holds in memory.
 const EXPORTED_AT_ONCE: usize = 1000;
 
-/// Selects the entries that meet every condition that is given.
+/// A search filter. An entry must match every condition that is set.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Search {
     /// A formation, with its certificates, tokens and documents.
     pub app: Option<String>,
-    /// A part of the principal, in lower case.
+    /// A substring of the principal, in lowercase.
     pub actor: Option<String>,
     /// Any of these actions; empty for all.
     pub actions: Vec<AuditAction>,
-    /// A target, with everything below that target.
+    /// A target, including everything nested under it.
     pub target: Option<String>,
-    /// A result, or `refused` for every refusal.
+    /// A result, or `refused` to match any rejection.
     pub result: Option<String>,
-    /// The id of the request.
+    /// The request ID.
     pub request_id: Option<String>,
-    /// A part of the target or of a detail, or the whole hash, in lower case.
+    /// A substring of the target or of a detail, or the full hash, in lowercase.
     pub text: Option<String>,
-    /// Written at this Unix time in ms or later.
+    /// Entries written at or after this Unix time in ms.
     pub from: Option<u64>,
-    /// Written before this Unix time in ms.
+    /// Entries written before this Unix time in ms.
     pub until: Option<u64>,
-    /// Numbers above this one.
+    /// Entries with a number greater than this.
     pub after: Option<u64>,
-    /// Numbers below this one.
+    /// Entries with a number less than this.
     pub before: Option<u64>,
 }
 
-/// Entries that a search found.
+/// A page of search results.
 #[derive(Debug)]
 pub struct AuditPage {
-    /// The chain of the entries.
+    /// The chain that the entries belong to.
     pub chain: Option<OrgId>,
-    /// The matching entries, in the order of the scan.
+    /// The matching entries, in scan order.
     pub entries: Vec<AuditEntry>,
-    /// The numbers that were not looked at yet.
+    /// The range of entry numbers that hasn't been scanned yet.
     pub left: Range<u64>,
 }
 
 /// How many entries a search matches.
 #[derive(Debug, PartialEq, Eq)]
 pub struct AuditCount {
-    /// The matches among the entries that were looked at.
+    /// The number of matches among the scanned entries.
     pub matches: u64,
-    /// Entries below this number were not looked at; `None` where the count is complete.
+    /// Entries below this number were not scanned. `None` if the count is complete.
     pub before: Option<u64>,
 }
 
@@ -94,7 +94,7 @@ impl Service {
         snapshot.read_long(count).await
     }
 
-    /// Returns matching entries of a chain, the newest first.
+    /// Returns a chain's matching entries, newest first.
     pub async fn audit(
         &self,
         call: &Call,
@@ -110,8 +110,8 @@ impl Service {
         snapshot.read_long(find).await
     }
 
-    /// Returns refused requests of an organisation's devices, the newest first. These stand in the cluster's chain, so that
-    /// strangers can't fill an organisation's chain.
+    /// Returns the rejected device requests for an organization, newest first. These are stored in the cluster's
+    /// chain, so that unknown clients can't fill an organization's chain.
     pub async fn refused_devices(
         &self,
         call: &Call,
@@ -123,14 +123,15 @@ impl Service {
         let (snapshot, own) = self.chain(call, Some(&org), app.as_deref()).await?;
         let find = move |reader: &dyn Reader| {
             if own.first > 1 {
-                // Refusals are written up to one window late, so the first window may still be the former organisation's.
+                // Rejections are written up to one window late, so those in the first window may belong to the
+                // previous organization with this ID.
                 let window_ms = refusals::WINDOW.as_secs() * 1000;
                 let founding = query::audit_entry(reader, own.org.as_ref(), own.first)?;
                 search.from = search.from.max(founding.map(|entry| entry.time + window_ms));
             }
             let chain = Chain { org: None, first: 1, head: query::audit_head(reader, None)? };
             AuditPage::begin(reader, chain, &search)?.fill(reader, true, limit, |entry| {
-                // The target is what was asked, and in which formation: `peat/enroll/1 acme/alpha`.
+                // The target is the operation followed by the formation: `peat/enroll/1 acme/alpha`.
                 let place =
                     entry.target.rsplit_once(' ').and_then(|(_, place)| place.split_once('/'));
                 entry.action == AuditAction::Refused
@@ -143,7 +144,7 @@ impl Service {
         snapshot.read_long(find).await
     }
 
-    /// Begins an export of the matching entries that a chain has now, the oldest first.
+    /// Starts an export of the matching entries that are currently in a chain, oldest first.
     pub async fn export_audit(
         &self,
         call: &Call,
@@ -166,7 +167,8 @@ impl Service {
     }
 }
 
-/// An export in progress. Entries never change, so each part takes a new view and a slow client holds none.
+/// An export in progress. Entries are immutable, so each page reads from a new view and a slow client doesn't
+/// pin one.
 pub struct Export {
     service: Service,
     caller: Caller,
@@ -176,7 +178,8 @@ pub struct Export {
 }
 
 impl Export {
-    /// Returns the next part, which may be empty; `None` at the end. Fails once the caller has lost the right to read.
+    /// Returns the next page, which may be empty, or `None` at the end. Fails if the caller has lost read
+    /// permission.
     pub async fn next(&mut self) -> Result<Option<AuditPage>, Error> {
         if self.left.is_empty() {
             return Ok(None);
@@ -255,11 +258,12 @@ impl Search {
 fn formation_of(target: &str) -> Option<&str> {
     let mut parts = target.split('/');
     let (kind, app) = (parts.next()?, parts.nth(1)?);
-    // A sink's id stands in the same place, and may look like a formation's.
+    // A sink ID appears in the same position and may look like a formation ID.
     (kind == "formation" || kind != "sink" && parts.next().is_some()).then_some(app)
 }
 
-/// Whether a target is `parent` or lies below. A colon precedes a document's id, and the remark in a sink's target.
+/// Returns whether a target is `parent` or is nested under it. A colon precedes a document's ID, and the note
+/// in a sink's target.
 fn is_within(target: &str, parent: &str) -> bool {
     let rest = target.strip_prefix(parent.trim_end_matches('/'));
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', ':']))

@@ -1,4 +1,4 @@
-//! A document field by field: type, last change, former value, and values that were written concurrently.
+//! Lists a document's fields with their type, last change, previous value and concurrent values.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
@@ -16,19 +16,19 @@ use super::history::ChangeOrigin;
 use super::{Form, Loaded};
 use crate::Error;
 
-/// Most fields that are listed; the answer says that there are more.
+/// Maximum number of fields listed. The response indicates if there are more.
 const FIELDS_MAX: usize = 2000;
-/// Most versions of a wrapped document that are compared. A field that is older has no `change`.
+/// Maximum number of versions of a wrapped document to compare. A field last changed earlier has no `change`.
 const VERSIONS_MAX: usize = 256;
 
 /// One field of a document: a scalar, or a map or list that is empty or has concurrent values.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct DocumentField {
-    /// Keys of maps and indexes of lists, from the root.
+    /// The path from the document root, as map keys and list indexes.
     path: Vec<Value>,
     #[serde(flatten)]
     current: FieldValue,
-    /// The value that the change replaced; absent where there was none.
+    /// The value that the change replaced; absent if there was none.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Value>)]
     before: Option<ExactJson>,
@@ -50,7 +50,7 @@ struct FieldValue {
     change: Option<ChangeOrigin>,
 }
 
-/// Returns a document's fields, and whether some were left out.
+/// Returns a document's fields, and whether the list was truncated.
 pub(super) fn list(loaded: &Loaded<'_>, form: Form) -> Result<(Vec<DocumentField>, bool), Error> {
     let mut walk = Walk { loaded, fields: Vec::new(), edits: OnceCell::new() };
     let stored_in = value_wrapper::stored_in(&loaded.document).filter(|_| form == Form::Said);
@@ -68,7 +68,7 @@ pub(super) fn list(loaded: &Loaded<'_>, form: Form) -> Result<(Vec<DocumentField
 struct Walk<'w> {
     loaded: &'w Loaded<'w>,
     fields: Vec<DocumentField>,
-    /// The last change within each object and of each counter. Made on demand, because every change must be decoded.
+    /// The last change within each object and to each counter. Built lazily, because it decodes every change.
     edits: OnceCell<HashMap<OpId, ChangeHash>>,
 }
 
@@ -119,7 +119,8 @@ impl Walk<'_> {
         })
     }
 
-    /// Returns what stood at a path before a change. The path is followed from the root, since writers replace whole maps.
+    /// Returns the value at a path before a change. Resolves the path from the root, because writers replace
+    /// whole maps.
     fn before(&self, change: ChangeHash, path: &[Value]) -> Option<ExactJson> {
         let document = &self.loaded.document;
         let heads = document.get_change_meta_by_hash(&change)?.deps;
@@ -130,7 +131,7 @@ impl Walk<'_> {
         Some(ExactJson::Plain(json::value_at(document, &value, &id, Some(&heads))))
     }
 
-    /// Counters and objects keep the id of the operation that made them, so their later edits are looked up.
+    /// Counters and objects keep the ID of the operation that created them, so later edits need a lookup.
     fn last_change(&self, value: &Stored<'_>, id: &ObjId) -> Option<ChangeHash> {
         if let ObjId::Id(counter, actor, _) = id
             && (value.is_counter() || value.is_object())
@@ -164,8 +165,8 @@ impl Walk<'_> {
         change.map(|change| self.loaded.origin(&change)).transpose()
     }
 
-    /// Lists the fields of a document that is one JSON text. Every change replaces the whole text, so a field's last change
-    /// is found by comparing versions.
+    /// Lists the fields of a document that is stored as a single JSON string. Every change replaces the whole
+    /// string, so a field's last change is found by comparing versions.
     fn wrapped(&mut self, wrapper: &str) -> Result<(), Error> {
         let document = &self.loaded.document;
         let Some((content, mut change)) = self.version(wrapper, &document.get_heads()) else {

@@ -1,4 +1,5 @@
-//! The changes of a document. They are read from the document itself, so they outlive the journal and compactions.
+//! A document's change history. It is read from the document itself, so it survives journal trimming and
+//! compaction.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -14,9 +15,9 @@ use utoipa::ToSchema;
 use super::{Loaded, texts};
 use crate::{Call, Error, Reply, Service};
 
-/// Bytes of patches after which a page ends early.
+/// Total patch size in bytes at which a page is cut short.
 const PAGE_BYTES: usize = 4 << 20;
-/// Time after which a page ends early: the patches of each change cost a pass over the document.
+/// Time after which a page is cut short. Computing each change's patches takes a pass over the document.
 const PAGE_TIME: Duration = Duration::from_secs(2);
 
 /// Where a change came from.
@@ -24,10 +25,10 @@ const PAGE_TIME: Duration = Duration::from_secs(2);
 pub(super) struct ChangeOrigin {
     /// The Automerge change hash, hexadecimal.
     hash: String,
-    /// The Automerge actor, hexadecimal. Mesh nodes choose a random one.
+    /// The Automerge actor, hexadecimal. Devices choose it at random.
     actor_id: String,
-    /// The mesh node that sent the change to the gateway, as its writer or as a relay: the node id of its certificate, or
-    /// else its key. Null for a change from before cluster version 7.
+    /// The device that sent the change to the gateway, as its author or as a relay. This is the node ID in its
+    /// certificate, or its key if it has none. Null for a change from before cluster version 7.
     received_from: Option<String>,
     /// Unix time in ms at which the gateway stored the change; null for a change from before
     /// cluster version 7.
@@ -37,7 +38,7 @@ pub(super) struct ChangeOrigin {
 /// One change of a document.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct DocumentChange {
-    /// Position in the document's history, from 1.
+    /// The change's position in the document's history, starting at 1.
     pub number: usize,
     #[serde(flatten)]
     origin: ChangeOrigin,
@@ -45,7 +46,7 @@ pub struct DocumentChange {
     message: Option<String>,
     /// The hashes of the changes that this change directly depends on.
     deps: Vec<String>,
-    /// The document's heads after this change and all with lower numbers.
+    /// The document's heads after applying this change and all lower-numbered changes.
     heads: Vec<String>,
     /// What the writer changed, as in the journal.
     #[schema(value_type = Vec<Object>)]
@@ -53,7 +54,7 @@ pub struct DocumentChange {
 }
 
 impl Service {
-    /// Returns a document's changes with numbers below `before`, the newest first.
+    /// Returns a document's changes with numbers less than `before`, newest first.
     pub async fn document_changes(
         &self,
         call: &Call,

@@ -1,7 +1,7 @@
-//! Lists and counts of documents, from their head records.
+//! Lists and counts documents using their head records.
 //!
-//! The order by key reads one page. The order by time and the counts read every matching head record, which the formation's
-//! quota bounds: an index by time would cost two more rows for every change.
+//! Sorting by key reads a single page. Sorting by time and counting read every matching head record, which is
+//! bounded by the formation's quota. An index by time would cost two more rows per change.
 
 use std::collections::BTreeMap;
 
@@ -14,26 +14,26 @@ use crate::access::{Operation, Resource, authorize};
 use crate::place::Place;
 use crate::{Call, Error, Page, Reply, Service, Snapshot};
 
-/// Most collections that are counted apart; further collections count in the total only.
+/// Maximum number of collections counted separately. Further collections count only toward the total.
 const COLLECTIONS_MAX: usize = 1000;
 
-/// Which documents are meant.
+/// A document filter.
 #[derive(Debug, Default)]
 pub struct Selection {
     /// The part of the key before the first `:`.
     pub collection: Option<String>,
-    /// How the key begins; with a collection, how the id after the `:` begins.
+    /// A prefix of the key or, if a collection is set, of the ID after the `:`.
     pub prefix: String,
     /// Selects only the documents that are diverged, or only those that aren't.
     pub diverged: Option<bool>,
 }
 
-/// The order of a listing, with the last document of the page before.
+/// The sort order of a listing, with the last document of the previous page.
 #[derive(Debug)]
 pub enum Position {
-    /// In ascending order of the documents' keys.
+    /// By key, ascending.
     ByKey(Option<DocumentKey>),
-    /// Descending times of the last change, then descending keys.
+    /// By modification time, then by key, both descending.
     NewestFirst(Option<(u64, DocumentKey)>),
 }
 
@@ -48,22 +48,22 @@ pub struct SummaryView {
     pub(crate) deleted: bool,
     /// Whether devices hold conflicting versions of the document.
     diverged: bool,
-    /// The document's stored size in bytes, history included.
+    /// The document's stored size in bytes, including history.
     bytes: u64,
-    /// The position of the document's newest event in the document's own order.
+    /// The per-document sequence number of the document's newest event.
     document_sequence: u64,
 }
 
-/// How many documents match.
+/// Counts of matching documents.
 #[derive(Debug, Default, Serialize, ToSchema)]
 pub struct DocumentCounts {
     #[serde(flatten)]
     total: DocumentCount,
-    /// The first 1000 collections by name.
+    /// Counts for the first 1000 collections, ordered by name.
     collections: Vec<CollectionCount>,
 }
 
-/// How many documents of one collection match.
+/// Counts of matching documents in one collection.
 #[derive(Debug, Serialize, ToSchema)]
 struct CollectionCount {
     /// The part of the keys before the first `:`.
@@ -72,21 +72,21 @@ struct CollectionCount {
     count: DocumentCount,
 }
 
-/// Number and size of some documents.
+/// The number and size of a set of documents.
 #[derive(Debug, Default, Serialize, ToSchema)]
 struct DocumentCount {
-    /// The number of documents, deleted ones included.
+    /// The number of documents, including deleted ones.
     documents: u64,
     /// The number of documents that are deleted.
     deleted: u64,
     /// The number of documents that are diverged.
     diverged: u64,
-    /// The documents' stored size in bytes, history included.
+    /// The documents' stored size in bytes, including history.
     bytes: u64,
 }
 
 impl Service {
-    /// Returns a page of a formation's documents, deleted ones too.
+    /// Returns a page of a formation's documents, including deleted ones.
     pub async fn documents(
         &self,
         call: &Call,
@@ -125,7 +125,7 @@ impl Service {
         snapshot.read_long(list).await
     }
 
-    /// Counts a formation's documents, in all and per collection.
+    /// Counts a formation's documents, in total and per collection.
     pub async fn count_documents(
         &self,
         call: &Call,
@@ -178,7 +178,7 @@ impl Selection {
         mut visit: impl FnMut(DocumentKey, SummaryView) -> bool,
     ) -> Result<(), Error> {
         let prefix = match &self.collection {
-            // A key without a colon is a collection by itself.
+            // A key without a colon is its own collection.
             Some(collection) if self.prefix.is_empty() => collection.clone(),
             Some(collection) => format!("{collection}:{}", self.prefix),
             None => self.prefix.clone(),

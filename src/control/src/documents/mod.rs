@@ -1,4 +1,4 @@
-//! Documents: bytes in the state, made into JSON when they are read.
+//! Documents, which are stored as bytes in the state and converted to JSON on read.
 
 pub(crate) mod fields;
 pub mod history;
@@ -25,15 +25,15 @@ use super::{Call, Error, Reply, Service};
 pub struct DocumentView {
     /// The document's key: `<collection>:<id>`.
     pub(crate) doc_id: String,
-    /// Automerge heads of the content that is shown, hexadecimal.
+    /// The Automerge heads of the returned content, hexadecimal.
     pub(crate) heads: Vec<String>,
-    /// The position of the document's newest event in the document's own order.
+    /// The per-document sequence number of the document's newest event.
     pub(crate) document_sequence: u64,
     /// Unix time in ms of the document's newest event.
     pub(crate) last_modified: u64,
     /// Whether the document is deleted.
     pub(crate) deleted: bool,
-    /// The document's stored size in bytes, history included.
+    /// The document's stored size in bytes, including history.
     bytes: u64,
     /// The number of changes in the document's whole history.
     changes: u64,
@@ -49,29 +49,29 @@ pub struct DocumentView {
     /// With `fields=true`: each value with its type and origin.
     #[serde(skip_serializing_if = "Option::is_none")]
     fields: Option<Vec<DocumentField>>,
-    /// Whether the document has more fields than are listed.
+    /// Whether the list of fields was truncated.
     #[serde(skip_serializing_if = "Option::is_none")]
     fields_cut: Option<bool>,
 }
 
-/// In which form a document's content is shown.
+/// The representation of a document's content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Form {
     /// If peat-protocol or peat-node stores the document as JSON text in one field, that JSON.
     #[default]
     Said,
-    /// As the mesh stores the document.
+    /// The document as it is stored in the mesh.
     Stored,
 }
 
-/// What is asked of a document.
+/// Options for reading a document.
 #[derive(Debug, Default)]
 pub struct Reading {
     /// The form of the content and of the fields.
     pub form: Form,
-    /// An earlier version; empty for the newest.
+    /// The heads of an earlier version, or empty for the latest.
     pub heads: Vec<ChangeHash>,
-    /// Whether the fields are listed too.
+    /// Whether to also list the fields.
     pub with_fields: bool,
 }
 
@@ -81,7 +81,7 @@ struct Loaded<'r> {
     place: Place,
     key: DocumentKey,
     record: Document,
-    /// Empty where the document is deleted.
+    /// Empty if the document is deleted.
     document: Automerge,
 }
 
@@ -98,7 +98,7 @@ impl Service {
         self.with_document(call, (org, app), key, move |loaded| loaded.view(&reading)).await
     }
 
-    /// Loads a document, shows it, and notes the read for the audit log.
+    /// Loads a document, records the read for the audit log, and renders the document.
     async fn with_document<T: Send + 'static>(
         &self,
         call: &Call,

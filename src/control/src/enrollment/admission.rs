@@ -22,7 +22,7 @@ use crate::{Error, Kind, Reply, Service, Snapshot, unexpected};
 
 /// A device's tier unless a token or an operator sets another.
 pub(super) const OPEN_TIER: Tier = Tier::Tactical;
-/// The permissions of a device that is admitted without a token or an operator's word: none.
+/// The permissions of a device that is admitted without a token or operator approval: none.
 const OPEN_PERMISSIONS: u8 = 0;
 
 impl<'a> From<&'a Applicant> for Asker<'a> {
@@ -32,55 +32,55 @@ impl<'a> From<&'a Applicant> for Asker<'a> {
     }
 }
 
-/// The result of an enrolment that wasn't refused.
+/// The result of an enrollment that didn't fail.
 pub enum Admission {
     /// The device has its certificate.
     Enrolled(Box<Enrolled>),
-    /// The request waits for an operator, or was denied if `denied` is set. A waiting device asks
-    /// again with the same key.
+    /// The request is pending operator approval, or was denied if `denied` is set. A pending device polls by
+    /// repeating the request with the same key.
     Waiting(Box<EnrollmentRequest>),
-    /// Nobody has approved the device's code at the provider yet.
+    /// The device code hasn't been approved at the identity provider yet.
     Unapproved {
-        /// Whether the provider wants five more seconds between requests.
+        /// Whether the provider requires the polling interval to increase by five seconds.
         slow_down: bool,
     },
 }
 
-/// A new mesh node's certificate and the details of its mesh. May hold the formation secret, so
-/// there is no `Debug`.
+/// A newly enrolled device's certificate and mesh details. May contain the formation secret, so it doesn't
+/// implement `Debug`.
 pub struct Enrolled {
     /// The certificate for the device's key.
     pub certificate: Certificate,
-    /// The id of the mesh that the device was admitted to.
+    /// The ID of the mesh that the device was admitted to.
     pub mesh_id: String,
     /// The public key that signs the mesh's certificates.
     pub authority: PublicKey,
-    /// The secret for the mesh's handshake, where the formation shares it with enrolled devices.
+    /// The secret for the mesh handshake, if the formation shares it with enrolled devices.
     pub formation_secret: Option<Zeroizing<[u8; 32]>>,
-    /// When to renew, Unix ms; `None` where the certificate never expires.
+    /// Unix time in ms after which to renew. `None` if the certificate never expires.
     pub renew_after: Option<u64>,
 }
 
 /// The next step for an applicant, as decided from one view of the state.
 enum Plan {
-    /// The device is enrolled already: its answer was lost, or an operator approved it.
+    /// The device is already enrolled: the earlier response was lost, or an operator approved it.
     Answer(Box<Certificate>),
-    /// The device is enrolled, and most of its certificate's time is over. The mesh's own protocol
-    /// has no other way to renew.
+    /// The device is enrolled, and most of its certificate's lifetime has passed. The mesh protocol has no
+    /// other way to renew.
     Renew(Box<Certificate>),
     Issue(Box<Wanted>, Entitlement),
-    /// The identity provider checks the evidence, and the admission rules decide.
+    /// The identity provider verifies the credential, and the admission rules decide.
     AskProvider(Evidence),
-    /// Propose this command, which notes that the device waits for an operator.
+    /// Propose this command, which records that the device is pending operator approval.
     Request(Box<Envelope>),
     Wait(Box<EnrollmentRequest>),
 }
 
 impl Service {
-    /// Enrols a device that proves over HTTP that it holds its key.
+    /// Enrolls a device over HTTP, with proof of possession of its key.
     ///
     /// # Errors
-    /// As [`Service::enroll`]; `proof_refused`, `proof_out_of_time`.
+    /// Same as [`Service::enroll`], plus `proof_refused` and `proof_out_of_time`.
     pub async fn enroll_with_proof(
         &self,
         applicant: Applicant,
@@ -91,19 +91,19 @@ impl Service {
         self.bounded(Asker::from(&applicant), self.admit(&applicant, Some(claim))).await
     }
 
-    /// Enrols a device, records its request, or repeats an earlier decision. A certificate that is
-    /// past two thirds of its validity is renewed, which uses up nothing.
+    /// Enrolls a device, records its request, or returns an earlier decision. A certificate that is past two
+    /// thirds of its lifetime is renewed, which consumes no token use or quota.
     ///
     /// # Errors
     /// `not_found`, `invalid_node_id`, `formation_suspended`, `node_id_taken`, `key_taken`, `key_revoked`;
     /// `token_required` and `token_refused`; `quota_exceeded`, `enrollment_quota_exceeded`,
-    /// `too_many_requests`, `too_many_attempts`; `key_provider_unavailable`, which uses up nothing.
+    /// `too_many_requests`, `too_many_attempts`; `key_provider_unavailable`, which consumes nothing.
     pub async fn enroll(&self, applicant: Applicant) -> Result<Reply<Admission>, Error> {
         self.bounded(Asker::from(&applicant), self.admit(&applicant, None)).await
     }
 
-    /// Proposes a device's command. Refusals by `apply` stay in the audit log for ever, so a
-    /// recently refused source's command is proposed only if it is expected to succeed.
+    /// Proposes a device's command. Rejections by `apply` remain in the audit log permanently, so a command from
+    /// a recently rejected source is proposed only if it is expected to succeed.
     pub(super) async fn propose_for_device(
         &self,
         envelope: &Envelope,
@@ -115,7 +115,7 @@ impl Service {
         self.propose_envelope(envelope).await
     }
 
-    /// Decides an enrolment. `claim` is checked before any state is revealed or anything is signed.
+    /// Decides an enrollment. `claim` is verified before any state is revealed or anything is signed.
     async fn admit(
         &self,
         applicant: &Applicant,
@@ -123,10 +123,10 @@ impl Service {
     ) -> Result<Reply<Admission>, Error> {
         let place = Place::parse(&applicant.org, &applicant.app)?;
         let node = node_id(&applicant.node_id)?;
-        // The local state is enough for a proposal, because `apply` decides. This node may be
-        // behind, though, so refusing a device or showing a secret takes the newest state.
+        // The local state is sufficient for a proposal, because `apply` decides. But this node may be lagging,
+        // so rejecting a device or revealing a secret requires a linearizable read.
         let local = if vouching::shows_foreign_proof(applicant) {
-            // Providers are always taken from the newest state, so a local plan would be thrown away.
+            // Providers are always read from the latest state, so a local plan would be discarded.
             None
         } else {
             self.prepare(&self.read_here().await?, &place, &node, applicant).ok()
@@ -181,7 +181,7 @@ impl Service {
         }
     }
 
-    /// Signs a certificate and proposes it. A `claim` that isn't checked yet is checked before signing.
+    /// Signs a certificate and proposes it. An unverified `claim` is verified before signing.
     async fn issue_to(
         &self,
         applicant: &Applicant,
@@ -210,8 +210,7 @@ impl Service {
         let envelope = Envelope::new(actor, command);
         let reply = self.propose_for_device(&envelope).await.map_err(as_device_sees_it)?;
         let formation = match formation.enrollment_settings().shares_secret {
-            // An operator may have stopped the sharing of the secret since this node's earlier
-            // view.
+            // An operator may have disabled sharing the secret since this node's earlier read.
             true => place.formation(&self.read_since(reply.index).await?)?,
             false => formation,
         };
@@ -233,7 +232,7 @@ impl Service {
     ) -> Result<(Plan, Formation, Sealed, u64), Error> {
         let formation = place.formation(snapshot)?;
         if formation.status == FormationStatus::Suspended {
-            let detail = "the formation is suspended; it enrols nobody until it is resumed";
+            let detail = "the formation is suspended; devices can't enroll until it is resumed";
             return Err(Error::new(Kind::Conflict, code::FORMATION_SUSPENDED, detail));
         }
         let plan = plan(snapshot, place, &formation, node, applicant)?;
@@ -241,31 +240,30 @@ impl Service {
         Ok((plan, formation, sealed, snapshot.index()))
     }
 
-    /// Notes that a device waits for an operator.
+    /// Records that a device is pending operator approval.
     async fn request(&self, envelope: &Envelope) -> Result<Reply<Admission>, Error> {
         let reply = self.propose_envelope(envelope).await?;
         match reply.value {
             Outcome::EnrollmentRequest(request) => {
                 Ok(Reply { value: Admission::Waiting(request), index: reply.index })
             }
-            // The request was approved just now; the device gets its certificate by asking again.
+            // The request was approved concurrently. The device gets its certificate by retrying.
             Outcome::Certificate(_) => Err(Error::new(
                 Kind::Unavailable,
                 "approved_meanwhile",
-                "the request was approved in this moment; ask again",
+                "the request was just approved; retry to get the certificate",
             )),
             other => Err(unexpected(&other)),
         }
     }
 }
 
-/// Returns what `apply` would decide in this view, without anything being written.
+/// Dry-runs `apply` against this view and returns the outcome, without writing anything.
 ///
 /// # Errors
-/// The refusal that `apply` would give. No audit entry is written for it, so the caller must count
-/// the refusal.
+/// The rejection that `apply` would return. It has no audit entry, so the caller must count it.
 fn foresee(snapshot: &Snapshot, envelope: &Envelope) -> Result<Outcome, Error> {
-    // A client's command doesn't look at the term.
+    // Client commands don't depend on the term.
     let position = EntryPosition { index: snapshot.index() + 1, term: 0, time_ms: unix_ms() };
     let mut rows = Overlay::new(snapshot.reader());
     let applied = apply(&mut rows, &position, &codec::encode(envelope)).map_err(Error::internal)?;
@@ -275,7 +273,7 @@ fn foresee(snapshot: &Snapshot, envelope: &Envelope) -> Result<Outcome, Error> {
     }
 }
 
-/// Decides what to do about an applicant, as far as this view can tell.
+/// Decides the next step for an applicant, based on this view.
 fn plan(
     snapshot: &Snapshot,
     place: &Place,
@@ -285,7 +283,7 @@ fn plan(
 ) -> Result<Plan, Error> {
     let Place { org, app } = place;
     let (reader, key) = (snapshot.reader(), &applicant.key);
-    // The cluster's clock stands still while nothing is written.
+    // The cluster clock doesn't advance while there are no writes.
     let now = query::clock(reader)?.now.max(unix_ms());
     let own = query::certificate(reader, org, app, node)?.filter(|own| own.subject == *key);
     if let Some(own) = own.filter(|own| own.is_valid_at(now)) {
@@ -294,7 +292,7 @@ fn plan(
         return Ok(if is_due { Plan::Renew(own) } else { Plan::Answer(own) });
     }
     if query::revocation(reader, org, app, key)?.is_some() {
-        let detail = "this key was revoked; make a new one and enrol with that";
+        let detail = "this key was revoked; generate a new key and enroll with it";
         return Err(Error::new(Kind::Forbidden, code::KEY_REVOKED, detail));
     }
     check_new_name(node)?;
@@ -317,7 +315,7 @@ fn plan(
             });
             let envelope = Envelope::new(actor(applicant, "anonymous".to_owned()), command);
             Ok(match foresee(snapshot, &envelope)? {
-                // The device already waits or was denied, and asking again writes nothing.
+                // The device is already pending or was denied, so a repeated request writes nothing.
                 Outcome::EnrollmentRequest(request) if request.revision <= snapshot.index() => {
                     Plan::Wait(request)
                 }
@@ -336,14 +334,13 @@ fn plan(
         }
         (EnrollmentPolicy::Controlled, None) => {
             let detail =
-                "this formation enrols holders of a token: send it as `token`, or as bearer";
+                "this formation requires an enrollment token: send it as `token` or as a bearer token";
             Err(Error::new(Kind::Unauthenticated, "token_required", detail))
         }
     }
 }
 
-/// Gives a token that `apply` refused the same error as a token that was refused before the
-/// proposal.
+/// Returns the same error for a token that `apply` rejected as for one rejected before the proposal.
 fn as_device_sees_it(error: Error) -> Error {
     if error.code == code::TOKEN_REFUSED {
         Error { audited: error.audited, ..token_refused() }

@@ -1,54 +1,55 @@
-//! A device that asks to be enrolled, and the proofs that come with the request.
+//! A device's enrollment request and the credentials that accompany it.
 
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::Tier;
 use rustls::pki_types::CertificateDer;
 use zeroize::Zeroizing;
 
-/// A device's request to be enrolled.
+/// A device's enrollment request.
 pub struct Applicant {
-    /// The organisation's id.
+    /// The organization's ID.
     pub org: String,
-    /// The formation's id.
+    /// The formation's ID.
     pub app: String,
-    /// The key that is to be certified.
+    /// The public key to certify.
     pub key: PublicKey,
-    /// The node id that the device wants.
+    /// The requested node ID.
     pub node_id: String,
-    /// The tier that the device wants: shown to the operator, where one decides.
+    /// The requested tier. Shown to the operator if the request needs approval.
     pub tier: Option<Tier>,
-    /// The enrolment token that the device shows, if any.
+    /// The enrollment token that the device presented, if any.
     pub token: Option<Zeroizing<String>>,
-    /// The device's proofs from an identity provider.
+    /// The device's credentials from an identity provider.
     pub vouching: Vouching,
-    /// The device's address without port, by which refusals are counted.
+    /// The device's address without the port, used to count rejections.
     pub source: String,
-    /// The request's id, for logs and the audit log.
+    /// The request ID, for logs and the audit log.
     pub request_id: String,
 }
 
-/// A proof from an identity provider. Secret, so there is no `Debug`.
+/// A credential from an identity provider. Secret, so it doesn't implement `Debug`.
 #[derive(Clone)]
 pub enum Evidence {
     /// An access token or ID token.
     Token(String),
-    /// A SAML answer or assertion in base64.
+    /// A SAML response or assertion in base64.
     Assertion(String),
-    /// A certificate chain, and its first key's signature over [`super::vouching::vouching_statement`].
+    /// A certificate chain, and the leaf key's signature over [`super::vouching::vouching_statement`].
     Certificate(Vec<CertificateDer<'static>>, Vec<u8>),
-    /// A certificate chain whose first key the TLS handshake has proven.
+    /// A certificate chain for which the TLS handshake proved possession of the leaf key.
     Handshake(Vec<CertificateDer<'static>>),
     /// A code from [`crate::Service::device_code_for_enrollment`].
     DeviceCode(String),
 }
 
-/// The parts of an enrolment that concern identity providers.
+/// The parts of an enrollment request that concern identity providers.
 #[derive(Default)]
 pub struct Vouching {
-    /// The provider to ask, where the organisation has several that might fit.
+    /// The provider to use, if the organization has several that could apply.
     pub idp_id: Option<String>,
-    /// The proof that the request gives explicitly.
+    /// The credential that the request presents explicitly.
     pub shown: Option<Evidence>,
-    /// A bearer token or TLS certificate, which may be a proxy's. Counts only where the device would otherwise be refused.
+    /// A bearer token or TLS certificate, which may belong to a proxy. Used only if the device would otherwise
+    /// be rejected.
     pub incidental: Option<Evidence>,
 }

@@ -1,8 +1,8 @@
-//! Limits on refused enrolments: a source that guesses tokens or floods a formation is soon turned
-//! away unheard.
+//! Rate limits on rejected enrollments. A source that guesses tokens or floods a formation is soon blocked, and
+//! its requests are not processed.
 //!
-//! Many devices share one address behind a router, and one of them must not shut the others out. So a device is heard
-//! whatever was refused before if it shows a token that is good, or asks with a key that has a certificate.
+//! Many devices can share one address behind a router, and one of them must not lock out the others. A device
+//! therefore bypasses the limits if it presents a valid token or uses a key that has a certificate.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -17,18 +17,19 @@ use super::tokens::usable_token;
 use super::{Applicant, Place};
 use crate::{Error, Kind, Service};
 
-/// The time over which refusals are counted.
+/// The window over which rejections are counted.
 const WINDOW: Duration = Duration::from_secs(60);
-/// Most refusals of one source in a window; then strangers there are refused unheard until the window ends.
+/// Maximum number of rejections per source per window. Unknown devices at that source are then blocked until
+/// the window ends.
 const PER_SOURCE_MAX: u32 = 30;
-/// Most refusals in one organisation in a window, from whatever source.
+/// Maximum number of rejections per organization per window, across all sources.
 const PER_ORGANIZATION_MAX: u32 = 3000;
-/// Most addresses and organisations that are counted at once; further ones share one count.
+/// Maximum number of addresses, and of organizations, that are tracked. Further ones share one counter.
 const COUNTED_MAX: usize = 16_384;
-/// The key shared by all sources that found no room in the table.
+/// The key shared by all sources that don't fit in the table.
 const OTHERS: &str = "";
 
-/// Refusals on this node within the present window.
+/// This node's rejection counts for the current window.
 #[derive(Debug)]
 pub(crate) struct Attempts(Mutex<Window>);
 
@@ -61,10 +62,10 @@ impl Window {
 }
 
 impl Attempts {
-    /// Refuses a source that was refused too often in this window.
+    /// Blocks a source that was rejected too often in this window.
     ///
     /// # Errors
-    /// `too_many_attempts`, with nothing said about what was asked.
+    /// `too_many_attempts`, which reveals nothing about the request's target.
     pub(super) fn check(&self, source: &str, org: &str) -> Result<(), Error> {
         let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let age = window.began.elapsed();
@@ -80,20 +81,20 @@ impl Attempts {
             || Window::counted(&window.organizations, org) >= PER_ORGANIZATION_MAX
         {
             let seconds = (WINDOW - age).as_secs() + 1;
-            let detail = format!("too many refused enrollments; try again in {seconds} s");
+            let detail = format!("too many rejected enrollments; try again in {seconds} s");
             return Err(Error::new(Kind::TooMany, "too_many_attempts", detail));
         }
         Ok(())
     }
 
-    /// Counts a refusal.
+    /// Counts a rejection.
     pub(super) fn refused(&self, source: &str, org: &str) {
         let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         Window::count(&mut window.sources, &source_network(source));
         Window::count(&mut window.organizations, org);
     }
 
-    /// Whether a source was refused in this window.
+    /// Returns whether a source was rejected in this window.
     pub(super) fn has_refused(&self, source: &str) -> bool {
         let window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         window.began.elapsed() < WINDOW
@@ -101,28 +102,27 @@ impl Attempts {
     }
 }
 
-/// The facts about a device that decide whether its request is heard.
+/// The details of a device that determine whether its request is rate-limited.
 pub(super) struct Asker<'a> {
-    /// The device's address without port, by which refusals are counted.
+    /// The device's address without the port, used to count rejections.
     pub(super) source: &'a str,
     pub(super) org: &'a str,
     pub(super) app: &'a str,
-    /// The node id that the device has or wants.
+    /// The device's current or requested node ID.
     pub(super) node_id: &'a str,
     pub(super) key: PublicKey,
-    /// The whole request, unless it is a renewal.
+    /// The full request. `None` for a renewal.
     pub(super) applicant: Option<&'a Applicant>,
 }
 
 impl Service {
-    /// Counts a device whose request was refused before reaching the service. Unreadable and
-    /// unsigned requests count like wrong tokens.
+    /// Counts a device request that was rejected before it reached the service. Malformed and unsigned requests
+    /// count the same as invalid tokens.
     pub fn device_refused(&self, source: &str, org: &str) {
         self.attempts.refused(source, org);
     }
 
-    /// Runs a device's request under the limits on refusals, and counts the request if it is
-    /// refused.
+    /// Runs a device's request under the rate limits, and counts it if it is rejected.
     pub(super) async fn bounded<T>(
         &self,
         asker: Asker<'_>,
@@ -146,8 +146,8 @@ impl Service {
         done
     }
 
-    /// Whether a device shows a valid token or a certified key, by this node's state. Possession of
-    /// the key is checked later.
+    /// Returns whether a device presents a valid token or a certified key, according to this node's state.
+    /// Possession of the key is verified later.
     async fn is_known(&self, asker: &Asker<'_>) -> bool {
         if let Some(applicant) = asker.applicant
             && matches!(Box::pin(self.shows_signed_proof(applicant)).await, Ok(true))
@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_was_refused_too_often_is_not_heard_and_others_are() {
+    fn source_with_too_many_rejections_is_blocked_and_others_are_not() {
         let attempts = Attempts::default();
         for _ in 0..PER_SOURCE_MAX {
             attempts.check("192.0.2.1", "acme").unwrap();
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_with_a_whole_network_is_one_source() {
+    fn addresses_in_one_ipv6_network_count_as_one_source() {
         let attempts = Attempts::default();
         for number in 0..PER_SOURCE_MAX {
             attempts.refused(&format!("2001:db8::{number:x}"), "acme");
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn many_sources_are_counted_in_bounded_memory_and_bounded_for_an_organization() {
+    fn many_sources_hit_the_organization_limit_and_use_bounded_memory() {
         let attempts = Attempts::default();
         for number in 0..PER_ORGANIZATION_MAX {
             attempts.check(&number.to_string(), "acme").unwrap();

@@ -1,5 +1,5 @@
-//! Signs certificates with a formation's root of trust, which stays unsealed only while signatures
-//! of that formation are queued.
+//! Signs certificates with a formation's root of trust, which stays decrypted only while signing requests for
+//! that formation are queued.
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_keys::{Binding, SecretKind};
@@ -18,31 +18,31 @@ use crate::{Error, Service, Snapshot, binding, seal_domain};
 /// Certificates are backdated by this many ms, because a device's clock may be slow.
 pub(super) const BACKDATED_MS: u64 = 60_000;
 
-/// The contents of a certificate that is to be signed.
+/// The contents of a certificate to sign.
 #[derive(Clone, Debug)]
 pub(super) struct Wanted {
     pub(super) subject: PublicKey,
     pub(super) node_id: MeshNodeId,
     pub(super) tier: Tier,
     pub(super) permissions: u8,
-    /// How long the certificate is valid; 0 is for ever.
+    /// The certificate's lifetime. With 0, it never expires.
     pub(super) validity_ms: u64,
 }
 
-/// The details of a mesh that an enrolled device gets.
+/// The mesh details that an enrolled device receives.
 #[derive(Clone)]
 pub(super) struct Mesh {
     pub(super) mesh_id: String,
     pub(super) authority: PublicKey,
-    /// The secret that admits a node to the mesh.
+    /// The secret that grants a device access to the mesh.
     pub(super) formation_secret: Zeroizing<[u8; 32]>,
 }
 
-/// The genesis that a thread has opened last. It is wiped when nothing waits for a signature.
+/// The genesis that a thread decrypted most recently. Zeroized when the signing queue is empty.
 #[derive(Default)]
 pub(crate) struct Opened(Option<(Sealed, Genesis, Mesh)>);
 
-/// A formation's sealed genesis and the values of its binding, taken from one view.
+/// A formation's encrypted genesis and the values of its binding, read from a single view.
 #[derive(PartialEq, Eq)]
 pub(super) struct Sealed {
     place: Place,
@@ -70,12 +70,11 @@ impl Sealed {
 }
 
 impl Service {
-    /// Checks the caller's claim, opens a genesis and signs the wanted certificate. The genesis
-    /// stays open only while further signatures are queued.
+    /// Verifies the caller's claim, decrypts the genesis and signs the requested certificate. The genesis stays
+    /// decrypted only while more signing requests are queued.
     ///
     /// # Errors
-    /// The errors of [`Claim::check`]; `key_provider_unavailable`: nothing is used up.
-    /// `invalid_node_id`.
+    /// The errors of [`Claim::check`]; `key_provider_unavailable`, which consumes nothing; `invalid_node_id`.
     pub(super) async fn sign(
         &self,
         sealed: Sealed,
@@ -99,7 +98,7 @@ impl Service {
                 };
                 desk.0 = Some((sealed, genesis, mesh));
             }
-            let (_, genesis, mesh) = desk.0.as_ref().expect("it was opened above");
+            let (_, genesis, mesh) = desk.0.as_ref().expect("the genesis was decrypted above");
             let signed = wanted.map(|wanted| sign(genesis, wanted)).transpose()?;
             Ok((mesh.clone(), signed))
         });

@@ -1,4 +1,4 @@
-//! The inventory of certificates: issued by operators, registered, renewed by their holders, revoked.
+//! The certificate inventory: issuance by operators, registration, renewal by holders, and revocation.
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::certificate::MeshCertificate;
@@ -21,53 +21,52 @@ use crate::{Call, Error, Page, Reply, Service, unexpected};
 /// An operator's request to certify a key.
 #[derive(Clone, Debug)]
 pub struct NewCertificate {
-    /// The node id to certify, which must not belong to another key.
+    /// The node ID to certify, which must not belong to another key.
     pub node_id: String,
     /// The public key to certify.
     pub key: PublicKey,
     /// The tier that the certificate grants.
     pub tier: Tier,
-    /// The permissions to certify, as bits on the mesh's wire.
+    /// The permissions to grant, as the mesh protocol's bit mask.
     pub permissions: u8,
-    /// How long the certificate is valid, ms; 0 is for ever, and `None` takes the formation's
-    /// setting.
+    /// The certificate's lifetime in ms. With 0, it never expires. `None` uses the formation's setting.
     pub validity_ms: Option<u64>,
 }
 
 /// A device's request to renew its certificate.
 #[derive(Clone, Debug)]
 pub struct Renewal {
-    /// The organisation's id.
+    /// The organization's ID.
     pub org: String,
-    /// The formation's id.
+    /// The formation's ID.
     pub app: String,
-    /// The certificate that the device has.
+    /// The device's current certificate.
     pub certificate: Vec<u8>,
-    /// The device's proof of holding the certificate's key.
+    /// The device's proof of possession of the certificate's key.
     pub proof: Proof,
-    /// The device's address without port, by which refusals are counted.
+    /// The device's address without the port, used to count rejections.
     pub source: String,
-    /// The request's id, for logs and the audit log.
+    /// The request ID, for logs and the audit log.
     pub request_id: String,
 }
 
-/// The details of a revocation: its reason, its key, and whether the node is ejected.
+/// The details of a revocation: its reason, its key, and whether the device is ejected.
 #[derive(Clone, Debug, Default)]
 pub struct Revoking {
-    /// The operator's reason, which is kept with the revocation.
+    /// The operator's reason, which is stored with the revocation.
     pub reason: String,
     /// Whether the certificates that the key signed are revoked too, transitively.
     pub eject: bool,
-    /// A present or former key of the node id; `None` means the present key.
+    /// A current or former key of the node ID. `None` means the current key.
     pub key: Option<PublicKey>,
 }
 
 impl Service {
-    /// Returns a formation's certificates by node id, starting behind `after`; expired and revoked
-    /// ones are among them for 30 days.
+    /// Lists a formation's certificates, ordered by node ID, starting after `after`. Expired and revoked
+    /// certificates remain listed for 30 days.
     ///
     /// # Errors
-    /// `not_found` where there is no such formation.
+    /// `not_found` if the formation doesn't exist.
     pub async fn certificates(
         &self,
         call: &Call,
@@ -81,10 +80,10 @@ impl Service {
         self.page_of_formation(asked, (org, app), page, query::certificates).await
     }
 
-    /// Returns at most `limit` valid certificates that expire within a time, the next one first.
+    /// Returns up to `limit` valid certificates that expire within the given time, soonest first.
     ///
     /// # Errors
-    /// `not_found` where there is no such formation.
+    /// `not_found` if the formation doesn't exist.
     pub async fn expiring_certificates(
         &self,
         call: &Call,
@@ -104,7 +103,7 @@ impl Service {
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Returns a mesh node's newest certificate.
+    /// Returns a device's newest certificate.
     ///
     /// # Errors
     /// `not_found`.
@@ -162,7 +161,7 @@ impl Service {
         certificate(self.propose(call, command).await?)
     }
 
-    /// Registers a certificate that a mesh node with the permission to enrol has signed in the field.
+    /// Registers a certificate that was signed in the field by a device with the enroll permission.
     ///
     /// # Errors
     /// `invalid_certificate`, `issuer_refused`, and the errors of [`Service::issue_certificate`].
@@ -182,7 +181,7 @@ impl Service {
             place.formation(&snapshot)?.mesh_id
         };
         if claims.mesh_id != mesh_id {
-            let detail = format!("it is of the mesh {}, not of {mesh_id}", claims.mesh_id);
+            let detail = format!("the certificate belongs to mesh {}, not {mesh_id}", claims.mesh_id);
             return Err(Error::field(code::INVALID_CERTIFICATE, "/certificate", detail));
         }
         let signed = SignedCertificate {
@@ -199,15 +198,15 @@ impl Service {
         certificate(self.propose(call, command).await?)
     }
 
-    /// Renews a certificate for the holder of its key, once two thirds of its time are over. An
-    /// early or repeated request gets the newest existing certificate, and writes nothing.
+    /// Renews a certificate for the holder of its key, once two thirds of its lifetime have passed. An early or
+    /// repeated request returns the newest existing certificate and writes nothing.
     ///
     /// # Errors
     /// `invalid_certificate`, `proof_refused`, `proof_out_of_time`, `not_found`, `certificate_revoked`,
     /// `certificate_expired`, `too_many_attempts`, `key_provider_unavailable`.
     pub async fn renew_certificate(&self, renewal: Renewal) -> Result<Reply<Certificate>, Error> {
         let Renewal { org, app, certificate, source, .. } = &renewal;
-        // An unreadable certificate names no key, and is refused by `renew`.
+        // A malformed certificate has no key, and `renew` rejects it.
         let presented = MeshCertificate::decode(certificate).ok();
         let claims = presented.as_ref().map(MeshCertificate::claims);
         let key = PublicKey(claims.map_or([0; 32], |claims| claims.subject_key));
@@ -243,8 +242,7 @@ impl Service {
         Ok(renewed)
     }
 
-    /// Signs and proposes the successor of `current`. The source and the request id are for the
-    /// audit log.
+    /// Signs and proposes the successor of `current`. The source and request ID are for the audit log.
     pub(super) async fn renew_current(
         &self,
         place: Place,
@@ -273,12 +271,11 @@ impl Service {
         Ok((mesh, certificate(renewed)?))
     }
 
-    /// Revokes a mesh node's certificate and its key for ever, or ejects a key that was revoked before.
-    /// Returns the certificate, `None` where another key has the node id by now, and how many others were revoked.
+    /// Permanently revokes a device's certificate and key, or ejects a key that is already revoked. Returns the
+    /// certificate (`None` if the node ID belongs to another key) and the number of other certificates revoked.
     ///
     /// # Errors
-    /// `not_found`, `certificate_revoked`, `invalid_reason`; `node_id_taken` where it isn't clear which key is to be
-    /// ejected.
+    /// `not_found`, `certificate_revoked`, `invalid_reason`; `node_id_taken` if the key to eject is ambiguous.
     pub async fn revoke_certificate(
         &self,
         call: &Call,
@@ -302,10 +299,10 @@ impl Service {
         }
     }
 
-    /// Returns the revoked keys of a formation, starting behind `after`.
+    /// Lists a formation's revoked keys, starting after `after`.
     ///
     /// # Errors
-    /// `not_found` where there is no such formation.
+    /// `not_found` if the formation doesn't exist.
     pub async fn revocations(
         &self,
         call: &Call,
@@ -320,7 +317,7 @@ impl Service {
     }
 }
 
-/// Decodes a certificate from a request, and checks the issuer's signature.
+/// Decodes a certificate from a request and verifies the issuer's signature.
 fn read(encoded: &[u8]) -> Result<MeshCertificate, Error> {
     let invalid = |detail: String| Error::field(code::INVALID_CERTIFICATE, "/certificate", detail);
     let certificate =

@@ -1,4 +1,4 @@
-//! The devices that wait or were denied, over all formations that a caller may read.
+//! Lists pending and denied devices across all formations that a caller may read.
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
@@ -10,50 +10,50 @@ use utoipa::ToSchema;
 use crate::reach::{Bookmark, Reach};
 use crate::{Call, Error, Operation, Page, Reply, Service};
 
-/// Where a device's request stands.
+/// The state of a device's enrollment request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum RequestState {
-    /// An operator has to decide.
+    /// The request is pending an operator's decision.
     Waiting,
     /// An operator denied the device.
     Denied,
 }
 
-/// A request with the formation that it is for.
+/// An enrollment request with its organization and formation.
 pub type PlacedRequest = (OrgId, AppId, EnrollmentRequest);
 
-/// How many devices wait.
+/// Counts of pending and denied enrollment requests.
 #[derive(Debug, Default, Serialize, ToSchema)]
 pub struct InboxCounts {
-    /// The number of devices that wait for approval, in all listed formations.
+    /// The number of devices that are pending approval, across all listed formations.
     waiting: usize,
-    /// The number of denied requests that are still kept.
+    /// The number of denied requests that are still retained.
     denied: usize,
     /// The formations that have requests or the policy `Strict`.
     formations: Vec<FormationInbox>,
 }
 
-/// How many devices wait in a formation.
+/// Counts of pending and denied enrollment requests in one formation.
 #[derive(Debug, Serialize, ToSchema)]
 struct FormationInbox {
-    /// The organisation's id.
+    /// The organization's ID.
     org_id: String,
-    /// The formation's id.
+    /// The formation's ID.
     app_id: String,
-    /// The number of devices that wait for approval.
+    /// The number of devices that are pending approval.
     waiting: usize,
-    /// The number of denied requests that are still kept.
+    /// The number of denied requests that are still retained.
     denied: usize,
-    /// Unix time in ms of the oldest waiting request; null if no device waits.
+    /// Unix time in ms of the oldest pending request; null if there is none.
     oldest_requested_at: Option<u64>,
 }
 
 impl Service {
-    /// Returns requests by organisation, formation and key, starting behind `after`.
+    /// Lists enrollment requests, ordered by organization, formation and key, starting after `after`.
     ///
     /// # Errors
-    /// The caller may read no requests within the reach.
+    /// The caller isn't allowed to read any enrollment request in the requested scope.
     pub async fn inbox(
         &self,
         call: &Call,
@@ -86,7 +86,7 @@ impl Service {
     /// Counts the requests of each formation.
     ///
     /// # Errors
-    /// The caller may read no requests within the reach.
+    /// The caller isn't allowed to read any enrollment request in the requested scope.
     pub async fn inbox_counts(
         &self,
         call: &Call,
@@ -118,7 +118,7 @@ impl Service {
     }
 }
 
-/// Returns a formation's requests that can still be decided. The state keeps 2000 at most.
+/// Returns a formation's unexpired requests. The state holds at most 2000.
 fn requests(
     reader: &dyn Reader,
     formation: &Formation,

@@ -1,21 +1,24 @@
-//! Enrolment: how devices become nodes of a mesh, and how operators control admission.
+//! Enrollment: how devices join a mesh, and how operators control admission.
 //!
 //! ```text
-//!   device ── key, node id, proof, token? ──► admission ── may it? (view of this node) ──► sign ──► propose
-//!                                                │ waits for an operator                            │
+//!   device ── key, node ID, proof, token? ──► admission ── allowed? (local view) ────────► sign ──► propose
+//!                                                │ pending approval                                 │
 //!                                                ▼                                                  ▼
 //!                                             request ◄── approve, deny ── operator          `apply` decides
 //! ```
 //!
-//! HTTP and the mesh's own protocol both pass an [`Applicant`]. Checks before the proposal keep
-//! refusals out of the log, and `apply` repeats the checks that concurrent requests could
-//! invalidate.
+//! Both HTTP and the mesh protocol pass an [`Applicant`]. Checks before the proposal keep rejections out of the
+//! log, and `apply` repeats the checks that concurrent requests could invalidate.
 //!
-//! * [`admission`]: a device asks. * [`requests`]: an operator approves or denies.
-//! * [`certificates`]: the inventory, renewal, revocation. * [`tokens`]: what a token is and how it is shown.
-//! * [`authority`]: signing with a formation's genesis. * [`proof`]: that a device has its key.
-//! * [`vouching`]: proofs of identity providers. * [`rules`], [`rulebook`]: what such a proof gets.
-//! * [`attempts`]: how often somebody may be refused.
+//! * [`admission`]: handles a device's request.
+//! * [`requests`]: approval and denial by operators.
+//! * [`certificates`]: the inventory, renewal and revocation.
+//! * [`tokens`]: enrollment tokens and their format.
+//! * [`authority`]: signing with a formation's genesis.
+//! * [`proof`]: proof of possession of a device's key.
+//! * [`vouching`]: credentials from identity providers.
+//! * [`rules`], [`rulebook`]: the admission rules that apply to those credentials.
+//! * [`attempts`]: rate limits on rejected requests.
 
 pub mod admission;
 mod applicant;
@@ -51,13 +54,14 @@ fn node_id(text: &str) -> Result<MeshNodeId, Error> {
         .map_err(|invalid| Error::field("invalid_node_id", "/node_id", invalid.to_string()))
 }
 
-/// Checks the name of a key that is certified for the first time: operators must be able to tell it from others.
+/// Validates the name of a key that is being certified for the first time. Operators must be able to
+/// distinguish it from other names.
 fn check_new_name(node: &MeshNodeId) -> Result<(), Error> {
     let Some(hidden) = node.as_str().chars().find(|character| is_hidden(*character)) else {
         return Ok(());
     };
     let why = format!(
-        "node_id holds a character that nobody sees (U+{:04X}): leave it out",
+        "node_id contains an invisible character (U+{:04X}): remove it",
         u32::from(hidden)
     );
     Err(Error::field("invalid_node_id", "/node_id", why))

@@ -1,4 +1,4 @@
-//! The gateway's own certificate in a mesh, for nodes that accept only certified peers.
+//! The gateway's own certificate in a mesh, for devices that accept only certified peers.
 
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::Entitlement;
@@ -29,11 +29,11 @@ impl Service {
         Ok(found.filter(|found| found.subject == key && found.is_valid_at(unix_ms())))
     }
 
-    /// Returns a valid certificate of the gateway's key in a mesh: the present one, or a new one where there is none or
-    /// it is due. For the node that leads; `actor` stands in the audit log.
+    /// Returns a valid certificate for the gateway's key in a mesh. Issues a new one if there is none or it is
+    /// due for renewal. Called on the leader. `actor` is recorded in the audit log.
     ///
     /// # Errors
-    /// `node_id_taken` where a device has the gateway's node name; `key_revoked`, `quota_exceeded`,
+    /// `node_id_taken` if a device has the gateway's node name; `key_revoked`, `quota_exceeded`,
     /// `key_provider_unavailable`.
     pub async fn certify_itself(
         &self,
@@ -57,7 +57,7 @@ impl Service {
             subject: key,
             node_id: node_id(&self.settings.mesh_node_name)?,
             tier: Tier::Enterprise,
-            // The gateway relays nothing; nodes want some permission to be there.
+            // The gateway relays nothing, but devices expect a certificate to carry some permission.
             permissions: permission::RELAY | permission::EMERGENCY,
             validity_ms,
         };

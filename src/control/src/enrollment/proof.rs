@@ -1,7 +1,7 @@
-//! Proof that a device that asks over HTTP has the key that is to be certified.
+//! Proof of possession of the key to certify, for devices that send requests over HTTP.
 //!
 //! The device signs the text that [`statement`] returns.
-//! Over the mesh's own protocol the request itself is signed.
+//! In the mesh protocol, the request itself is signed.
 
 pub use peat_gateway_api_types::statements::{Purpose, statement};
 use peat_gateway_mesh::certificate::signed_by;
@@ -9,20 +9,20 @@ use peat_gateway_state::ids::PublicKey;
 
 use crate::{Error, Kind};
 
-/// Most ms between a proof's time and the gateway's: 10 minutes. An older proof may be a replay.
+/// Maximum difference between a proof's timestamp and the gateway's clock, in ms (10 minutes). An older proof
+/// may be a replay.
 pub const AGE_MAX_MS: u64 = 10 * 60 * 1000;
 
-/// When a device signed, and its signature.
+/// A device's signature and its timestamp.
 #[derive(Clone, Debug)]
 pub struct Proof {
-    /// Unix time in ms by the device's clock.
+    /// Unix time in ms, according to the device's clock.
     pub timestamp_ms: u64,
     /// The Ed25519 signature of the text that [`statement`] returns.
     pub signature: [u8; 64],
 }
 
-/// A device's unchecked signature with the signed statement. The check belongs on a thread for busy
-/// work.
+/// A device's unverified signature and the signed statement. Verify it on the CPU pool.
 pub(super) struct Claim {
     statement: String,
     key: PublicKey,
@@ -41,7 +41,7 @@ impl Claim {
         Self { statement, key, proof: proof.clone() }
     }
 
-    /// Checks the signature and its timestamp.
+    /// Verifies the signature and its timestamp.
     ///
     /// # Errors
     /// `proof_refused`, or `proof_out_of_time` with the gateway's time, so that the device can sign again.
@@ -49,7 +49,7 @@ impl Claim {
         let Self { statement, key, proof } = self;
         if !signed_by(&key.0, statement.as_bytes(), &proof.signature) {
             let detail = format!(
-                "the signature isn't the key's over the text '{statement}' (Ed25519, no line end)"
+                "the signature is not valid for this key and the text '{statement}' (Ed25519, no trailing newline)"
             );
             return Err(Error::new(Kind::Unauthenticated, "proof_refused", detail));
         }
@@ -64,7 +64,7 @@ impl Claim {
 pub fn check_time(signed_at_ms: u64, now_ms: u64) -> Result<(), Error> {
     if signed_at_ms.abs_diff(now_ms) > AGE_MAX_MS {
         let detail = format!(
-            "the proof is of {signed_at_ms}, here it is {now_ms} (Unix ms); sign again with this time"
+            "the proof's timestamp is {signed_at_ms}, but the gateway's time is {now_ms} (Unix ms); sign again with the gateway's time"
         );
         return Err(Error::new(Kind::Unauthenticated, "proof_out_of_time", detail));
     }

@@ -1,4 +1,4 @@
-//! Use cases that list, approve and deny waiting devices.
+//! Lists, approves and denies pending devices.
 
 use peat_gateway_state::command::{
     DenyEnrollment, Entitlement, IssueCertificate, ReopenEnrollment,
@@ -16,26 +16,25 @@ use crate::access::{Operation, Resource, authorize};
 use crate::meant::check_validity;
 use crate::{Call, Error, Kind, Page, Reply, Service, Snapshot, unexpected};
 
-/// The terms of an operator's approval. Only the node id comes from the device's request, and must
-/// be the id that the operator saw.
+/// The terms of an operator's approval. Only the node ID comes from the device's request, and it must match
+/// the one that the operator reviewed.
 #[derive(Clone, Debug, Default)]
 pub struct Approval {
-    /// The node id that the operator saw; where the device waits under another one, it isn't approved.
+    /// The node ID that the operator reviewed. The approval fails if the pending request has a different one.
     pub node_id: String,
-    /// The tier to certify; `None` is an ordinary device's tier, whatever the device asked for.
+    /// The tier to grant. `None` means the default device tier, regardless of what the device requested.
     pub tier: Option<Tier>,
-    /// The permissions to certify, as bits on the mesh's wire.
+    /// The permissions to grant, as the mesh protocol's bit mask.
     pub permissions: u8,
-    /// How long its certificate is valid, ms; 0 is for ever, `None` as long as the formation's are.
+    /// The certificate's lifetime in ms. With 0, it never expires. `None` uses the formation's setting.
     pub validity_ms: Option<u64>,
 }
 
 impl Service {
-    /// Returns the devices that wait in a formation or were denied, by key, starting behind
-    /// `after`.
+    /// Lists a formation's pending and denied devices, ordered by key, starting after `after`.
     ///
     /// # Errors
-    /// `not_found` where there is no such formation.
+    /// `not_found` if the formation doesn't exist.
     pub async fn enrollment_requests(
         &self,
         call: &Call,
@@ -49,10 +48,10 @@ impl Service {
         self.page_of_formation(asked, (org, app), page, query::enrollment_requests).await
     }
 
-    /// Admits a waiting device. The device's next request returns the certificate.
+    /// Admits a pending device. The device's next request returns the certificate.
     ///
     /// # Errors
-    /// `request_not_found`; `precondition_failed` where the device waits under another node id; `quota_exceeded`,
+    /// `request_not_found`; `precondition_failed` if the request has a different node ID; `quota_exceeded`,
     /// `node_id_taken`, `key_provider_unavailable`.
     pub async fn approve_enrollment(
         &self,
@@ -80,7 +79,7 @@ impl Service {
             let request = request.ok_or_else(|| no_request(key))?;
             if request.node_id.as_str() != approval.node_id {
                 let detail = format!(
-                    "this device asks to be '{}', not '{}'; look at the requests again",
+                    "this device requested the node ID '{}', not '{}'; review the pending requests again",
                     request.node_id, approval.node_id
                 );
                 return Err(Error::new(
@@ -109,7 +108,7 @@ impl Service {
         certificate(self.propose(call, command).await?)
     }
 
-    /// Denies a waiting device. For 7 days, the device's requests are answered with the denial.
+    /// Denies a pending device. The device's requests return the denial for 7 days.
     ///
     /// # Errors
     /// `request_not_found`, `invalid_reason`.
@@ -129,7 +128,7 @@ impl Service {
         self.change_request(call, command).await
     }
 
-    /// Takes a denial back, so that the device waits again.
+    /// Reverses a denial, so that the device is pending again.
     ///
     /// # Errors
     /// `request_not_found`, `too_many_requests`, `version_not_enabled`.
@@ -159,7 +158,7 @@ impl Service {
     }
 }
 
-/// Returns the certificate with which the same request was answered before.
+/// Returns the certificate from the idempotency record of an earlier attempt of this request.
 fn kept_certificate(snapshot: &Snapshot, call: &Call) -> Result<Option<Certificate>, Error> {
     let Some(asked) = &call.idempotency else { return Ok(None) };
     let kept = query::idempotency_record(snapshot.reader(), &call.actor().principal, &asked.key)?;
@@ -175,6 +174,6 @@ fn public_key(text: &str) -> Result<PublicKey, Error> {
 }
 
 fn no_request(key: &str) -> Error {
-    let detail = format!("no device with the key '{key}' waits here");
+    let detail = format!("there is no pending enrollment request for the key '{key}'");
     Error::new(Kind::NotFound, code::REQUEST_NOT_FOUND, detail)
 }

@@ -1,4 +1,4 @@
-//! An organisation's admission rules, ready to be tried on claims.
+//! An organization's admission rules, parsed for evaluation against claims.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,13 +13,14 @@ use utoipa::ToSchema;
 
 use crate::{Error, Snapshot};
 
-/// Most organisations whose parsed rules a node keeps. At one more, all are forgotten and parsed again when needed.
+/// Maximum number of organizations whose parsed rules a node caches. When exceeded, the cache is cleared and
+/// rules are parsed again on demand.
 const KEPT_MAX: usize = 128;
 
 /// A stored rule with its condition parsed.
 #[derive(Clone, Debug)]
 pub struct Rule {
-    /// The rule as the state has it.
+    /// The rule as stored in the state.
     pub stored: AdmissionRule,
     /// The condition as the administrator wrote it.
     pub written: Written,
@@ -44,7 +45,7 @@ pub enum Verdict {
     OtherProvider,
 }
 
-/// What rules are tried on.
+/// The input that rules are evaluated against.
 #[derive(Clone, Copy)]
 pub(super) struct Case<'a> {
     pub(super) app: &'a AppId,
@@ -54,7 +55,8 @@ pub(super) struct Case<'a> {
 }
 
 impl Rule {
-    /// A condition that can't be read fails the request: skipping a denial would admit too much.
+    /// Parses a stored rule. An invalid condition fails the request, because skipping a deny rule could admit
+    /// devices that should be denied.
     pub(super) fn parse(stored: AdmissionRule) -> Result<Self, Error> {
         let written: Written =
             serde_json::from_str(&stored.terms.condition).map_err(Error::internal)?;
@@ -76,25 +78,25 @@ impl Rule {
     }
 }
 
-/// All rules of an organisation at one revision, in the order in which they are tried.
+/// All of an organization's rules at one revision, in evaluation order.
 pub(super) struct Rulebook {
     pub(super) revision: u64,
     pub(super) rules: Vec<Rule>,
 }
 
 impl Rulebook {
-    /// Returns the rule that decides: the first that matches.
+    /// Returns the deciding rule, which is the first that matches.
     pub(super) fn deciding(&self, case: Case<'_>) -> Option<&Rule> {
         self.rules.iter().find(|rule| rule.verdict(case) == Verdict::Matches)
     }
 }
 
-/// The rulebooks that this node has parsed, so that an enrolment reads one row and not all rules.
+/// This node's cache of parsed rules, which lets an enrollment read one row instead of all rules.
 #[derive(Default)]
 pub(crate) struct Rulebooks(Mutex<HashMap<OrgId, Arc<Rulebook>>>);
 
 impl Rulebooks {
-    /// Returns an organisation's rules as the snapshot has them.
+    /// Returns an organization's rules as of the snapshot.
     pub(super) fn of(&self, snapshot: &Snapshot, org: &OrgId) -> Result<Arc<Rulebook>, Error> {
         let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let revision = query::rules_revision(snapshot.reader(), org)?;

@@ -16,22 +16,22 @@ use crate::{Call, Error, Kind, Reply, Service, existing_organization, org_id, un
 
 /// The input of a simulation of admission rules.
 pub enum Specimen {
-    /// Claims that nobody vouches for.
+    /// Unverified claims.
     Claims(Claims),
-    /// A proof, which is checked but not used up.
+    /// A credential, which is verified but not consumed.
     Proof(Proof),
 }
 
 /// The result of a simulation of admission rules.
 #[derive(Debug, Default)]
 pub struct Simulation {
-    /// Why the proof is refused before any rule is tried.
+    /// The reason, if the credential was rejected before any rule was evaluated.
     pub refusal: Option<String>,
-    /// The person or machine that the proof names.
+    /// The person or machine that the credential identifies.
     pub name: Option<String>,
-    /// The provider whose rules were tried.
+    /// The provider whose rules were evaluated.
     pub idp_id: Option<String>,
-    /// The claims that the rules saw.
+    /// The claims that the rules were evaluated against.
     pub claims: Claims,
     /// The first rule that matches.
     pub deciding: Option<Rule>,
@@ -40,10 +40,10 @@ pub struct Simulation {
 }
 
 impl Service {
-    /// Returns all rules of an organisation in the order in which they are tried.
+    /// Returns all of an organization's rules in evaluation order.
     ///
     /// # Errors
-    /// `not_found` where there is no such organisation.
+    /// `not_found` if the organization doesn't exist.
     pub async fn rules(&self, call: &Call, org: &str) -> Result<Reply<Vec<Rule>>, Error> {
         authorize(&call.caller, Operation::ReadRule, Resource::Organization(org))?;
         let org = org_id(org)?;
@@ -58,17 +58,17 @@ impl Service {
     /// Returns one rule.
     ///
     /// # Errors
-    /// `not_found` where there is no such organisation or rule.
+    /// `not_found` if the organization or rule doesn't exist.
     pub async fn rule(&self, call: &Call, org: &str, id: &str) -> Result<Reply<Rule>, Error> {
         let Reply { value: rules, index } = self.rules(call, org).await?;
         let rule = rules.into_iter().find(|rule| rule.stored.id.id == id);
         Ok(Reply { value: rule.ok_or_else(|| Error::not_found("admission rule", id))?, index })
     }
 
-    /// Replaces the terms of the rule `id`, or without an id creates a rule.
+    /// Replaces the terms of the rule `id`, or creates a rule if no ID is given.
     ///
     /// # Errors
-    /// What [`ChangeRule`] lists; `implausible_value`.
+    /// The errors listed on [`ChangeRule`]; `implausible_value`.
     pub async fn put_rule(
         &self,
         call: &Call,
@@ -93,7 +93,7 @@ impl Service {
         }
     }
 
-    /// Deletes a rule. Devices that it admitted stay.
+    /// Deletes a rule. Devices that it admitted remain enrolled.
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`.
@@ -122,10 +122,10 @@ impl Service {
         self.propose(call, Command::ChangeRule(command)).await
     }
 
-    /// Tries every rule on a proof or on plain claims. Nothing is stored or used up.
+    /// Evaluates every rule against a credential or plain claims. Nothing is stored or consumed.
     ///
     /// # Errors
-    /// `not_found` where there is no such formation; `provider_unavailable`.
+    /// `not_found` if the formation doesn't exist; `provider_unavailable`.
     pub async fn simulate_rules(
         &self,
         call: &Call,
@@ -150,7 +150,7 @@ impl Service {
                     Some(vouched.provider.id),
                     vouched.identity.claims,
                 ),
-                // A 401 would tell the administrator's client that its own session has ended.
+                // The administrator's client would interpret a 401 as its own session having expired.
                 Err(error) if error.kind == Kind::Unauthenticated => {
                     let value = Simulation { refusal: Some(error.detail), ..Simulation::default() };
                     return Ok(Reply { value, index });

@@ -1,4 +1,4 @@
-//! Enrolment tokens: `peat_<token id>_<secret>`. The secret is shown once; its hash is stored.
+//! Enrollment tokens: `peat_<token id>_<secret>`. The secret is shown once, and only its hash is stored.
 
 use peat_gateway_state::command::{CreateToken, DeleteToken, RevokeToken};
 use peat_gateway_state::ids::{Hash32, TokenId};
@@ -16,32 +16,32 @@ use crate::{
     Call, Error, Kind, Page, Reply, Service, Snapshot, existing_organization, org_id, unexpected,
 };
 
-/// How every token begins, so that scanners of repositories and logs can find one that leaked.
+/// The prefix of every token, which lets secret scanners detect leaks in repositories and logs.
 pub(super) const PREFIX: &str = "peat_";
 /// Bytes of randomness in a secret.
 const SECRET_BYTES: usize = 20;
 
-/// Whether a text has the form of an enrolment token.
+/// Returns whether a string has the format of an enrollment token.
 pub fn is_token(text: &str) -> bool {
     Shown::parse(text).is_some()
 }
 
-/// The request to create an enrolment token.
+/// The request to create an enrollment token.
 #[derive(Clone, Debug)]
 pub struct NewToken {
     /// The formation that the token admits devices to.
     pub app_id: String,
-    /// A text by which operators recognise the token.
+    /// A label that helps operators identify the token.
     pub label: String,
-    /// How many keys the token may certify.
+    /// Maximum number of keys that can be certified with the token.
     pub max_uses: Option<u32>,
-    /// Unix time in ms from which the token isn't honoured any more.
+    /// Unix time in ms at which the token expires.
     pub expires_at: Option<u64>,
-    /// The tier of the certificates that the token gives.
+    /// The tier of certificates issued with the token.
     pub tier: Tier,
-    /// The permissions of the certificates that the token gives, as bits on the mesh's wire.
+    /// The permissions of certificates issued with the token, as the mesh protocol's bit mask.
     pub permissions: u8,
-    /// The validity of the certificates that the token gives, ms.
+    /// The lifetime of certificates issued with the token, in ms.
     pub certificate_validity_ms: Option<u64>,
 }
 
@@ -49,19 +49,18 @@ pub struct NewToken {
 pub struct MadeToken {
     /// The token's stored record.
     pub token: EnrollmentToken,
-    /// The token's text for devices. `None` in the answer to a retry, because the text is stored
-    /// nowhere.
+    /// The token string for devices. `None` in the response to a retry, because it is never stored.
     pub secret: Option<Zeroizing<String>>,
 }
 
-/// A token as a device showed it.
+/// A token as presented by a device.
 pub(super) struct Shown {
     pub(super) token_id: TokenId,
     pub(super) secret_hash: Hash32,
 }
 
 impl Shown {
-    /// Parses a token; `None` if the text isn't in this gateway's format.
+    /// Parses a token. Returns `None` if the text isn't in this gateway's format.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (token_id, secret) = text.trim().strip_prefix(PREFIX)?.split_once('_')?;
         let token_id = TokenId::parse(token_id).ok()?;
@@ -74,7 +73,7 @@ fn hash(secret: &str) -> Hash32 {
 }
 
 impl Service {
-    /// Creates a token. Only this answer contains the secret.
+    /// Creates a token. Only this response contains the secret.
     ///
     /// # Errors
     /// `organization_not_found`, `formation_not_found`, `invalid_token`, `implausible_value`, `quota_exceeded`.
@@ -115,10 +114,10 @@ impl Service {
         }))
     }
 
-    /// Returns a formation's tokens by id, starting behind `after`, without their secrets.
+    /// Lists a formation's tokens without their secrets, ordered by ID, starting after `after`.
     ///
     /// # Errors
-    /// `not_found` where there is no such formation.
+    /// `not_found` if the formation doesn't exist.
     pub async fn tokens(
         &self,
         call: &Call,
@@ -151,7 +150,7 @@ impl Service {
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Ends a token: it admits nobody from then on. Enrolled devices keep their certificates.
+    /// Revokes a token, so that it admits no more devices. Enrolled devices keep their certificates.
     ///
     /// # Errors
     /// `not_found`.
@@ -177,7 +176,8 @@ impl Service {
         Ok(reply.map(|_| ()))
     }
 
-    /// A token's path names no formation, so a role for one formation is held against the formation of the stored token.
+    /// A token's path doesn't include a formation, so a formation-scoped role is checked against the stored
+    /// token's formation.
     async fn authorize_for_token(
         &self,
         call: &Call,
@@ -189,7 +189,7 @@ impl Service {
         if !own.is_empty() {
             let token =
                 query::token(self.read(call).await?.reader(), &org_id(org)?, &token_id(id)?)?;
-            // A token that is gone is "not found", or the request is the retry of its deletion.
+            // Allow a missing token: either the result is "not found", or this is a retry of its deletion.
             if token.is_none_or(|token| own.contains(&token.app_id)) {
                 return Ok(());
             }
@@ -228,7 +228,7 @@ pub(super) fn usable_token(
 
 pub(super) fn token_refused() -> Error {
     let detail =
-        "the enrollment token is unknown, revoked, used up or out of time; ask for a new one";
+        "the enrollment token is unknown, revoked, used up or expired; request a new one";
     Error::new(Kind::Unauthenticated, code::TOKEN_REFUSED, detail)
 }
 
@@ -237,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_form_of_a_token_is_read_as_one() {
+    fn only_well_formed_tokens_are_parsed() {
         let shown = Shown::parse("peat_01J9ZQ_abcdef").unwrap();
         assert_eq!((shown.token_id.as_str(), shown.secret_hash), ("01J9ZQ", hash("abcdef")));
         for other in

@@ -1,7 +1,7 @@
-//! How long a renewed certificate is valid.
+//! Determines the lifetime of a renewed certificate.
 //!
-//! A device renews without anybody's consent, so a renewal must not turn the hour that a token, an
-//! operator or a rule gave into the formation's month.
+//! Devices renew without approval, so a renewal must not extend a short lifetime set by a token, operator or
+//! rule (for example, an hour) to the formation's default (for example, a month).
 
 use peat_gateway_state::query;
 use peat_gateway_state::record::{Certificate, Formation, Grounds};
@@ -10,14 +10,14 @@ use super::authority::BACKDATED_MS;
 use crate::meant::VALIDITY_MS;
 use crate::{Error, Snapshot};
 
-/// Returns the validity of the successor of `current`, in ms; 0 is for ever.
+/// Returns the lifetime of the successor of `current`, in ms. With 0, it never expires.
 pub(super) fn of_renewal(
     snapshot: &Snapshot,
     formation: &Formation,
     current: &Certificate,
 ) -> Result<u64, Error> {
     let usual_ms = formation.enrollment_settings().certificate_validity_ms;
-    // A delegate's certificate may not be backdated, and must not come out as 0.
+    // A delegate's certificate might not be backdated, and the result must not be 0.
     let span_ms = current.expires_at.saturating_sub(current.issued_at);
     let own_ms = span_ms.saturating_sub(BACKDATED_MS).max(*VALIDITY_MS.start());
     let shorter_ms = if usual_ms == 0 { own_ms } else { own_ms.min(usual_ms) };
@@ -28,7 +28,7 @@ pub(super) fn of_renewal(
             Some(token) if token.certificate_validity_ms.is_none() => usual_ms,
             _ => shorter_ms,
         },
-        // The record doesn't say whether the validity was chosen or the formation's default.
+        // The record doesn't show whether the lifetime was set explicitly or was the formation's default.
         Grounds::Request | Grounds::Operator | Grounds::Delegate(_) => shorter_ms,
     })
 }

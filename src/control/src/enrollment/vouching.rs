@@ -1,9 +1,9 @@
-//! Enrolment with a proof from the organisation's identity provider.
+//! Enrollment with a credential from the organization's identity provider.
 //!
 //! ```text
-//!   token, assertion, certificate or device code ──► provider's checker ──► claims ──► first rule that matches
-//!                                                                                         │
-//!              `apply`: provider enabled, rules unchanged, proof unused ◄── certificate ◄─┘
+//!   token, assertion, certificate or device code ──► provider's verifier ──► claims ──► first matching rule
+//!                                                                                              │
+//!              `apply`: provider enabled, rules unchanged, credential unused ◄── certificate ◄─┘
 //! ```
 
 pub use peat_gateway_api_types::statements::vouching_statement;
@@ -22,14 +22,13 @@ use super::{Applicant, Evidence, Place, Vouching, tokens};
 use crate::providers::{DeviceProviders, Proof, Vouched};
 use crate::{Error, Kind, Reply, Service, Snapshot};
 
-/// Whether an applicant shows a proof that only a provider can have made.
+/// Returns whether an applicant presents a credential that only an identity provider could have issued.
 pub(super) fn shows_foreign_proof(applicant: &Applicant) -> bool {
     applicant.vouching.shown.is_some()
         || applicant.token.as_ref().is_some_and(|token| !token.trim().starts_with(tokens::PREFIX))
 }
 
-/// Returns the evidence for a provider to check, or `None` if the enrolment doesn't rest on a
-/// provider.
+/// Returns the credential for a provider to verify, or `None` if the enrollment doesn't rely on a provider.
 pub(super) fn evidence(
     snapshot: &Snapshot,
     place: &Place,
@@ -56,7 +55,7 @@ pub(super) fn evidence(
 }
 
 impl Service {
-    /// Asks the organisation's provider for a code that a person approves elsewhere (RFC 8628).
+    /// Requests a device code from the organization's provider, for a person to approve elsewhere (RFC 8628).
     ///
     /// # Errors
     /// `not_found`, `policy_forbids`, `too_many_attempts`, `provider_unavailable`.
@@ -66,7 +65,7 @@ impl Service {
         (org, app): (&str, &str),
         idp_id: Option<&str>,
     ) -> Result<Reply<DeviceCode>, Error> {
-        // Anybody may ask, and each code costs the provider, so codes are rationed like refusals.
+        // This is unauthenticated and each code loads the provider, so codes are rate-limited like rejections.
         self.attempts.check(source, org)?;
         self.attempts.refused(source, org);
         let place = Place::parse(org, app)?;
@@ -76,14 +75,15 @@ impl Service {
         };
         if formation.enrollment_policy == EnrollmentPolicy::Strict {
             let detail =
-                "in this formation an operator approves each device: enrol without a device code";
+                "this formation requires operator approval for each device: enroll without a device code";
             return Err(Error::new(Kind::Conflict, code::POLICY_FORBIDS, detail));
         }
         let among = DeviceProviders { org: &place.org, idp_id, min_index: index };
         Ok(Reply { value: self.begin_device_code(among).await?, index })
     }
 
-    /// Finds out whom the evidence names, by the providers as of `min_index` or later. Only a device code can be pending.
+    /// Resolves the identity in a credential, using the providers as of `min_index` or later. Only a device code
+    /// can be pending.
     pub(super) async fn vouched(
         &self,
         place: &Place,
@@ -109,7 +109,8 @@ impl Service {
         self.vouch(among, &proof).await.map(Polled::Done)
     }
 
-    /// Whether an applicant shows a provider's signature. Evidence that only the provider itself can judge doesn't count.
+    /// Returns whether an applicant presents a credential with a valid provider signature. Credentials that only
+    /// the provider itself can validate don't count.
     pub(super) async fn shows_signed_proof(&self, applicant: &Applicant) -> Result<bool, Error> {
         let place = Place::parse(&applicant.org, &applicant.app)?;
         let found = {
@@ -126,7 +127,7 @@ impl Service {
         }
     }
 
-    /// Applies the admission rules. A refusal doesn't reveal the rules to the device.
+    /// Applies the admission rules. A denial doesn't reveal the rules to the device.
     pub(super) async fn judge(
         &self,
         place: &Place,
@@ -141,12 +142,12 @@ impl Service {
             let denied_by = rule.map(|rule| rule.id.id.as_str());
             tracing::info!(%provider, app = %place.app, name = identity.name, denied_by, "the admission rules denied a device");
             let detail = format!(
-                "the admission rules don't let '{}' enrol a device here; an administrator sees why with `rule simulate`",
+                "the admission rules don't allow '{}' to enroll a device here; an administrator can see why with `rule simulate`",
                 identity.name
             );
             return Err(Error::new(Kind::Forbidden, "admission_denied", detail));
         };
-        // A machine gets a new token for each formation that it joins, but keeps its one certificate.
+        // A machine gets a new token for each formation that it joins, but uses the same certificate for all.
         let proof_hash = Hash32(match method {
             "certificate" => Sha256::new()
                 .chain_update(identity.proof_hash)

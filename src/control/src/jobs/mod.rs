@@ -1,6 +1,6 @@
-//! Jobs: long work that any node can show, and that outlives the leader.
+//! Jobs: long-running operations that are visible from any node and survive leader changes.
 //!
-//! A job's id is its owner and the log index at which the job began: `acme.8412`, `cluster.77`.
+//! A job's ID consists of its owner and the log index at which it started: `acme.8412`, `cluster.77`.
 
 pub(crate) mod runner;
 
@@ -17,21 +17,21 @@ use utoipa::ToSchema;
 use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Kind, Reply, Service, Snapshot, existing_organization, org_id};
 
-/// What a job does.
+/// The type of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum JobKind {
-    /// Delivers dead letters again.
+    /// Redelivers dead letters.
     Redrive,
-    /// Moves all secrets to another key.
+    /// Re-wraps all secrets under another key.
     Rewrap,
-    /// Recomputes an audit chain.
+    /// Verifies an audit chain by recomputing its hashes.
     Verify,
-    /// Has the members save a snapshot.
+    /// Saves a snapshot on the cluster's members.
     Backup,
 }
 
-/// Whether a job runs, or how it ended.
+/// Whether a job is running, or how it finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 enum JobState {
@@ -44,34 +44,34 @@ enum JobState {
 /// A job and its progress.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct JobView {
-    /// The job's id: its owner and the log index at which the job began, such as `acme.8412`.
+    /// The job's ID: its owner and the log index at which it started, such as `acme.8412`.
     pub job_id: String,
     kind: JobKind,
-    /// The organisation that owns the job; null for the cluster's own jobs.
+    /// The organization that owns the job; null for cluster-level jobs.
     org_id: Option<String>,
     /// The sink whose dead letters are redriven; null for other kinds of job.
     sink_id: Option<String>,
     state: JobState,
-    /// The number of items to process: letters, secrets, entries or snapshots.
+    /// The number of items to process: dead letters, secrets, audit entries or snapshots.
     total: u64,
-    /// The number of items that succeeded, including letters that were discarded meanwhile.
+    /// The number of items that succeeded, including dead letters that were discarded in the meantime.
     done: u64,
     /// The number of items that failed.
     failed: u64,
-    /// Unix time in ms at which the job began.
+    /// Unix time in ms at which the job started.
     began_at: u64,
-    /// The principal that asked for the job; null for a re-wrap.
+    /// The principal that requested the job; null for a re-wrap.
     began_by: Option<String>,
-    /// Unix time in ms at which the job's end was recorded; null until then.
+    /// Unix time in ms at which the job was recorded as finished; null until then.
     finished_at: Option<u64>,
-    /// The result or the first failure, for people.
+    /// A human-readable description of the result or the first failure.
     message: Option<String>,
-    /// Whether the job runs and is of a kind that can be cancelled.
+    /// Whether the job is running and its kind supports cancellation.
     cancellable: bool,
 }
 
 impl JobKind {
-    /// Returns the operation that shows such a job, and the operation that starts or cancels one.
+    /// Returns the operation required to view this kind of job, and the one required to start or cancel it.
     fn operations(self, owner: Option<&str>) -> (Operation, Operation) {
         match self {
             JobKind::Redrive => (Operation::ReadSink, Operation::UpdateSink),
@@ -84,7 +84,7 @@ impl JobKind {
 }
 
 impl Service {
-    /// Returns the jobs of an organisation or of the cluster that the caller may see, the newest first.
+    /// Lists the jobs of an organization or the cluster that are visible to the caller, newest first.
     pub async fn jobs(
         &self,
         call: &Call,
@@ -114,7 +114,7 @@ impl Service {
                 return Err(Error::field(
                     "invalid_job",
                     "/org_id",
-                    "a backup holds the whole cluster; name no organization",
+                    "a backup covers the whole cluster; omit the organization",
                 ));
             }
             (JobKind::Redrive | JobKind::Rewrap, _) => {
@@ -127,7 +127,7 @@ impl Service {
         pick(visible(call, self.read_since(index).await?, owner).await?, &id)
     }
 
-    /// Cancels a job. A job that has ended is returned as it is.
+    /// Cancels a job. A job that has already finished is returned unchanged.
     pub async fn cancel_job(&self, call: &Call, id: &str) -> Result<Reply<JobView>, Error> {
         let ((owner, index), job) = (parts(id), self.job(call, id).await?);
         authorize(&call.caller, job.value.kind.operations(owner).1, resource(owner))?;
@@ -135,7 +135,7 @@ impl Service {
             return Ok(job);
         }
         if !job.value.cancellable {
-            let detail = "a re-wrap or a backup runs to its end; only redrives and verifications can be cancelled";
+            let detail = "re-wraps and backups run to completion; only redrives and verifications can be canceled";
             return Err(Error::new(Kind::Conflict, "job_not_cancellable", detail));
         }
         let command = CancelJob { org_id: owner.map(OrgId::from_trusted), index };
@@ -143,7 +143,7 @@ impl Service {
         pick(visible(call, self.read_since(cancelled.index).await?, owner).await?, id)
     }
 
-    /// Returns the id of the job that a redrive began, if the redrive began one.
+    /// Returns the ID of the job that a redrive started, if any.
     pub fn job_of_redrive(&self, org: &str, letters: &Reply<u64>) -> Option<String> {
         let keeps_jobs =
             self.cluster.cluster_version() >= peat_gateway_state::command::IDENTITY_FROM;
@@ -155,7 +155,7 @@ fn job_id(owner: &str, index: u64) -> String {
     format!("{owner}.{index}")
 }
 
-/// Splits an id. A malformed id gets the index 0, which no job has.
+/// Splits a job ID. A malformed ID yields index 0, which matches no job.
 fn parts(id: &str) -> (Option<&str>, u64) {
     let (owner, index) = id.split_once('.').unwrap_or((CLUSTER_CHAIN, ""));
     (Some(owner).filter(|owner| *owner != CLUSTER_CHAIN), index.parse().unwrap_or(0))
