@@ -1,4 +1,4 @@
-//! Reads a whole snapshot, describes its content and checks every byte.
+//! Reads an entire snapshot, describes its contents and verifies every byte.
 
 use std::fs::File;
 use std::io::{BufReader, Read};
@@ -16,15 +16,15 @@ use crate::store::StoreError;
 use crate::store::restore::SnapshotReader;
 use crate::wire::stored::stored_membership_from_stored;
 
-/// Rows between two reports of progress.
+/// Number of rows between progress reports.
 const REPORT_ROWS: u64 = 4_096;
-/// Buffer of reads.
+/// Size of the read buffer.
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Reads a snapshot file and checks all of it.
+/// Reads a snapshot file and verifies all of it.
 ///
 /// # Errors
-/// `Refused` where the file is no snapshot, damaged, truncated, or of a newer format.
+/// `Refused` if the file is not a snapshot, is corrupt or truncated, or has a newer format.
 pub fn inspect(
     path: &Path,
     progress: &mut dyn FnMut(Progress),
@@ -34,10 +34,10 @@ pub fn inspect(
     inspect_stream(BufReader::with_capacity(BUFFER_BYTES, file), progress)
 }
 
-/// Reads a snapshot from a stream and checks all of it, up to the stream's end.
+/// Reads a snapshot from a stream and verifies all of it, through to the end of the stream.
 ///
 /// # Errors
-/// As [`inspect`].
+/// Same as [`inspect`].
 pub fn inspect_stream(
     from: impl Read,
     progress: &mut dyn FnMut(Progress),
@@ -77,16 +77,16 @@ fn read(from: impl Read, progress: &mut dyn FnMut(Progress)) -> Result<Inspectio
     Ok(found)
 }
 
-/// Starts an inspection with the facts in the snapshot's header.
+/// Initializes an inspection from the snapshot's header.
 fn about(header: &proto::SnapshotHeader) -> Result<Inspection, StoreError> {
-    let damaged = |what: &str| StoreError::Snapshot(format!("it is damaged: {what}"));
+    let damaged = |what: &str| StoreError::Snapshot(format!("it is corrupt: {what}"));
     let membership = stored_membership_from_stored(header.membership.clone().unwrap_or_default())
         .map_err(|error| damaged(&error.to_string()))?;
     let hash: StateHash = codec::decode(&header.state_hash).map_err(|error| damaged(&error))?;
     let cluster_id = match header.cluster_id.len() {
         0 => None,
         16 => header.cluster_id[..].try_into().ok(),
-        _ => return Err(damaged("its cluster id has not 16 bytes")),
+        _ => return Err(damaged("its cluster ID is not 16 bytes long")),
     };
     Ok(Inspection {
         format: header.format,
@@ -107,14 +107,14 @@ fn about(header: &proto::SnapshotHeader) -> Result<Inspection, StoreError> {
 
 /// Adds the cluster's settings, origin or clock to the inspection, if the row holds one of them.
 fn note(found: &mut Inspection, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
-    let wrong = |reason: String| StoreError::Snapshot(format!("it is damaged: {reason}"));
+    let wrong = |reason: String| StoreError::Snapshot(format!("it is corrupt: {reason}"));
     if key == [ClusterKey::Settings as u8] {
         let settings: ClusterSettings = codec::decode(value).map_err(wrong)?;
         found.command_version = Some(settings.version);
         found.seal_domain = Some(settings.seal_domain);
         if settings.version > peat_gateway_state::VERSION {
             return Err(StoreError::Snapshot(format!(
-                "its cluster uses commands of version {}, this version of peat-gateway understands \
+                "its cluster uses command version {}, but this version of peat-gateway supports \
                  up to {}; use the version that wrote it",
                 settings.version,
                 peat_gateway_state::VERSION
@@ -130,7 +130,7 @@ fn note(found: &mut Inspection, key: &[u8], value: &[u8]) -> Result<(), StoreErr
     Ok(())
 }
 
-/// Lists voters and learners in the order of their ids.
+/// Lists voters and learners, ordered by ID.
 pub(super) fn members(membership: &StoredMembership) -> Vec<SnapshotMember> {
     let voters: Vec<u64> = membership.membership().voter_ids().collect();
     let members = membership.membership().nodes().map(|(node_id, member)| SnapshotMember {

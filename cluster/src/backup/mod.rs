@@ -1,14 +1,14 @@
-//! Backups: snapshots inspected, restored into a new cluster, and clusters that lost their quorum
-//! recovered from what one node still has.
+//! Backups: inspecting a snapshot, restoring it into a new cluster, and recovering a cluster that has lost
+//! its quorum from one surviving node's data.
 //!
 //! ```text
 //!   snapshot file ──inspect──► every checksum, every row
 //!        │
 //!        └──restore──► data directory of a new cluster's only node ◄──recover── a stopped node's disk
-//!                       new cluster id, new node id, numbers raised
+//!                       new cluster ID, new node ID, counters advanced
 //! ```
 //!
-//! All of this is offline: no node runs on the directories while it happens. Everything here blocks.
+//! These operations are offline: no node may be running on the directories. All functions block.
 
 mod inspect;
 mod recover;
@@ -34,8 +34,8 @@ pub use restore::{Operator, restore};
 /// Why writing or inspecting a snapshot, a restore or a recovery failed.
 #[derive(Debug, Error)]
 pub enum SnapshotError {
-    /// The file or the directory can't be used for this, or the request was not accepted. Nothing was
-    /// changed, and doing it again changes nothing.
+    /// The file or directory is unsuitable for the operation, or the request was rejected. Nothing was
+    /// changed, and retrying will not help.
     #[error("{0}")]
     Refused(String),
     /// A disk, a database or a connection failed.
@@ -70,16 +70,16 @@ impl SnapshotError {
 pub struct Progress {
     /// Rows read so far.
     pub rows: u64,
-    /// The number of rows to read in all; 0 where unknown.
+    /// Total number of rows to read, or 0 if unknown.
     pub rows_total: u64,
 }
 
 /// The description of a snapshot whose checksums and hashes were all verified.
 #[derive(Clone, Debug)]
 pub struct Inspection {
-    /// Format of the file.
+    /// Format version of the file.
     pub format: u32,
-    /// The cluster that was backed up; `None` for a cluster without an id.
+    /// The cluster that was backed up, or `None` if it had no ID.
     pub cluster_id: Option<[u8; 16]>,
     /// Index of the last entry that the snapshot contains; 0 for an empty state.
     pub applied_index: u64,
@@ -89,28 +89,28 @@ pub struct Inspection {
     pub members: Vec<SnapshotMember>,
     /// Hash of the state.
     pub state_hash: Hash32,
-    /// Newest version of commands that the cluster had agreed on; `None` before it was initialised.
+    /// Newest command version that the cluster had agreed on, or `None` if it was not yet initialized.
     pub command_version: Option<u16>,
-    /// Bound into every sealed secret; a restore keeps it.
+    /// Cryptographically bound to every encrypted secret. A restore preserves it.
     pub seal_domain: Option<[u8; 16]>,
-    /// Where the state came from, if its cluster was restored itself.
+    /// Where the state came from, if its cluster was itself created by a restore.
     pub origin: Option<ClusterOrigin>,
     /// The cluster's clock as of `applied_index`, in Unix ms.
     pub clock_ms: u64,
-    /// The number of rows in all key spaces together.
+    /// Total number of rows across all key spaces.
     pub rows: u64,
-    /// Rows and bytes by key space, empty ones left out, in key order.
+    /// Row and byte counts per key space, in key order. Empty key spaces are omitted.
     pub spaces: Vec<SpaceUse>,
-    /// Bytes of the snapshot.
+    /// Size of the snapshot in bytes.
     pub bytes: u64,
 }
 
 /// A member of the cluster that was backed up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotMember {
-    /// The member's id in the cluster that was backed up.
+    /// The member's ID in the cluster that was backed up.
     pub node_id: NodeId,
-    /// The node's name for people, from `PEAT_NODE_NAME`.
+    /// The node's human-readable name, from `PEAT_NODE_NAME`.
     pub name: String,
     /// `host:port` of its peer listener.
     pub peer_address: String,
@@ -125,28 +125,28 @@ pub struct SpaceUse {
     pub space: &'static str,
     /// The number of rows in the key space.
     pub rows: u64,
-    /// Bytes of keys and values.
+    /// Total size of the keys and values in bytes.
     pub bytes: u64,
 }
 
-/// A new cluster, not started yet.
+/// A new cluster that has not been started yet.
 #[derive(Clone, Debug)]
 pub struct NewCluster {
-    /// A fresh id, so that nodes of the old cluster are refused.
+    /// A newly generated ID, so that nodes of the old cluster are rejected.
     pub cluster_id: [u8; 16],
-    /// The id of the new cluster's only node.
+    /// The ID of the new cluster's only node.
     pub node_id: NodeId,
-    /// The log index of the new cluster's first state.
+    /// The log index of the new cluster's initial state.
     pub index: u64,
-    /// The hash of the new cluster's first state.
+    /// The hash of the new cluster's initial state.
     pub state_hash: Hash32,
-    /// The id of the cluster that the state was taken from.
+    /// The ID of the cluster that the state was taken from.
     pub from_cluster: [u8; 16],
     /// The index of the old cluster's last entry that the state contains.
     pub from_index: u64,
-    /// Rows that were read.
+    /// Number of rows read.
     pub rows: u64,
-    /// The folder to which the directory's old data was moved; `None` where there was no data.
+    /// The subdirectory that the old data was moved to, or `None` if there was no data.
     pub retired: Option<PathBuf>,
 }
 
@@ -160,14 +160,14 @@ pub enum Made {
     Completed,
 }
 
-/// The content of a stopped node's disk, for an operator to review before a recovery.
+/// The contents of a stopped node's disk, for an operator to review before a recovery.
 #[derive(Clone, Debug)]
 pub struct Survey {
     /// The cluster that the node belonged to.
     pub cluster_id: [u8; 16],
-    /// The id of the node that the disk belonged to.
+    /// The ID of the node that the disk belonged to.
     pub node_id: NodeId,
-    /// The newest members that its disk knows of.
+    /// The latest membership recorded on the disk.
     pub members: Vec<SnapshotMember>,
     /// The last applied entry on the disk.
     pub applied_index: u64,
@@ -177,7 +177,7 @@ pub struct Survey {
     pub committed_index: u64,
     /// The index of the last entry in the node's log.
     pub last_log_index: u64,
-    /// Entries that the node had promised to keep and that are gone from its disk.
+    /// Number of entries that the node had acknowledged as durable but that are missing from its disk.
     pub lost_entries: u64,
     /// The log entries after `applied_index`.
     pub pending: Vec<PendingEntry>,
@@ -198,7 +198,7 @@ pub struct PendingEntry {
     pub committed: bool,
     /// Whether the entry becomes part of the new cluster's state.
     pub kept: bool,
-    /// The kind of entry in words, without its content.
+    /// A human-readable description of the entry's kind, without its contents.
     pub what: String,
 }
 

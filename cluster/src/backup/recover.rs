@@ -1,7 +1,7 @@
-//! Makes a new cluster from one surviving node's data, after a quorum was lost for good.
+//! Creates a new cluster from one surviving node's data after a permanent loss of quorum.
 //!
-//! Memberships in an existing log are never edited: that would commit whatever the log happens to
-//! hold, and the lost majority could come back and contradict it.
+//! The membership in an existing log is never edited. Doing so would commit whatever the log happens to
+//! contain, and the lost majority could come back with a conflicting history.
 
 use std::path::{Path, PathBuf};
 
@@ -13,9 +13,9 @@ use super::restore::{Operator, Source, from_file, make, mint};
 use super::{Made, PendingEntry, Progress, SnapshotError, Survey, inspect, unix_ms};
 use crate::store::restore::{Directory, Keep, Survivor, Verb, complete_switch};
 
-/// Fewest hexadecimal digits of the state hash that must be typed.
+/// Minimum number of hexadecimal digits of the state hash that the operator must type.
 const TYPED_DIGITS_MIN: usize = 8;
-/// Rows between two reports of progress.
+/// Number of rows between progress reports.
 const REPORT_ROWS: u64 = 4_096;
 
 /// The operator's choices for a recovery.
@@ -25,24 +25,23 @@ pub struct RecoverOptions {
     pub keep_unconfirmed: bool,
     /// Takes the state from this snapshot instead of the directory.
     pub from_snapshot: Option<PathBuf>,
-    /// The first digits of the hash of the state that is kept, as typed by the operator who accepts
-    /// the loss.
+    /// A prefix of the hash of the state to keep, typed by the operator to accept the data loss.
     pub accepted: String,
 }
 
 /// Reports what a recovery of a stopped node's directory would keep and lose, without recovering.
 ///
 /// # Errors
-/// `Refused` where the directory is in use, is no data directory, can't be read or is damaged.
+/// `Refused` if the directory is in use, is not a data directory, is unreadable or is corrupt.
 pub fn survey(data_dir: &Path, keep_unconfirmed: bool) -> Result<Survey, SnapshotError> {
     let (directory, survivor) = open(data_dir)?;
     survey_of(&directory, &survivor, keep(keep_unconfirmed))
 }
 
-/// Makes a stopped node's directory the first node of a new cluster, and puts its old data aside.
+/// Turns a stopped node's directory into the first node of a new cluster, and moves its old data aside.
 ///
 /// # Errors
-/// `Refused` where the typed digits don't match the state's hash, or where [`survey`] refuses:
+/// `Refused` if the typed digits don't match the state hash, or if [`survey`] would fail. In that case
 /// nothing was changed. After `Failed`, run the recovery again.
 pub fn recover(
     data_dir: &Path,
@@ -59,7 +58,7 @@ pub fn recover(
     if let Some(file) = &options.from_snapshot {
         let inspection = inspect(file, progress)?;
         check_typed(&options.accepted, &inspection.state_hash.to_string())?;
-        // The old data is moved aside even where it can't be opened.
+        // The old data is moved aside even if it can't be opened.
         let old = Some(Survivor::open(&directory, lock).map_or(0, |old| old.identity.node_id));
         let _lock = directory.lock().map_err(refused)?;
         let source = Source { file, inspection: &inspection, backup: Backup::default() };
@@ -93,7 +92,7 @@ pub fn recover(
         backup: None,
     };
     let mut seen = Progress::default();
-    // The survivor holds the directory's lock until all is in place.
+    // The survivor holds the directory lock until the switch is complete.
     let old = Some(survivor.identity.node_id);
     make(&directory, Verb::Recover, facts, old, |add| {
         survivor.rows(keep, &mut |family, key, value| {
@@ -115,7 +114,7 @@ fn keep(keep_unconfirmed: bool) -> Keep {
 fn existing(data_dir: &Path) -> Result<Directory, SnapshotError> {
     if !data_dir.is_dir() {
         return Err(SnapshotError::Refused(format!(
-            "there is no data directory {}; name the one of the stopped node",
+            "data directory {} does not exist; specify the stopped node's data directory",
             data_dir.display()
         )));
     }
@@ -147,9 +146,9 @@ fn survey_of(
         SnapshotError::of_directory(&directory.refuse(reason))
     };
     let applied_hash = survivor.verify().map_err(damaged)?;
-    // A diverged state can be consistent in itself, and must not become a new cluster's state.
+    // A diverged state can be internally consistent, but must not become the state of a new cluster.
     if directory.check_in_service().is_err() {
-        let reason = "its node took itself out of service, and the file OUT-OF-SERVICE says why; recover from another \
+        let reason = "its node took itself out of service (see the OUT-OF-SERVICE file); recover from another \
                       node's directory, or from a snapshot: --from-snapshot FILE";
         return Err(SnapshotError::of_directory(&directory.refuse(reason.to_owned())));
     }
@@ -186,7 +185,7 @@ fn check_typed(typed: &str, hash: &str) -> Result<(), SnapshotError> {
         return Ok(());
     }
     Err(SnapshotError::Refused(format!(
-        "what was typed is not the beginning of the state's hash, at least {TYPED_DIGITS_MIN} digits \
+        "the confirmation does not match the state hash; type at least the first {TYPED_DIGITS_MIN} digits \
          of {hash}"
     )))
 }

@@ -1,4 +1,4 @@
-//! A snapshot becomes the first state of a new cluster.
+//! Restores a snapshot as the initial state of a new cluster.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ use crate::store::restore::{
     complete_switch, new_node_id,
 };
 
-/// The person who restores or recovers, as the audit log names them.
+/// The person running a restore or recovery, as recorded in the audit log.
 #[derive(Clone, Debug)]
 pub struct Operator {
     /// Name of the user on this machine.
@@ -35,12 +35,12 @@ impl Operator {
 
 /// Restores a snapshot into an empty data directory, which becomes the only node of a new cluster.
 ///
-/// The file is read twice: once to check every byte before anything is written, once to load it.
+/// The file is read twice: first to verify every byte before anything is written, then to load it.
 ///
 /// # Errors
-/// `Refused` where the file is damaged, cut, foreign or newer, and where the directory holds data or
-/// is in use: nothing was changed. After `Failed` the directory can't be used for anything but the
-/// same command again.
+/// `Refused` if the file is corrupt, truncated, not a peat-gateway snapshot or from a newer version, or if
+/// the directory contains data or is in use. In that case nothing was changed. After `Failed`, the directory
+/// can only be used to run the same command again.
 pub fn restore(
     file: &Path,
     data_dir: &Path,
@@ -60,14 +60,14 @@ pub fn restore(
     from_file(&source, &directory, Verb::Restore, None, operator, progress).map(Made::New)
 }
 
-/// A verified snapshot, with the options of its restore.
+/// A verified snapshot and the options for restoring it.
 pub(super) struct Source<'a> {
     pub(super) file: &'a Path,
     pub(super) inspection: &'a Inspection,
     pub(super) backup: Backup,
 }
 
-/// Builds the new directory from a checked snapshot and puts it in its place.
+/// Builds the new directory from a verified snapshot and moves it into place.
 pub(super) fn from_file(
     source: &Source<'_>,
     directory: &Directory,
@@ -79,7 +79,7 @@ pub(super) fn from_file(
     let Source { file, inspection, backup } = source;
     let Some(from_cluster) = inspection.cluster_id.filter(|_| inspection.applied_index > 0) else {
         return Err(SnapshotError::Refused(
-            "the snapshot is of a node that belonged to no cluster".to_owned(),
+            "the snapshot is from a node that did not belong to a cluster".to_owned(),
         ));
     };
     let name = file.file_name().unwrap_or(file.as_os_str()).to_string_lossy();
@@ -152,7 +152,7 @@ pub(super) fn make(
     })
 }
 
-/// Returns `wanted`, with a number appended if the folder has that name already.
+/// Returns `wanted`, with a number appended if that name already exists in `folder`.
 fn free_name(folder: &Path, wanted: &str) -> String {
     let taken = |name: &String| folder.join(name).exists();
     let numbered = (2..).map(|number| format!("{wanted}-{number}"));
@@ -160,7 +160,7 @@ fn free_name(folder: &Path, wanted: &str) -> String {
     names.find(|name| !taken(name)).unwrap_or_else(|| wanted.to_owned())
 }
 
-/// Mints a cluster id.
+/// Generates a random cluster ID.
 pub(super) fn mint() -> Result<[u8; 16], SnapshotError> {
     let mut id = [0; 16];
     getrandom::fill(&mut id).map_err(|error| SnapshotError::Failed(error.to_string()))?;

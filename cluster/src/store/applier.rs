@@ -1,4 +1,4 @@
-//! Turns one batch of committed entries into rows, a new view and answers.
+//! Applies one batch of committed entries, producing rows, a new view and a result for each entry.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -26,10 +26,10 @@ use crate::wire::stored::{log_id_to_stored, stored_membership_to_stored};
 
 /// A row's overhead in a write batch: two lengths, the column family and the space's byte.
 const BATCH_BYTES_PER_ROW: usize = 16;
-/// Room in a batch for the applied id and the state's hash.
+/// Space reserved in a batch for the applied ID and the state hash.
 const BATCH_BYTES_OF_META: usize = 4 << 10;
 
-/// The row cache and the tap's notes, which last from one batch to the next.
+/// The row cache and the tap's change records, which are kept across batches.
 #[derive(Default)]
 pub(super) struct Applier {
     pub rows: Mutex<RowCache>,
@@ -37,7 +37,7 @@ pub(super) struct Applier {
 }
 
 impl Applier {
-    /// Applies entries, and returns their answers once they are visible to new views.
+    /// Applies entries and returns their results once the changes are visible to new views.
     pub(super) fn apply_entries(
         &self,
         core: &Core,
@@ -75,7 +75,7 @@ impl Applier {
         }
         let rows = overlay.finish(&mut position.hash);
         let rows_changed = !rows.is_empty();
-        // Locked until the batch is published, so that a tap's notes always match its view.
+        // Hold the lock until the batch is published, so that a tap's change records always match its view.
         let mut tap = self.tap.lock().unwrap_or_else(PoisonError::into_inner);
         let reached = position.applied.map_or(0, |id| id.index);
         *tap = tap.take().and_then(|notes| notes.with(&rows, view.applied_index(), reached));
@@ -85,7 +85,7 @@ impl Applier {
         let bytes = rows.iter().map(|(_, key, value)| {
             BATCH_BYTES_PER_ROW + key.len() + value.as_ref().map_or(0, Vec::len)
         });
-        // A batch that grew as it is filled would be copied again and again.
+        // Preallocate the batch, because growing it incrementally would copy it repeatedly.
         let mut batch = WriteBatch::with_capacity_bytes(BATCH_BYTES_OF_META + bytes.sum::<usize>());
         let [records, journal, documents] =
             Family::ALL.map(|family| database.column(&state_column(family, position.generation)));
@@ -154,7 +154,7 @@ fn announce(core: &Core, entries: &[Entry], answers: &[Option<Applied>]) {
     }
 }
 
-/// Refuses an entry at or below the applied index, which would make the nodes' states differ.
+/// Rejects an entry at or below the applied index, which would make the nodes' states diverge.
 fn check_order(applied: Option<LogId>, next: LogId) -> Result<(), StoreError> {
     match applied {
         Some(applied) if next.index <= applied.index => Err(StoreError::NotConsecutive {

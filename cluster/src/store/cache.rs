@@ -1,20 +1,21 @@
-//! The newest log entries in memory, so that replication and apply don't read them back.
+//! Caches the newest log entries in memory, so that replication and apply don't read them back from disk.
 //!
-//! A read from the files first writes the queued records. Without the cache, consensus would do that on its own
-//! thread, and would wait for a slow disk.
+//! Reading from the log files first writes out the queued records. Without the cache, consensus would do
+//! that on its own thread and would block on a slow disk.
 
 use std::collections::VecDeque;
 
 use crate::raft::Entry;
 use crate::wire::entry::encoded_bytes;
 
-/// Bytes of entries kept, as encoded. Beyond, the oldest leave; readers then go to the log's files.
+/// Maximum encoded size of the cached entries. Beyond it, the oldest are evicted and must be read from disk.
 const CACHE_BYTES_MAX: usize = 32 << 20;
-/// Entries kept: a third of a second's at full speed, while followers and `apply` are some milliseconds behind. Memory
-/// that is used again only after many megabytes has left the processor's caches, and each use waits for it.
+/// Maximum number of cached entries. This is a third of a second at peak throughput, while followers and
+/// `apply` lag by a few milliseconds. Memory that is reused only after many megabytes has been evicted from
+/// the CPU caches, so each reuse stalls on a cache miss.
 const CACHE_ENTRIES_MAX: usize = 4_096;
 
-/// A gapless run of entries that ends with the log's last one.
+/// A contiguous run of entries that ends at the last entry of the log.
 #[derive(Default)]
 pub(super) struct EntryCache {
     entries: VecDeque<(Entry, usize)>,
@@ -46,7 +47,7 @@ impl EntryCache {
         self.entries.front().map(|(entry, _)| entry.log_id.index)
     }
 
-    /// The entries from an index on, with their encoded sizes; none where it isn't in the cache.
+    /// Iterates over the entries starting at `index`, with their encoded sizes. Empty if `index` isn't cached.
     pub(super) fn from(&self, index: u64) -> impl Iterator<Item = (&Entry, usize)> {
         let skipped = self
             .first()
@@ -55,7 +56,7 @@ impl EntryCache {
         self.entries.iter().skip(skipped).map(|(entry, bytes)| (entry, *bytes))
     }
 
-    /// Forgets entries at and above an index.
+    /// Removes the entries at and after `end`.
     pub(super) fn truncate(&mut self, end: u64) {
         while self.entries.back().is_some_and(|(entry, _)| entry.log_id.index >= end) {
             if let Some((_, bytes)) = self.entries.pop_back() {
@@ -64,7 +65,7 @@ impl EntryCache {
         }
     }
 
-    /// Forgets entries at and below an index.
+    /// Removes the entries up to and including `last`.
     pub(super) fn purge(&mut self, last: u64) {
         while self.first().is_some_and(|first| first <= last) {
             self.pop_front();

@@ -1,35 +1,35 @@
-//! Tells watchers which kinds of records have changed.
+//! Notifies watchers of which kinds of records have changed.
 
 use peat_gateway_state::apply::Effects;
 
 /// The log index of the newest change of each kind, for watchers to compare.
 ///
-/// A watcher is woken by `formations`, `sinks`, `settings`, `journal` and `letters`. The other
-/// fields are current when read, but move with every write, and would wake every watcher each time.
+/// Changes to `formations`, `sinks`, `settings`, `journal` and `letters` wake watchers. The other fields
+/// are current when read, but they advance with every write and would wake every watcher each time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     /// The newest applied index.
     pub applied: u64,
-    /// Index of the newest change of organisations, formations, sinks or settings.
+    /// Index of the latest change to organizations, formations, sinks or settings.
     pub configuration: u64,
-    /// Index of the newest change of formations, apart from the documents that they gain.
+    /// Index of the latest change to formations, excluding documents added to them.
     pub formations: u64,
-    /// Index of the newest change of sinks.
+    /// Index of the latest change to sinks.
     pub sinks: u64,
-    /// Index of the newest change of the cluster's settings.
+    /// Index of the latest change to the cluster's settings.
     pub settings: u64,
-    /// Index of the newest journal row, or of the newest deletion of an organisation.
+    /// Index of the latest journal row or organization deletion.
     pub journal: u64,
-    /// Index of the newest cursor change.
+    /// Index of the latest cursor change.
     pub cursors: u64,
-    /// Index of the newest revocation of a mesh node's key.
+    /// Index of the latest revocation of a device key.
     pub revocations: u64,
-    /// Index of the newest request that redrove or discarded dead letters.
+    /// Index of the latest request that redrove or discarded dead letters.
     pub letters: u64,
 }
 
 impl Changes {
-    /// Moves the counter of each kind of record that the entry at `index` changed.
+    /// Advances the counter for each kind of record that the entry at `index` changed.
     pub(super) fn note(&mut self, index: u64, effects: Effects) {
         self.applied = index;
         let counters = [
@@ -54,7 +54,7 @@ impl Changes {
         [self.formations, self.sinks, self.settings, self.journal, self.letters]
     }
 
-    /// Marks every kind of record as changed at `index`, after a start or an installed snapshot.
+    /// Marks every kind of record as changed at `index`, after startup or a snapshot install.
     pub(crate) fn all_at(index: u64) -> Self {
         Self {
             applied: index,

@@ -1,4 +1,4 @@
-//! State hashes at indexes that all nodes pass, so that they can be compared while writes go on.
+//! State hashes at indexes common to all nodes, so that they can be compared while writes continue.
 //!
 //! A node knows its state hash only at the end of a batch, and batches end at different entries on
 //! each node. So every node also ends a batch at each multiple of [`CHECKPOINT_ENTRIES`], and
@@ -11,9 +11,9 @@ use peat_gateway_state::ids::Hash32;
 
 use super::view::Position;
 
-/// Entries between two checkpoints.
+/// Number of entries between checkpoints.
 const CHECKPOINT_ENTRIES: u64 = 1_024;
-/// Checkpoints remembered; older ones are forgotten.
+/// Maximum number of checkpoints retained. Older ones are discarded.
 const CHECKPOINTS_MAX: usize = 64;
 
 /// The newest checkpoints, in order.
@@ -22,13 +22,13 @@ pub(super) struct Checkpoints {
     newest: Mutex<VecDeque<(u64, Hash32)>>,
 }
 
-/// Whether a batch ends behind this index.
+/// Returns whether a batch must end after this index.
 pub(super) fn is_checkpoint(index: u64) -> bool {
     index.is_multiple_of(CHECKPOINT_ENTRIES)
 }
 
 impl Checkpoints {
-    /// Remembers the position if it is at a checkpoint.
+    /// Records the position if it is at a checkpoint.
     pub(super) fn note(&self, position: &Position) {
         let Some(index) = position.applied.map(|id| id.index).filter(|index| is_checkpoint(*index))
         else {
@@ -44,7 +44,7 @@ impl Checkpoints {
         newest.push_back((index, position.hash.digest()));
     }
 
-    /// Returns the remembered indexes and hashes, oldest first.
+    /// Returns the recorded indexes and hashes, oldest first.
     pub(super) fn all(&self) -> Vec<(u64, Hash32)> {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner).iter().copied().collect()
     }

@@ -1,4 +1,4 @@
-//! What every activity of the store builds on: the disk, the log, the newest view, and the report of a failure.
+//! State shared by all store components: the disk, the log, the newest view and the failure signal.
 
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
@@ -42,8 +42,8 @@ impl Core {
         self.newest.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Passes a result on. An error is also published as the store's failure, which ends the
-    /// process.
+    /// Returns the result unchanged. An error is also published as the store's failure, which makes the
+    /// process exit.
     pub(super) fn check<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         if let Err(error) = &result {
             self.consider_damage(error);
@@ -57,7 +57,7 @@ impl Core {
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads the id of an entry that must be in the log.
+    /// Reads the ID of an entry that must be in the log.
     pub(super) fn read_id(&self, index: u64) -> Result<LogId, StoreError> {
         let entry = self.database.log_rows(index, index + 1)?.next()?;
         let missing = StoreError::MissingEntry { start: index, end: index + 1, missing: index };
@@ -68,7 +68,7 @@ impl Core {
     pub(super) fn publish(&self, position: Position) -> Result<(), StoreError> {
         self.checkpoints.note(&position);
         let view = View::take(&self.database, position)?;
-        // The old view is dropped after the lock: releasing a snapshot takes RocksDB's mutex.
+        // Drop the old view outside the lock, because releasing a snapshot takes RocksDB's mutex.
         let old = std::mem::replace(
             &mut *self.newest.write().unwrap_or_else(PoisonError::into_inner),
             view,
@@ -82,8 +82,8 @@ impl Core {
         format!("{what}; {}", if voters > 1 { REPLACE } else { RESTORE })
     }
 
-    /// Takes the data directory out of service if the error shows damage, so that the next start is
-    /// refused.
+    /// Takes the data directory out of service if the error indicates corruption, so that the node can't
+    /// start on it again.
     fn consider_damage(&self, error: &StoreError) {
         if !error.is_damage() {
             return;

@@ -1,19 +1,19 @@
-//! The data directory: its owner, its format, and the lock that admits one process.
+//! The data directory: its owner, its format, and the lock that restricts it to one process.
 //!
 //! ```text
 //!  LOCK         held by the process that uses the directory
 //!  FORMAT       "peat-gateway data directory", format number, the cluster's version
 //!  synced       what must be in the log after a crash, see `synced`
-//!  promises     what the other nodes have told this one to be on their disks, see `promises`
+//!  promises     the votes and acks that other nodes reported as persisted, see `promises`
 //!  log/         the log, see `segments`
 //!  db/          RocksDB
-//!  ballast      space that is given up when the disk is full, see `space`
+//!  ballast      reserved space that is released when the disk is full, see `space`
 //!  OUT-OF-SERVICE  why this directory must never be used again, see `quarantine`
-//!  snapshots/   snapshots on their way between nodes; removed at start
-//!  REMOVED      says that its node was removed from the cluster: never used again
-//!  removed/     the data of a removed node in whose place a new node has begun, see `removed`
-//!  UNFINISHED   a restore or a recovery is under way, or was interrupted; see `restore::place`
-//!  RETIRED      a recovery has put this directory aside; it is never opened again
+//!  snapshots/   snapshots in transit between nodes; removed at startup
+//!  REMOVED      the node was removed from the cluster; its data is never used again
+//!  removed/     the data of a removed node that a new node has replaced, see `removed`
+//!  UNFINISHED   a restore or recovery is in progress or was interrupted; see `restore::place`
+//!  RETIRED      a recovery moved this directory aside; it is never opened again
 //! ```
 
 use std::fs::{self, File, OpenOptions};
@@ -29,28 +29,28 @@ use super::error::{MAKE_ROOM, is_full};
 use super::steps::step;
 use crate::error::StartError;
 
-/// How long a start waits for the directory's lock. An ending process, or a child that it has just
-/// forked, holds the lock a moment longer. After this time the directory counts as in use.
+/// How long startup waits for the directory lock. An exiting process, or a child that it has just
+/// forked, briefly keeps holding the lock. After this timeout the directory is considered in use.
 const LOCK_PATIENCE: Duration = Duration::from_secs(1);
-/// Pause between two tries for the lock.
+/// Delay between attempts to acquire the lock.
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
-/// The format of a directory.
+/// The format version of the data directory.
 const FORMAT: u32 = 3;
 /// The first line of `FORMAT`.
 const TITLE: &str = "peat-gateway data directory";
-/// Entries with which a directory still counts as empty: a volume's own folder, our lock, and the
-/// temporary FORMAT file of a first start that was killed.
+/// Entries that are ignored when checking whether a directory is empty: the volume's `lost+found`, our
+/// lock, and the temporary FORMAT file left if the first startup was killed.
 const IGNORED: [&str; 3] = ["lost+found", "LOCK", "FORMAT.tmp"];
 /// The file that marks an unfinished restore or recovery. It names the operation and the stage
 /// reached.
 pub(super) const UNFINISHED: &str = "UNFINISHED";
-/// The file that marks a directory as put aside, and holds the reason.
+/// The file that marks a directory as retired and contains the reason.
 pub(super) const RETIRED: &str = "RETIRED";
-/// The file of the votes and entries that other nodes have promised.
+/// The file that records the votes and entries that other nodes have reported as persisted.
 pub(super) const PROMISES: &str = "promises";
-/// The note that the node's data is damaged or was set back.
+/// The marker file that records that the node's data is corrupt or was rolled back.
 pub(super) const OUT_OF_SERVICE: &str = "OUT-OF-SERVICE";
-/// The note that the node was removed from its cluster.
+/// The marker file that records that the node was removed from its cluster.
 pub(super) const REMOVED: &str = "REMOVED";
 
 /// Paths of a data directory.
@@ -59,13 +59,13 @@ pub(crate) struct Directory {
     root: PathBuf,
 }
 
-/// Keeps other processes out until dropped, or until this process ends in any way.
+/// Excludes other processes until it is dropped or this process exits for any reason.
 pub(crate) struct DirectoryLock {
     _file: File,
 }
 
 impl Directory {
-    /// Creates the directory where it is missing.
+    /// Creates the directory if it doesn't exist.
     pub(crate) fn create(root: &Path) -> Result<Self, StartError> {
         let directory = Self { root: root.to_owned() };
         directory
@@ -105,7 +105,7 @@ impl Directory {
         self.root.join("snapshots")
     }
 
-    /// Takes the lock; waits a moment for a process that is just ending.
+    /// Acquires the lock, waiting briefly in case the previous holder is exiting.
     pub(crate) fn lock(&self) -> Result<DirectoryLock, StartError> {
         let path = self.root.join("LOCK");
         let opened =
@@ -123,43 +123,43 @@ impl Directory {
         match locked {
             Ok(()) => Ok(DirectoryLock { _file: file }),
             Err(error) if error == rustix::io::Errno::WOULDBLOCK => Err(self.refuse(
-                "another process uses it; stop that process or choose another directory".to_owned(),
+                "another process is using it; stop that process or choose another directory".to_owned(),
             )),
             Err(error) => Err(self.refuse(format!("could not lock it: {error}"))),
         }
     }
 
-    /// Refuses a directory in which a restore or a recovery was interrupted, or which was put
-    /// aside: neither may ever run as a node.
+    /// Rejects a directory that is retired, or in which a restore or recovery was interrupted. A node must
+    /// never run on either.
     pub(super) fn check_finished(&self) -> Result<(), StartError> {
         self.check_not_retired()?;
         let Some(text) = self.read_note(UNFINISHED)? else { return Ok(()) };
         Err(self.refuse(match text.lines().next() {
             Some("recover") => "a recovery of it was interrupted; run `peat-gateway cluster \
-                 recover` on it again to the end"
+                 recover` on it again and let it finish"
                 .to_owned(),
             _ => "a restore into it was interrupted; run `peat-gateway snapshot restore` on it again \
-                 to the end"
+                 and let it finish"
                 .to_owned(),
         }))
     }
 
-    /// Refuses a directory that was put aside.
+    /// Rejects a directory that a recovery has retired.
     pub(crate) fn check_not_retired(&self) -> Result<(), StartError> {
         let Some(text) = self.read_note(RETIRED)? else { return Ok(()) };
         let text = text.trim();
-        Err(self.refuse(format!("{text}; delete it when nothing in it is needed any more")))
+        Err(self.refuse(format!("{text}; delete it when you no longer need its contents")))
     }
 
-    /// Refuses a directory that isn't a node's, or of a format that this build doesn't read.
+    /// Rejects a directory that isn't a node's data directory, or whose format this build can't read.
     pub(crate) fn check_ours(&self) -> Result<(), StartError> {
         match self.read_note("FORMAT")? {
             Some(text) => self.read_format(&text),
-            None => Err(self.refuse("it is no data directory of a node".to_owned())),
+            None => Err(self.refuse("it is not a node's data directory".to_owned())),
         }
     }
 
-    /// The text of a note beside the data; `None` where there is none.
+    /// Returns the contents of a marker file, or `None` if it doesn't exist.
     pub(super) fn read_note(&self, name: &str) -> Result<Option<String>, StartError> {
         match fs::read_to_string(self.root.join(name)) {
             Ok(text) => Ok(Some(text)),
@@ -168,18 +168,18 @@ impl Directory {
         }
     }
 
-    /// Marks the directory as ours, and of a cluster of this version.
+    /// Marks the directory as a peat-gateway data directory with the given cluster version.
     pub(super) fn write_format(&self, version: u16) -> Result<(), StartError> {
         self.write_note("FORMAT", &format_text(version))
     }
 
-    /// Writes a note beside the data, durably.
+    /// Durably writes a marker file in the directory.
     pub(super) fn write_note(&self, name: &str, text: &str) -> Result<(), StartError> {
         let written = self.write_durably(&self.root.join(name), text.as_bytes());
         self.check(written, &format!("write {name}"))
     }
 
-    /// Checks that the directory is ours and of a format that this build reads; a new one is marked.
+    /// Checks that the directory is ours and has a format that this build can read. Marks a new one as ours.
     pub(super) fn check_format(&self) -> Result<(), StartError> {
         let path = self.root.join("FORMAT");
         match fs::read_to_string(&path) {
@@ -190,7 +190,7 @@ impl Directory {
                     let name = self.check(entry, "list it")?.file_name();
                     if !IGNORED.iter().any(|ignored| name == *ignored) {
                         return Err(self.refuse(format!(
-                            "it holds {}, but nothing says that it is a peat-gateway data \
+                            "it contains {}, but is not marked as a peat-gateway data \
                              directory; choose an empty one",
                             name.display()
                         )));
@@ -202,7 +202,7 @@ impl Directory {
         }
     }
 
-    /// Refuses a directory whose node was removed.
+    /// Rejects a directory whose node was removed.
     pub(super) fn check_not_removed(&self) -> Result<(), StartError> {
         match fs::read_to_string(self.root.join(REMOVED)) {
             Ok(text) => Err(StartError::Removed {
@@ -214,7 +214,7 @@ impl Directory {
         }
     }
 
-    /// Marks the directory as one whose node was removed; durable when it returns.
+    /// Marks the directory as belonging to a removed node. Durable on return.
     pub(super) fn mark_removed(&self, reason: &str) -> io::Result<()> {
         self.write_durably(&self.root.join(REMOVED), reason.as_bytes())
     }
@@ -228,40 +228,40 @@ impl Directory {
         match (title, number("format ")) {
             (Some(TITLE), Some(FORMAT)) => match number("cluster version ") {
                 Some(version) => self.check_version(version),
-                None => Err(self.refuse("its FORMAT file lacks the cluster's version".to_owned())),
+                None => Err(self.refuse("its FORMAT file is missing the cluster version".to_owned())),
             },
             (Some(TITLE), Some(newer)) if newer > FORMAT => Err(self.refuse(format!(
-                "its format is {newer}, this version of peat-gateway reads up to {FORMAT}; start \
+                "its format is {newer}, but this version of peat-gateway reads up to {FORMAT}; start \
                  the newer version that wrote it"
             ))),
             _ => Err(self.refuse(
-                "its FORMAT file is not one that peat-gateway wrote; choose another directory"
+                "its FORMAT file was not written by peat-gateway; choose another directory"
                     .to_owned(),
             )),
         }
     }
 
-    /// Refuses a directory whose state is of a cluster that this build doesn't understand.
+    /// Rejects a directory whose cluster version this build doesn't support.
     pub(super) fn check_cluster(&self, version: u16) -> Result<(), StartError> {
         if version < FIRST_VERSION {
             return Err(self.refuse(format!(
-                "its cluster has version {version}, this build understands {FIRST_VERSION} to {VERSION}; \
-                 start the build that ran here, finish the cluster's upgrade (`peat-gateway cluster \
-                 upgrade`), and then exchange the builds"
+                "its cluster has version {version}, but this build supports {FIRST_VERSION} to {VERSION}; \
+                 start the build that last ran here, finish the cluster upgrade (`peat-gateway cluster \
+                 upgrade`), and then switch to this build"
             )));
         }
         self.check_version(version.into())
     }
 
-    /// Refuses a directory of a cluster that this build is too old for.
+    /// Rejects a directory whose cluster version is too new for this build.
     fn check_version(&self, version: u32) -> Result<(), StartError> {
         if version <= u32::from(VERSION) {
             return Ok(());
         }
         Err(self.refuse(format!(
-            "its cluster has version {version}, this build understands up to {VERSION}; start the \
-             newer build that ran here. Once a cluster's version is raised there is no way back to \
-             an older build, but for a restore of a backup that was made before"
+            "its cluster has version {version}, but this build supports up to {VERSION}; start the \
+             newer build that last ran here. After the cluster version is raised, the only way to \
+             return to an older build is to restore a backup taken before the upgrade"
         )))
     }
 
@@ -269,7 +269,7 @@ impl Directory {
     /// return.
     pub(super) fn mark_version(&self, version: u16) -> io::Result<()> {
         let path = self.root.join("FORMAT");
-        // The noted version is never lowered, although after a crash the state may lag behind.
+        // Never lower the recorded version, even though the state may lag behind it after a crash.
         let text = fs::read_to_string(&path)?;
         if marked_version(&text) >= version {
             return Ok(());
@@ -290,7 +290,7 @@ impl Directory {
         Ok(())
     }
 
-    /// Makes the names in the directory durable.
+    /// Syncs the directory, making its entries durable.
     pub(super) fn sync(&self) -> Result<(), StartError> {
         self.check(sync_directory(&self.root), "sync it")
     }
@@ -307,7 +307,7 @@ impl Directory {
         })
     }
 
-    /// Builds the error that names the directory.
+    /// Builds an error that includes the directory's path.
     pub(crate) fn refuse(&self, reason: String) -> StartError {
         StartError::DataDirectory { path: self.root.display().to_string(), reason }
     }
@@ -318,13 +318,13 @@ fn format_text(version: u16) -> String {
     format!("{TITLE}\nformat {FORMAT}\ncluster version {version}\n")
 }
 
-/// The cluster's version that a FORMAT file notes.
+/// Returns the cluster version recorded in a FORMAT file.
 fn marked_version(text: &str) -> u16 {
     let noted = text.lines().nth(2).and_then(|line| line.strip_prefix("cluster version "));
     noted.and_then(|number| number.parse().ok()).unwrap_or(FIRST_VERSION)
 }
 
-/// Makes a directory's names durable.
+/// Syncs a directory, making its entries durable.
 pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }

@@ -1,4 +1,4 @@
-//! Why the store failed.
+//! Storage errors.
 
 use std::io;
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use peat_gateway_state::ReadError;
 use peat_gateway_state::apply::ApplyError;
 use thiserror::Error;
 
-/// The store failed. Whatever the kind, the node must end: going on could break a promise.
+/// A storage failure. The node must exit on any of these, because continuing could break a guarantee.
 #[derive(Debug, Error)]
 pub(crate) enum StoreError {
     /// A call to RocksDB failed.
@@ -30,7 +30,7 @@ pub(crate) enum StoreError {
         #[source]
         source: io::Error,
     },
-    /// Stored bytes are not what this build writes.
+    /// Stored bytes are not in the format that this build writes.
     #[error("could not decode the stored {what}: {reason}")]
     Decode {
         /// What the bytes should have been, such as `log entry`.
@@ -38,39 +38,39 @@ pub(crate) enum StoreError {
         /// Why the bytes could not be decoded.
         reason: String,
     },
-    /// Entries that were asked for are not in the log.
+    /// The requested entries are not in the log.
     #[error("could not read log entries {start}..{end}: entry {missing} is not in the log")]
     MissingEntry {
-        /// First index asked for.
+        /// The first index requested.
         start: u64,
-        /// The index after the last one asked for.
+        /// One past the last index requested.
         end: u64,
         /// The index of the first missing entry.
         missing: u64,
     },
-    /// Entries were given that don't follow the last one.
+    /// The given entries don't directly follow the last entry.
     #[error("could not {doing} entry {found}: {expected} is the next index")]
     NotConsecutive {
         /// The operation that failed, worded to fit into the error's message.
         doing: &'static str,
-        /// The index given.
+        /// The index that was given.
         found: u64,
-        /// The index needed.
+        /// The index that was expected.
         expected: u64,
     },
     /// A write could not be made durable. A failed sync is never retried, because the kernel may
     /// have discarded any dirty page.
     #[error("could not make a write durable: {0}")]
     Flush(String),
-    /// A snapshot is damaged, foreign or of another version. The state is as before.
+    /// A snapshot is corrupt, or from another cluster, program or version. The state is unchanged.
     #[error("could not use the snapshot: {0}")]
     Snapshot(String),
     /// The directory belongs to another cluster.
     #[error("could not join cluster {wanted}: this data directory belongs to cluster {own}")]
     OtherCluster {
-        /// The id of the directory's own cluster, in hex.
+        /// The ID of the cluster that the directory belongs to, in hex.
         own: String,
-        /// The cluster that was asked for, hex.
+        /// The ID of the requested cluster, in hex.
         wanted: String,
     },
     /// An entry could not be applied.
@@ -83,13 +83,13 @@ pub(crate) enum StoreError {
         source: ApplyError,
     },
     /// A thread of this process panicked.
-    #[error("could not go on: {0} panicked")]
+    #[error("could not continue: {0} panicked")]
     Panicked(&'static str),
 }
 
 impl StoreError {
-    /// Whether the error shows damaged data, as opposed to a failed operation. A row that can't be
-    /// decoded isn't counted: a newer version may have written it.
+    /// Returns whether the error indicates corrupt data, as opposed to a failed operation. A row that can't
+    /// be decoded doesn't count, because a newer version may have written it.
     pub(super) fn is_damage(&self) -> bool {
         let corrupt = |error: &rocksdb::Error| error.kind() == rocksdb::ErrorKind::Corruption;
         match self {
@@ -128,11 +128,11 @@ impl From<StoreError> for io::Error {
     }
 }
 
-/// Whether a failure's text reports a full disk. RocksDB's errors have no kind for that case.
+/// Returns whether an error message reports a full disk. RocksDB has no error kind for this case.
 pub(super) fn is_full(failure: &str) -> bool {
     failure.contains("No space left on device") || failure.contains("Disk quota exceeded")
 }
 
-/// What to do about a full disk.
-pub(super) const MAKE_ROOM: &str = "the disk is full: free some space and start the node again; nothing \
-                                    that was acknowledged is lost";
+/// Operator advice for a full disk.
+pub(super) const MAKE_ROOM: &str = "the disk is full: free some space and restart the node; no \
+                                    acknowledged writes are lost";

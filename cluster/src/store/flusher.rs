@@ -1,4 +1,4 @@
-//! Group commit: one thread, one sync for everything that waits.
+//! Group commit: a single thread issues one sync for all pending writes.
 //!
 //! ```text
 //!  append ──write──► the log's queue           ┌─────────── flusher thread ───────────┐
@@ -7,11 +7,10 @@
 //!                                              └──────────────────────────────────────┘
 //! ```
 //!
-//! A caller writes to the log first and queues its job second, so the sync that a job waits for
-//! covers its write. Jobs finish in the order of the queue. A vote is kept by the mark itself:
-//! where nothing else waits, an election costs one small sync for each promise. When a sync fails,
-//! every job from then on fails: which pages reached the disk is unknown, and trying again would
-//! only hide the loss.
+//! A caller writes to the log before it queues its job, so the sync that the job waits for covers the
+//! write. Jobs complete in queue order. A vote is persisted in the synced mark itself, so if no other jobs
+//! are pending, an election costs one small sync per vote. After a failed sync, every later job fails too:
+//! it is unknown which pages reached the disk, and retrying would only hide the loss.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -27,19 +26,19 @@ use super::steps::{fault, step};
 use super::synced::SyncedFile;
 use crate::raft::Vote;
 
-/// Jobs that may wait. Beyond, writers block until the disk has caught up, which slows proposals.
+/// Maximum number of queued jobs. Beyond it, writers block until the disk catches up, which slows proposals.
 const QUEUED_JOBS_MAX: usize = 4096;
 
 /// The change that a job makes to the synced mark.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum MarkChange {
-    /// The mark stays where it is.
+    /// The mark is unchanged.
     None,
     /// The log now ends before this index.
     LogEnd(u64),
-    /// The log is about to be cut back to this end: the mark is synced before the job is done.
+    /// The log is about to be truncated to this end. The mark is synced before the job completes.
     LowerLogEnd(u64),
-    /// This vote was given; the mark is synced before the job is done, and the log with the next job.
+    /// This vote was cast. The mark is synced before the job completes, and the log with the next job.
     Vote(Vote),
 }
 
@@ -50,7 +49,7 @@ impl MarkChange {
     }
 }
 
-/// Called when a job's writes are durable, or never will be.
+/// Called once a job's writes are durable or have permanently failed.
 pub(super) type Done = Box<dyn FnOnce(Result<(), &str>) + Send>;
 
 struct Job {
@@ -58,7 +57,7 @@ struct Job {
     done: Done,
 }
 
-/// Publishes the store's failure. The first reason stays.
+/// Publishes the store's failure. Only the first reason is kept.
 #[derive(Clone)]
 pub(super) struct Failure(Arc<watch::Sender<Option<String>>>);
 
@@ -67,7 +66,7 @@ impl Failure {
         Self(Arc::new(watch::Sender::new(None)))
     }
 
-    /// Records a failure: the process must end.
+    /// Records a failure, after which the process must exit.
     pub(super) fn set(&self, reason: &str) {
         self.0.send_if_modified(|current| {
             if current.is_some() {
@@ -88,7 +87,7 @@ impl Failure {
     }
 }
 
-/// Counts of the store's work since it was opened, for metrics.
+/// Cumulative counts of storage operations since the store was opened, for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StorageCounts {
     /// Syncs of the log.
@@ -103,7 +102,7 @@ pub struct StorageCounts {
     pub applied_entries: u64,
 }
 
-/// Where [`StorageCounts`] are counted.
+/// The atomic counters behind [`StorageCounts`].
 #[derive(Debug, Default)]
 pub(super) struct Counters {
     pub fsyncs: AtomicU64,
@@ -132,10 +131,10 @@ impl Counters {
     }
 }
 
-/// The queue to the flusher thread; dropping it ends the thread after a last sync.
+/// The queue to the flusher thread. Dropping it stops the thread after a final sync.
 pub(super) struct Flusher {
     queue: Option<SyncSender<Job>>,
-    /// Jobs that are not done.
+    /// Number of jobs that have not completed.
     waiting: Arc<AtomicUsize>,
     thread: Option<JoinHandle<()>>,
     /// The simulation's replacement for the thread.
@@ -189,7 +188,7 @@ impl Flusher {
             None => Some(Job { change, done }),
         };
         if let Some(job) = refused {
-            (job.done)(Err("the flusher has ended"));
+            (job.done)(Err("the flusher has stopped"));
             self.waiting.fetch_sub(1, Ordering::Release);
         }
         #[cfg(test)]
@@ -198,25 +197,25 @@ impl Flusher {
         }
     }
 
-    /// Whether every job that was submitted is done.
+    /// Returns whether every submitted job has completed.
     pub(super) fn is_idle(&self) -> bool {
         self.waiting.load(Ordering::Acquire) == 0
     }
 
-    /// Waits until everything written so far is durable, for [`MarkChange::Vote`] the vote.
+    /// Waits until everything written so far is durable or, for [`MarkChange::Vote`], until the vote is.
     pub(super) async fn flush(&self, change: MarkChange) -> Result<(), StoreError> {
         let (sender, receiver) = oneshot::channel();
         self.submit(
             change,
             Box::new(move |result| {
-                // The caller may have stopped waiting; the write is durable all the same.
+                // The caller may have stopped waiting, but the write is durable regardless.
                 drop(sender.send(result.map_err(str::to_owned)));
             }),
         );
         receiver.await.map_err(|_| StoreError::Panicked("the flusher"))?.map_err(StoreError::Flush)
     }
 
-    /// Waits like [`Self::flush`], blocking the thread.
+    /// Blocking version of [`Self::flush`].
     pub(super) fn flush_blocking(&self) -> Result<(), StoreError> {
         let (sender, receiver) = sync_channel(1);
         self.submit(
@@ -237,7 +236,7 @@ impl Drop for Flusher {
     fn drop(&mut self) {
         self.queue = None;
         let Some(thread) = self.thread.take() else { return };
-        // A callback may hold the last reference to the store; a thread can't wait for itself.
+        // A callback may hold the last reference to the store, and a thread can't join itself.
         if thread.thread().id() != std::thread::current().id() && thread.join().is_err() {
             tracing::error!("the flusher thread panicked");
         }
@@ -270,7 +269,7 @@ impl<S: FnMut() -> Result<(), String>> Worker<S> {
                 self.flush(&mut batch);
             }
         }
-        // A last sync keeps the writes for which no job waited. No promise depends on this sync.
+        // A final sync persists the writes that no job waited for. No guarantee depends on it.
         if self.failed.is_none() && (self.sync)().is_ok() {
             step!(LastSync);
             self.sync_mark();
@@ -295,7 +294,7 @@ impl<S: FnMut() -> Result<(), String>> Worker<S> {
                 (job.done)(Ok(()));
                 self.waiting.fetch_sub(1, Ordering::Release);
             }
-            // Long enough for the early acknowledgement to leave before the disk has the entries.
+            // Long enough for the premature ack to be sent before the entries reach the disk.
             std::thread::sleep(Duration::from_millis(20));
         });
         let counters = self.counters.clone();

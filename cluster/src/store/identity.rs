@@ -1,4 +1,4 @@
-//! The ids of the node and the cluster that a data directory belongs to.
+//! The IDs of the node and the cluster that a data directory belongs to.
 
 use peat_gateway_proto::stored as proto;
 use prost::Message;
@@ -11,7 +11,7 @@ const IDENTITY_FORMAT: u32 = 1;
 /// The node and the cluster that a data directory belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct NodeIdentity {
-    /// Random, made once, never 0 and never used again for another directory.
+    /// Randomly generated once. Never 0, and never reused for another directory.
     pub node_id: u64,
     /// `None` until the node belongs to a cluster.
     pub cluster_id: Option<[u8; 16]>,
@@ -31,12 +31,12 @@ impl NodeIdentity {
             |reason: &str| StoreError::Decode { what: "identity", reason: reason.to_owned() };
         let stored = proto::NodeIdentity::decode(bytes).map_err(StoreError::decode("identity"))?;
         if stored.node_id == 0 || stored.format != IDENTITY_FORMAT {
-            return Err(invalid("it has no node id, or another format"));
+            return Err(invalid("it has no node ID or an unsupported format"));
         }
         let cluster_id = match stored.cluster_id.len() {
             0 => None,
             16 => stored.cluster_id[..].try_into().ok(),
-            _ => return Err(invalid("its cluster id has not 16 bytes")),
+            _ => return Err(invalid("its cluster ID is not 16 bytes long")),
         };
         Ok(Self { node_id: stored.node_id, cluster_id })
     }

@@ -1,10 +1,10 @@
 //! Column families, their options, and the keys of `raft_meta`.
 //!
 //! ```text
-//!  raft_meta       identity; applied id, membership, state hash, generation; and where the log begins behind a
-//!                  restored state: vote, last purged, committed
+//!  raft_meta       identity; applied ID, membership, state hash, generation; and the start of the log after a
+//!                  restore: vote, last purged, committed
 //!  records.gN      ┐
-//!  journal.gN      ├ space byte ‖ key → record     (N: the generation; a snapshot brings the next)
+//!  journal.gN      ├ space byte ‖ key → record     (N: the generation; a snapshot install increments it)
 //!  documents.gN    ┘
 //! ```
 
@@ -22,12 +22,12 @@ use super::error::StoreError;
 use super::quarantine::Damage;
 use super::segments::Segments;
 
-/// A RocksDB whose column families can come and go while it is shared.
+/// A RocksDB instance whose column families can be created and dropped while it is shared.
 pub(super) type Db = rocksdb::DBWithThreadMode<rocksdb::MultiThreaded>;
 
 /// The column family of the node's identity and the state's position.
 pub(super) const META: &str = "raft_meta";
-/// The column family that RocksDB insists on; always empty.
+/// The column family that RocksDB requires. Always empty.
 pub(super) const DEFAULT: &str = "default";
 
 /// Keys of `raft_meta`.
@@ -38,7 +38,7 @@ pub(super) mod key {
     pub(crate) const PURGED: &[u8] = b"last_purged";
     /// `stored.v1.LogId` of the last entry known to be committed.
     pub(crate) const COMMITTED: &[u8] = b"committed";
-    /// The ids of the node and its cluster, as `stored.v1.NodeIdentity`.
+    /// The IDs of the node and its cluster, as `stored.v1.NodeIdentity`.
     pub(crate) const IDENTITY: &[u8] = b"identity";
     /// `stored.v1.LogId` of the last applied entry.
     pub(crate) const APPLIED: &[u8] = b"applied";
@@ -52,45 +52,45 @@ pub(super) mod key {
 
 /// The size of the block cache that all column families share.
 const BLOCK_CACHE_BYTES: usize = 64 << 20;
-/// All memtables together; beyond, RocksDB writes the oldest one out.
+/// Maximum total size of all memtables. Beyond it, RocksDB flushes the oldest one.
 const MEMTABLES_BYTES_MAX: usize = 96 << 20;
-/// The size of one memtable. Each memtable becomes a table file, and fewer, larger files are merged
-/// less often.
+/// The size of one memtable. Each memtable becomes an SST file, and fewer, larger files need less
+/// frequent compaction.
 pub(super) const MEMTABLE_BYTES: usize = 32 << 20;
-/// Most memtables of a family. RocksDB slows writes when all but one wait for the disk, and stops
-/// writes when all wait; with two, each burst of changes waited for the previous burst. All
-/// families have the same number, because they are flushed together. A disk that doesn't keep up
-/// costs up to 128 MiB of memory for each family.
+/// Maximum number of memtables per column family. RocksDB throttles writes when all but one are waiting to
+/// be flushed, and stalls writes when all are. With two, each burst of changes waited for the previous one.
+/// All families have the same limit because they are flushed together. If the disk can't keep up, each
+/// family uses up to 128 MiB of memory.
 const MEMTABLES_MAX: i32 = 4;
-/// Most bytes of the WAL, and so the most that a restart reads. Beyond, memtables are written out
-/// so that old files can go.
+/// Maximum size of the WAL, which also bounds how much a restart reads. Beyond it, memtables are flushed
+/// so that old WAL files can be deleted.
 const WAL_BYTES_MAX: u64 = 128 << 20;
-/// Most background jobs at once. RocksDB splits two jobs into one flush and one compaction.
+/// Maximum number of concurrent background jobs. RocksDB splits two into one flush and one compaction.
 const BACKGROUND_JOBS_MAX: i32 = 2;
-/// Open table files; beyond, the least used are closed.
+/// Maximum number of open SST files. Beyond it, the least used are closed.
 const OPEN_FILES_MAX: i32 = 512;
-/// The number of new table files at which a family's files are merged. A merge rewrites all
-/// overlapping files, which under scattered writes is nearly everything. Each unmerged file costs a
-/// read one more filter check.
+/// Number of level-0 SST files that triggers a compaction of a family. A compaction rewrites all
+/// overlapping files, which is nearly all of them when writes are scattered. Each uncompacted file adds
+/// one filter check to a read.
 pub(super) const NEW_FILES_MERGED: i32 = 8;
-/// Bits of the bloom filter per key: 1 % false positives.
+/// Bloom filter bits per key, for a 1% false positive rate.
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
-/// The part of a state family's memtable that is a bloom filter: most keys that are looked for stand elsewhere or
-/// nowhere, and a search through a memtable that finds nothing costs as much as an insertion.
+/// Fraction of a state family's memtable used for a bloom filter. Most lookups are for keys that are stored
+/// elsewhere or don't exist, and a memtable miss costs as much as an insertion.
 const MEMTABLE_BLOOM_RATIO: f64 = 0.01;
-/// One part of a table file's index or filter. With parts of 4 KiB, finding the right part took
-/// three times as long as searching that part.
+/// Size of one partition of an SST file's index or filter. With 4 KiB partitions, finding the right
+/// partition took three times as long as searching it.
 const INDEX_PART_BYTES: usize = 32 << 10;
-/// RocksDB's own text logs.
+/// Maximum number of RocksDB info log files.
 const TEXT_LOG_FILES_MAX: usize = 4;
-/// The largest size of one of RocksDB's text logs.
+/// Maximum size of one RocksDB info log file.
 const TEXT_LOG_BYTES_MAX: usize = 4 << 20;
-/// Bytes that RocksDB hands to the disk at a time while it writes table files, so that a sync of
-/// the log never waits for a whole file.
+/// Number of bytes that RocksDB writes back at a time while writing SST files, so that a sync of the log
+/// never waits for an entire file.
 const WRITE_BACK_BYTES: u64 = 1 << 20;
-/// Makes RocksDB wait until the disk has one part of a table file before handing over the next.
-/// Otherwise the whole file queues up at the disk, and a sync of the log behind it took up to 150
-/// ms. The crate has no function for this option.
+/// Makes RocksDB wait for one chunk of an SST file to reach the disk before submitting the next.
+/// Otherwise the entire file is queued at the disk, and a log sync queued after it took up to 150 ms.
+/// The crate has no setter for this option.
 const WAIT_FOR_WRITE_BACK: &str = "strict_bytes_per_sync=true";
 
 /// An open database, and the lock that keeps other processes out.
@@ -99,9 +99,9 @@ const WAIT_FOR_WRITE_BACK: &str = "strict_bytes_per_sync=true";
 pub(crate) struct Database {
     pub(super) db: Db,
     pub(super) log: Segments,
-    /// Whether the database's write-ahead log got something since the last sync.
+    /// Whether the database's write-ahead log was written to since the last sync.
     pub(super) wal_written: AtomicBool,
-    /// Where readers note damage.
+    /// Where readers report corruption.
     pub(super) damage: Damage,
     _lock: DirectoryLock,
 }
@@ -125,7 +125,7 @@ impl Database {
         self.db.get_cf(&self.column(META)?, key).map_err(StoreError::database("read raft_meta"))
     }
 
-    /// Writes a batch to memtables and WAL, readable at once, durable with the next flush.
+    /// Writes a batch to the memtables and the WAL. It is readable immediately and durable after the next sync.
     pub(super) fn write(&self, batch: WriteBatch, doing: &'static str) -> Result<(), StoreError> {
         let written = self.db.write_opt(batch, &WriteOptions::default());
         self.wal_written.store(true, Ordering::Release);
@@ -138,30 +138,30 @@ pub(super) fn state_column(family: Family, generation: u64) -> String {
     format!("{}.g{generation}", family.name())
 }
 
-/// The generation in a column family's name, `None` where it holds no state.
+/// Parses the generation from a column family's name. Returns `None` if it isn't a state column family.
 pub(super) fn generation_of(column: &str) -> Option<u64> {
     Family::ALL
         .iter()
         .find_map(|family| column.strip_prefix(family.name())?.strip_prefix(".g")?.parse().ok())
 }
 
-/// Options of the whole database.
+/// Returns the database-wide options.
 ///
-/// `manual_wal_flush`: a write goes to RocksDB's buffer, and the flusher hands the whole buffer to
-/// the disk with one write and one sync. Killing the process loses what a power cut would, so tests
-/// that kill prove durability too.
+/// `manual_wal_flush`: writes go to RocksDB's buffer, and the flusher persists the entire buffer with one
+/// write and one sync. Killing the process therefore loses the same data as a power failure, so tests that
+/// kill the process also verify durability.
 ///
-/// `PointInTime` recovery keeps the longest undamaged beginning of the WAL, so that a tail torn by
-/// a power cut is no obstacle. Whether more than the torn tail is gone is checked against the
-/// synced mark (see `synced`), which lies outside of the WAL. `TolerateCorruptedTailRecords` would
-/// refuse to start where the disk wrote the pages of an unsynced tail out of order.
+/// `PointInTime` recovery keeps the longest intact prefix of the WAL, so a tail torn by a power failure
+/// doesn't prevent startup. The synced mark (see `synced`), which is stored outside the WAL, detects whether
+/// more than the torn tail was lost. `TolerateCorruptedTailRecords` would fail to start if the disk wrote
+/// the pages of an unsynced tail out of order.
 ///
-/// `atomic_flush`: applied rows aren't in the WAL, so all memtables go to table files together. Else a crash could leave
-/// some of an entry's rows, or an applied id without its rows.
+/// `atomic_flush`: applied rows bypass the WAL, so all memtables are flushed to SST files together.
+/// Otherwise a crash could leave only some of an entry's rows, or an applied ID without its rows.
 pub(super) fn database_options() -> Options {
     let mut options = Options::default()
         .get_options_from_string(WAIT_FOR_WRITE_BACK)
-        .expect("RocksDB knows the option");
+        .expect("RocksDB supports this option");
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);
@@ -199,13 +199,13 @@ impl ColumnOptions {
         Self { cache: Cache::new_hyper_clock_cache(BLOCK_CACHE_BYTES, 0) }
     }
 
-    /// The options of a column family by its name.
+    /// Returns the options for the named column family.
     pub(super) fn of(&self, column: &str) -> Options {
         let mut tables = BlockBasedOptions::default();
         tables.set_block_cache(&self.cache);
         tables.set_cache_index_and_filter_blocks(true);
-        // The index is partitioned. As one block, a large table file's index exceeds a shard of the
-        // cache, and would be read and unpacked again for each absent key.
+        // The index is partitioned. As a single block, the index of a large SST file exceeds a cache shard
+        // and would be reread and decompressed for every absent key.
         tables.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
         tables.set_metadata_block_size(INDEX_PART_BYTES);
         tables.set_pin_l0_filter_and_index_blocks_in_cache(true);
@@ -213,7 +213,7 @@ impl ColumnOptions {
         options.set_write_buffer_size(MEMTABLE_BYTES);
         options.set_max_write_buffer_number(MEMTABLES_MAX);
         options.set_level_zero_file_num_compaction_trigger(NEW_FILES_MERGED);
-        // New files are soon written again by compaction: packing them would be twice the work.
+        // New files are soon rewritten by compaction, so compressing them would double the work.
         options.set_compression_per_level(&[DBCompressionType::None, DBCompressionType::Lz4]);
         if generation_of(column).is_some() {
             options.set_memtable_whole_key_filtering(true);
@@ -222,7 +222,7 @@ impl ColumnOptions {
             tables.set_partition_filters(true);
         }
         options.set_block_based_table_factory(&tables);
-        // The simulation copies the files of a running database, and must be able to repeat that.
+        // The simulation copies the files of a running database, and the result must be reproducible.
         #[cfg(test)]
         options.set_disable_auto_compactions(crate::simulation::active());
         options

@@ -1,8 +1,8 @@
 //! The Raft log and vote.
 //!
-//! `append` writes to the log and returns; entries are readable at once, and openraft's callback
-//! comes from the flusher once they are synced. Votes, truncation and purges go through the same
-//! queue, so writes reach the disk in openraft's order.
+//! `append` writes to the log and returns. Entries are readable immediately, and the flusher invokes
+//! openraft's callback once they are synced. Votes, truncations and purges go through the same queue, so
+//! writes reach the disk in the order that openraft issued them.
 
 use std::io;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ impl LogStore {
         Self { core, persistence }
     }
 
-    /// Writes entries, readable at once; returns the log's new end.
+    /// Writes entries, which are readable immediately. Returns the log's new end.
     pub(super) fn write_entries(
         &self,
         entries: impl Iterator<Item = Entry>,
@@ -101,13 +101,13 @@ impl LogStore {
     }
 
     async fn purge_to(&self, id: LogId) -> Result<(), StoreError> {
-        // Rows must be in table files before their entries are purged. Building the snapshot has
+        // Rows must be in SST files before their entries are purged. Building the snapshot has
         // usually flushed them already.
         persisted_up_to(&self.core, &self.persistence, id.index, Pace::AtOnce).await?;
         self.delete_to(id)
     }
 
-    /// Deletes the entries up to `id`, whose rows must be in table files.
+    /// Deletes the entries up to `id`. Their rows must already be in SST files.
     pub(super) fn delete_to(&self, id: LogId) -> Result<(), StoreError> {
         let mut log = self.core.log();
         if log.purged.is_some_and(|purged| purged.index >= id.index) {
@@ -148,8 +148,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         LogReader::new(self.core.clone())
     }
 
-    /// A new vote is durable on return. That a quorum granted an already durable vote is synced
-    /// only with the next entries, because losing that fact breaks no promise.
+    /// A new vote is durable on return. If the only change is that a quorum granted an already durable
+    /// vote, it is synced with the next entries, because losing that update breaks no guarantee.
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let kept = {
             let mut log = self.core.log();
@@ -173,8 +173,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// The committed position is written with the next entries, or by `Store::note_committed` where
-    /// none follow. Losing the position only delays applying.
+    /// The committed position is written with the next entries, or by `Store::note_committed` if none
+    /// follow. Losing the position only delays applying.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         self.core.log().committed = committed;
         Ok(())
@@ -223,7 +223,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 }
 
-/// Writes a vote to the log, unsynced.
+/// Writes a vote to the log without syncing it.
 pub(super) fn write_vote(database: &Database, vote: &Vote) -> Result<(), StoreError> {
     database.log.write(&LogWrite { vote: Some(*vote), ..LogWrite::default() })
 }

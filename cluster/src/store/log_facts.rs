@@ -12,13 +12,13 @@ pub(super) struct LogFacts {
     pub purged: Option<LogId>,
 }
 
-/// The log's facts, and the range of entries that it holds.
+/// The log's metadata and the range of entries that it holds.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LogEnds {
     pub facts: LogFacts,
     /// The index of the first stored entry; `None` for an empty log.
     pub first: Option<u64>,
-    /// The id of the last stored entry; `None` for an empty log.
+    /// The ID of the last stored entry; `None` for an empty log.
     pub last: Option<LogId>,
 }
 
@@ -26,16 +26,16 @@ pub(super) struct LogEnds {
 /// the purge.
 #[derive(Clone, Copy, Default)]
 pub(super) struct LogWrite<'e> {
-    /// Entries to append behind the log's last entry.
+    /// Entries to append after the log's last entry.
     pub entries: &'e [Entry],
     pub vote: Option<Vote>,
     pub committed: Option<LogId>,
-    /// The entries up to here are no part of the log any more.
+    /// Entries up to and including this one are removed from the log.
     pub purged: Option<LogId>,
 }
 
 impl LogWrite<'_> {
-    /// Returns the log's facts as they are after this write.
+    /// Returns the log's metadata after this write.
     pub(super) fn facts(&self, before: &LogFacts) -> LogFacts {
         LogFacts {
             vote: self.vote.or(before.vote),

@@ -1,9 +1,9 @@
-//! The writes and reads that the store makes on the log's files.
+//! The store's reads and writes of the log files.
 //!
 //! ```text
 //!  log       segments
-//!  rows      memtables, table files                  a crash: the last ones are gone, and applied again
-//!  meta      the database's write-ahead log too
+//!  rows      memtables, SST files                    a crash loses the latest rows, which are reapplied
+//!  meta      also the database's write-ahead log
 //! ```
 
 use std::sync::atomic::Ordering;
@@ -21,7 +21,7 @@ use super::steps::step;
 use crate::raft::{Entry, LogId};
 use crate::wire::stored::{log_id_from_stored, vote_from_stored};
 
-/// Entries in the order of a gapless range.
+/// Iterates over a contiguous range of entries.
 pub(super) struct LogRows {
     rows: SegmentRows,
     start: u64,
@@ -30,10 +30,10 @@ pub(super) struct LogRows {
 }
 
 impl LogRows {
-    /// The next entry and its encoded bytes; `None` at the end of the range.
+    /// Returns the next entry and its encoded size, or `None` at the end of the range.
     ///
     /// # Errors
-    /// The next entry is missing or damaged.
+    /// The next entry is missing or corrupt.
     pub(super) fn next(&mut self) -> Result<Option<(Entry, usize)>, StoreError> {
         let Self { start, next, end, .. } = *self;
         if next >= end {
@@ -48,7 +48,7 @@ impl LogRows {
 }
 
 impl Database {
-    /// Returns the log's bounds and facts.
+    /// Returns the log's bounds and metadata.
     pub(super) fn log_ends(&self) -> Result<LogEnds, StoreError> {
         if self.log.is_new() {
             self.log.begin_with(self.restored_facts()?);
@@ -74,7 +74,7 @@ impl Database {
         Ok(LogFacts { vote, committed: position(key::COMMITTED)?, purged: position(key::PURGED)? })
     }
 
-    /// Reads the entries of a range, as the log is now.
+    /// Reads a range of entries as of the time of the call.
     pub(super) fn log_rows(&self, start: u64, end: u64) -> Result<LogRows, StoreError> {
         Ok(LogRows { rows: self.log.rows(start, end)?, start, next: start, end })
     }
@@ -87,14 +87,14 @@ impl Database {
         self.db.write_opt(batch, &options).map_err(StoreError::database("apply entries"))
     }
 
-    /// Gives everything written so far to the system, without a sync.
+    /// Writes all buffered data to the operating system, without a sync.
     #[cfg(test)]
     pub(crate) fn hand_over(&self) -> Result<(), StoreError> {
         self.db.flush_wal(false).map_err(StoreError::database("write the WAL"))?;
         self.log.hand_over()
     }
 
-    /// Makes everything written so far durable, but for applied rows.
+    /// Makes everything written so far durable, except applied rows.
     ///
     /// # Errors
     /// The disk failed, and the durability of recent writes is unknown.
@@ -107,7 +107,7 @@ impl Database {
         self.log.sync()
     }
 
-    /// The index of the last entry whose rows are in table files; 0 where there is none.
+    /// Returns the index of the last entry whose rows are in SST files, or 0 if there is none.
     pub(super) fn persisted(&self) -> Result<u64, StoreError> {
         let mut options = ReadOptions::default();
         options.set_read_tier(ReadTier::Persisted);
@@ -120,7 +120,7 @@ impl Database {
         Ok(id.index)
     }
 
-    /// Flushes all memtables to table files. With `wait`, blocks until the flush is done.
+    /// Flushes all memtables to SST files. With `wait`, blocks until the flush is done.
     pub(super) fn write_out(&self, generation: u64, wait: bool) -> Result<(), StoreError> {
         let [records, journal, documents] =
             Family::ALL.map(|family| self.column(&state_column(family, generation)));

@@ -1,22 +1,22 @@
-//! The log's size in bytes, and the snapshot transfers for which old entries are kept.
+//! The log's size in bytes, and the retention of old entries during snapshot transfers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// Tracks whether a snapshot is being sent. The entries after the snapshot are kept meanwhile;
-/// otherwise, under heavy writes, the receiver would need one snapshot after another.
+/// Tracks whether a snapshot is being sent. Entries after the snapshot are retained during the transfer;
+/// otherwise, under heavy write load, the receiver would need one snapshot after another.
 #[derive(Default)]
 pub(super) struct KeptLog {
     /// Each snapshot transfer holds a clone, so the reference count shows whether any is running.
     senders: Arc<()>,
-    /// Bytes of the largest snapshot.
+    /// Size of the largest snapshot in bytes.
     snapshot_bytes: AtomicU64,
-    /// The log is over its limit in bytes, and is no longer kept for snapshot transfers.
+    /// Whether the log exceeds its size limit, in which case it is not retained for snapshot transfers.
     is_full: AtomicBool,
 }
 
 impl KeptLog {
-    /// Keeps the log until the returned value is dropped, or until it is full.
+    /// Retains the log until the returned guard is dropped or the log is full.
     pub(super) fn keep(&self) -> Arc<()> {
         self.senders.clone()
     }
@@ -29,12 +29,12 @@ impl KeptLog {
         self.has_senders() && !self.is_full.load(Ordering::Relaxed)
     }
 
-    /// Notes the size of a snapshot that is being sent.
+    /// Records the size of a snapshot that is being sent.
     pub(super) fn note_snapshot(&self, bytes: u64) {
         self.snapshot_bytes.fetch_max(bytes, Ordering::Relaxed);
     }
 
-    /// Returns the bytes of the largest snapshot that is being sent.
+    /// Returns the size in bytes of the largest snapshot that is being sent.
     pub(super) fn allowance(&self) -> u64 {
         if !self.has_senders() {
             self.snapshot_bytes.store(0, Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! The log's positions and newest entries, as they are kept in memory.
+//! In-memory state of the log: its positions and newest entries.
 
 use super::cache::EntryCache;
 use super::error::StoreError;
@@ -12,8 +12,8 @@ use crate::raft::{Entry, LogId, Vote};
 #[derive(Default)]
 pub(super) struct Log {
     pub vote: Option<Vote>,
-    /// The vote that is being written, or else the durable one. Set before any candidate can hear
-    /// of the vote.
+    /// The vote that is being written, or else the durable one. Set before any candidate can learn of the
+    /// vote.
     pub promised: Option<Vote>,
     pub committed: Option<LogId>,
     /// The committed position as it was last written to the log's files.
@@ -22,7 +22,7 @@ pub(super) struct Log {
     pub purged: Option<LogId>,
     /// The index of the first stored entry; `None` for an empty log.
     pub first: Option<u64>,
-    /// The id of the last stored entry; `None` for an empty log.
+    /// The ID of the last stored entry; `None` for an empty log.
     pub last: Option<LogId>,
     pub cache: EntryCache,
 }
@@ -31,7 +31,7 @@ pub(super) struct Log {
 pub(super) enum Found {
     /// The entries were all in the cache.
     Cached(Vec<Entry>),
-    /// The entries must be read from files, as the log was at the lookup.
+    /// The entries must be read from disk. The reader sees the log as of the lookup.
     Stored(LogRows),
 }
 
@@ -67,12 +67,12 @@ impl Log {
         self.last_id().map_or(0, |id| id.index + 1)
     }
 
-    /// The last entry, or the last purged one where none is left.
+    /// Returns the last entry, or the last purged entry if the log is empty.
     pub(super) fn last_id(&self) -> Option<LogId> {
         self.last.or(self.purged)
     }
 
-    /// Finds the entries of a range that are there, up to a limit.
+    /// Finds the available entries in a range, up to a limit.
     pub(super) fn find(
         &self,
         database: &Database,
@@ -100,7 +100,7 @@ impl Log {
     }
 }
 
-/// How much a read returns at most; one entry is always returned.
+/// The maximum size of a read. One entry is always returned, even if it exceeds the limit.
 #[derive(Clone, Copy)]
 pub(super) struct Limit {
     pub entries: usize,

@@ -1,13 +1,13 @@
-//! Applying committed entries: a batch of them becomes one overlay, one write, one view.
+//! Applies committed entries. Each batch uses one overlay and one write, and publishes one view.
 //!
 //! ```text
-//!  entries ──► Overlay over the newest view ──► rows, applied id, membership, state hash
+//!  entries ──► Overlay over the newest view ──► rows, applied ID, membership, state hash
 //!                                                      │ one batch, to memory
-//!              answers ◄── Changes ◄── new view ◄──────┘
+//!              results ◄── Changes ◄── new view ◄──────┘
 //! ```
 //!
-//! The batch goes to memory only: its entries are durable on a quorum, and a crash loses only the last
-//! applied batches, together with their applied id, so they are applied again (see `persist`).
+//! The batch is written to memory only, because its entries are already durable on a quorum. A crash loses
+//! only the latest batches together with their applied ID, so they are reapplied (see `persist`).
 
 use std::io;
 use std::sync::Arc;
@@ -27,9 +27,9 @@ use super::snapshot_work::SnapshotWork;
 use crate::raft::{Answer, LogId, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::wire::entry::encoded_bytes;
 
-/// Entries applied in one batch at most.
+/// Maximum number of entries applied in one batch.
 const BATCH_ENTRIES_MAX: usize = 512;
-/// Bytes of entries applied in one batch; the batch ends with the entry that reaches it.
+/// Size limit for the entries in one batch. The entry that reaches the limit is the last in its batch.
 const BATCH_BYTES_MAX: usize = 4 << 20;
 
 /// The state machine that openraft drives. openraft holds the only instance.
@@ -77,7 +77,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         Ok((position.applied, position.membership.clone()))
     }
 
-    /// Applies in batches. An entry's rows are visible before its answer is sent.
+    /// Applies entries in batches. An entry's rows are visible before its result is sent.
     async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
@@ -108,7 +108,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         Ok(())
     }
 
-    /// Returns a builder over the current state; `None` while the log must be kept, because
+    /// Returns a builder over the current state, or `None` while the log must be retained, because
     /// consensus purges the entries that a snapshot covers.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
         if !force && self.snapshots.kept_log.is_kept() {
@@ -133,7 +133,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         Ok(())
     }
 
-    /// The state as it is now, which is never older than the last snapshot that was built or installed.
+    /// Returns the current state, which is never older than the last snapshot that was built or installed.
     async fn get_current_snapshot(
         &mut self,
     ) -> Result<Option<SnapshotOf<TypeConfig, SnapshotData>>, io::Error> {

@@ -1,13 +1,13 @@
-//! A MANIFEST whose end looks torn but is damaged.
+//! Detects MANIFEST corruption that looks like a torn write.
 //!
-//! RocksDB silently drops a truncated last record, which is right after a power cut. But a flipped
-//! bit in the *length* of any record makes the rest of the file look truncated too. RocksDB would
-//! then forget table files, and their rows would be lost. So a truncated record is examined before
-//! RocksDB opens the database: if another length makes the checksum match, the record is whole and
-//! its length is damaged.
+//! RocksDB silently drops a truncated last record, which is correct after a power failure. But a flipped
+//! bit in the *length* of any record makes the rest of the file look truncated too. RocksDB would then lose
+//! track of SST files, and their rows would be lost. So a truncated record is examined before RocksDB opens
+//! the database: if a different length makes the checksum match, the record is complete and its length is
+//! corrupt.
 //!
-//! The file's format: blocks of 32 KiB; a record is CRC-32C (masked) of type and data, 4 bytes; length of the
-//! data, 2 bytes; type, 1 byte; data. The last 6 bytes of a block are unused where no header fits.
+//! The file consists of 32 KiB blocks. A record is a masked CRC-32C of the type and data (4 bytes), the data
+//! length (2 bytes), the type (1 byte) and the data. The last 6 bytes of a block are unused if no header fits.
 
 use std::fs;
 use std::io;
@@ -15,10 +15,10 @@ use std::path::Path;
 
 const BLOCK_BYTES: usize = 32 << 10;
 const HEADER_BYTES: usize = 7;
-/// Added to a rotated CRC before it is stored, so that data may hold CRCs itself.
+/// Added to a rotated CRC before it is stored, so that the data can itself contain CRCs.
 const CRC_MASK: u32 = 0xa282_ead8;
 
-/// Describes any damage to the current MANIFEST that RocksDB would overlook.
+/// Describes any corruption in the current MANIFEST that RocksDB would not detect.
 ///
 /// # Errors
 /// A file can't be read.
@@ -36,7 +36,7 @@ pub(super) fn damage(database: &Path) -> io::Result<Option<String>> {
     };
     let damaged = cut_off(&bytes).filter(|begin| is_whole_with_another_length(&bytes[*begin..]));
     Ok(damaged.map(|begin| {
-        format!("{name} is damaged: the length of its record at byte {begin} is wrong")
+        format!("{name} is corrupt: the record at byte {begin} has an incorrect length")
     }))
 }
 
@@ -84,16 +84,16 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_record_is_told_from_one_with_a_damaged_length() {
+    fn a_torn_record_is_distinguished_from_one_with_a_corrupt_length() {
         let bytes = [record(b"one"), record(b"second"), record(b"the third")].concat();
         assert_eq!(cut_off(&bytes), None);
-        // Torn anywhere in the third: cut off, and nothing whole.
+        // A tear anywhere in the third record is a truncation, and no other length matches its checksum.
         let third = bytes.len() - record(b"the third").len();
         for end in third + 1..bytes.len() {
             assert_eq!(cut_off(&bytes[..end]), Some(third));
             assert!(!is_whole_with_another_length(&bytes[third..end]));
         }
-        // A longer length in the second makes it and the third look torn.
+        // Increasing the second record's length makes it and the third look torn.
         let second = record(b"one").len();
         for bit in 5..16 {
             let mut flipped = bytes.clone();

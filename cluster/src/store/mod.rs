@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   openraft ──append, vote, truncate, purge──► LogStore ────► segments ◄──┬─ flusher thread: one sync for all
-//!            ──entries────────────────────────► LogReader ◄──┘             └─ that wait, callbacks
-//!            ──committed entries──────────────► Machine ─────► RocksDB: memory, then table files
+//!            ──entries────────────────────────► LogReader ◄──┘             └─ pending writes, callbacks
+//!            ──committed entries──────────────► Machine ─────► RocksDB: memory, then SST files
 //!                                                  │ after each batch
 //!   handle   ◄──View, Changes──────────────────────┘
 //! ```
@@ -12,16 +12,16 @@
 //! rows aren't synced: a crash leaves the state as of an earlier entry, and later entries are
 //! applied again.
 //!
-//! * [`Store`]: opens a data directory and hands out the handles for the log, the machine and snapshots.
+//! * [`Store`]: opens a data directory and provides handles for the log, the state machine and snapshots.
 //! * [`View`]: the state at one applied index.
-//! * `core`: what all activities share. `applier`, `persist`, `snapshot_work`: each activity's own state. Each handle
-//!   holds the core and only the states that it uses.
-//! * `layout`, `directory`, `synced`: what is on the disk.
-//! * `space`, `stall`: the disk's free space and its pace. `checkpoints`, `scrub`, `quarantine`: damage is
-//!   found, and the directory is taken out of service.
-//! * `flusher`: group commit. `log`, `reader`, `cache`, `log_files`, `segments`: the log. `machine`, `rows`: apply. `persist`: what lets
-//!   the log forget entries. `turns`: when a node writes them out.
-//! * `snapshot`: send, receive, install. `restore`: a new cluster's directory out of an old one's state.
+//! * `core`: state shared by all components. `applier`, `persist`, `snapshot_work`: per-component state. Each
+//!   handle holds the core and only the component state that it uses.
+//! * `layout`, `directory`, `synced`: the on-disk format.
+//! * `space`, `stall`: free disk space and sync latency. `checkpoints`, `scrub`, `quarantine`: detecting
+//!   corruption and taking the directory out of service.
+//! * `flusher`: group commit. `log`, `reader`, `cache`, `log_files`, `segments`: the log. `machine`, `rows`:
+//!   apply. `persist`: flushing rows so that the log can be purged. `turns`: staggering flushes across nodes.
+//! * `snapshot`: send, receive, install. `restore`: building a new cluster's directory from an old state.
 
 mod applier;
 mod cache;
@@ -94,8 +94,8 @@ pub(crate) use promises::{PromisesFile, PromisesFound};
 pub(crate) use snapshot::{IncomingSnapshot, SnapshotData, SnapshotFile};
 pub use view::View;
 
-/// A node's storage. Cheap to clone. The database closes with the last view and the last holder of
-/// the core; the activities' states hold nothing of the database.
+/// A node's storage. Cheap to clone. The database closes when the last view and the last reference to the
+/// core are dropped. The per-component state holds no reference to the database.
 #[derive(Clone)]
 pub(crate) struct Store {
     core: Arc<Core>,
@@ -108,18 +108,18 @@ pub(crate) struct Store {
 pub(crate) struct Opened {
     /// The handle through which the node reads and watches its storage.
     pub store: Store,
-    /// Whether the directory was empty: this node has just got its id.
+    /// Whether the directory was empty, in which case the node ID was just generated.
     pub was_new: bool,
 }
 
 impl Store {
     /// Opens and recovers a data directory, or creates a new directory.
     ///
-    /// Blocks for as long as the log takes to read, a second or two at most.
+    /// Blocks while the log is read, which takes a second or two at most.
     ///
     /// # Errors
-    /// The directory is in use, holds something else, was written by a newer version, is damaged,
-    /// or has lost synced records. Each error says what to do.
+    /// The directory is in use, contains unrelated files, was written by a newer version, is corrupt, or has
+    /// lost synced records. Each error message explains what to do.
     pub(crate) fn open(data_dir: &Path) -> Result<Opened, StartError> {
         let (core, was_new) = open::open(data_dir)?;
         let store = Self {
@@ -136,7 +136,7 @@ impl Store {
         self.core.identity()
     }
 
-    /// Binds this directory to a cluster for good; durable on return.
+    /// Permanently binds this directory to a cluster. Durable on return.
     ///
     /// # Errors
     /// The directory belongs to another cluster, or the disk failed.
@@ -162,7 +162,7 @@ impl Store {
         Ok(())
     }
 
-    /// Marks this directory as one whose node was removed: it is never opened again. Blocks.
+    /// Marks this directory as belonging to a removed node, so that it is never opened again. Blocks.
     ///
     /// # Errors
     /// The disk failed.
@@ -181,21 +181,21 @@ impl Store {
         Machine::new(core, applier, persistence, snapshots)
     }
 
-    /// Makes the snapshot builders finish at once, and resolves when no builder holds the store.
-    /// Call this after consensus has ended, so that no new builder starts.
+    /// Makes the snapshot builders finish immediately, and resolves when no builder holds the store.
+    /// Call this after consensus has stopped, so that no new builder starts.
     pub(crate) async fn finish_snapshots(&self) {
         self.persistence.ending.cancel();
         self.snapshots.builders.close();
         self.snapshots.builders.wait().await;
     }
 
-    /// How many snapshots were installed here.
+    /// Returns the number of snapshots installed in this store.
     #[cfg(test)]
     pub(crate) fn generation(&self) -> u64 {
         self.view().position().generation
     }
 
-    /// Makes snapshots that arrive wait before their rows are loaded, until the returned guard is dropped.
+    /// Delays loading the rows of incoming snapshots until the returned guard is dropped.
     #[cfg(test)]
     pub(crate) async fn hold_loading(&self) -> impl Sized + Send + use<> {
         self.snapshots.loading.clone().lock_owned().await
@@ -227,7 +227,7 @@ impl Store {
         self.core.log().promised
     }
 
-    /// Returns this node's term and last entry, for comparison with its earlier promises.
+    /// Returns this node's term and last entry, for comparison with the votes and acks that it sent earlier.
     pub(crate) fn promise(&self) -> Promise {
         let log = self.core.log();
         // A vote that is still being written counts. That vote is set before a new leader truncates
@@ -236,13 +236,13 @@ impl Store {
         Promise { term, acknowledged: log.last_id() }
     }
 
-    /// Opens the file that records the other nodes' promises. Blocks.
+    /// Opens the file that records the other nodes' persisted votes and acks. Blocks.
     ///
     /// # Errors
     /// The disk failed.
     pub(crate) fn promises(&self) -> Result<(PromisesFile, PromisesFound), StartError> {
         let directory = &self.core.directory;
-        directory.check(PromisesFile::open(&directory.promises()), "open its file promises")
+        directory.check(PromisesFile::open(&directory.promises()), "open its `promises` file")
     }
 
     /// Returns the applied index of the newest view. A reader may see that view before
@@ -257,7 +257,7 @@ impl Store {
         (view.applied_index(), view.position().hash.digest())
     }
 
-    /// Watches for a failure of the storage: once it has a reason, the process must end.
+    /// Watches for a storage failure. Once a reason is set, the process must exit.
     pub(crate) fn failure(&self) -> watch::Receiver<Option<String>> {
         self.core.failure.watch()
     }
@@ -276,7 +276,7 @@ impl Store {
     /// the write is durable.
     ///
     /// # Errors
-    /// The disk failed; the state knows the version all the same.
+    /// The disk failed. The version is still recorded in the state.
     pub(crate) fn mark_version(&self, version: u16) -> io::Result<()> {
         self.core.directory.mark_version(version)
     }
@@ -291,9 +291,9 @@ impl Store {
         &self.core.directory
     }
 
-    /// Fills this node's addresses into the membership that a restore wrote, which knows only its id.
+    /// Adds this node's addresses to the membership written by a restore, which contains only the node ID.
     ///
-    /// Does nothing once the node has run: from its first entry on, the log names the members.
+    /// Does nothing once the node has run, because the log defines the membership after its first entry.
     ///
     /// # Errors
     /// The disk failed.

@@ -1,4 +1,4 @@
-//! Opening a data directory: lock, format, RocksDB, identity, and whether anything synced is gone.
+//! Opens a data directory: the lock, format, RocksDB and identity, and the check for lost synced records.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, RwLock};
@@ -33,9 +33,9 @@ use crate::causes::chain;
 use crate::error::StartError;
 use crate::wire::stored::{log_id_from_stored, stored_membership_from_stored};
 
-/// How long the list of column families may take to read: it is a few kilobytes.
+/// Timeout for reading the list of column families, which is only a few kilobytes.
 const LIST_COLUMNS_LIMIT: Duration = Duration::from_secs(20);
-/// What to do about a damaged directory; the other nodes have everything.
+/// Operator advice for a corrupt directory. The other nodes have all the data.
 const REBUILD: &str = "this node must not vote; remove it from the cluster and join again with an \
                        empty data directory";
 
@@ -50,14 +50,14 @@ pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), StartError> {
     directory.check_in_service()?;
     directory.make_room();
     let snapshots = directory.snapshots();
-    directory.check(fs::create_dir_all(&snapshots), "create its folder of snapshots")?;
+    directory.check(fs::create_dir_all(&snapshots), "create its snapshots directory")?;
     step!(SnapshotFolderMade);
     let columns = ColumnOptions::new();
     let (database, names) = open_database(&directory, &columns, lock)?;
     let database = Arc::new(database);
     step!(DatabaseOpened);
     let damaged = |error: StoreError| {
-        directory.refuse(format!("{}; if the disk is sound, {REBUILD}", chain(&error)))
+        directory.refuse(format!("{}; if the disk is healthy, {REBUILD}", chain(&error)))
     };
     let (identity, mut synced, was_new) = identify(&directory, &database)?;
     let position = recover_position(&database, &columns, &names).map_err(damaged)?;
@@ -66,12 +66,12 @@ pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), StartError> {
     check_state(&log, &position).map_err(damaged)?;
     // Consensus treats every entry that it finds as durable.
     database.log.settle(synced.mark().log_end).map_err(damaged)?;
-    directory.check(synced.settle(), "write its file synced")?;
+    directory.check(synced.settle(), "write its `synced` file")?;
     step!(MarkSettled);
     #[cfg(test)]
     crate::simulation::disk::synced(&database);
     if let Some(vote) = &log.vote {
-        // The vote may be in the mark alone, which is written over once the log is synced.
+        // The vote may exist only in the mark, which is overwritten once the log is synced.
         write_vote(&database, vote).map_err(damaged)?;
     }
     remove_unfinished(&snapshots).map_err(damaged)?;
@@ -86,7 +86,7 @@ pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), StartError> {
         crate::simulation::disk::synced(&flushed);
         synced
     });
-    let flusher = directory.check(flusher, "start the thread that syncs it")?;
+    let flusher = directory.check(flusher, "start its flusher thread")?;
     let applied = position.applied.map_or(0, |id| id.index);
     let changes = Changes::all_at(applied);
     let view = View::take(&database, position).map_err(damaged)?;
@@ -112,7 +112,7 @@ pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), StartError> {
 
 /// Reads which column families a database has.
 ///
-/// RocksDB reads some damaged MANIFEST files for ever, so it gets a thread and a limit.
+/// RocksDB loops indefinitely on some corrupt MANIFEST files, so the read runs on a thread with a timeout.
 fn list_columns(directory: &Directory, path: &Path) -> Result<Vec<String>, StartError> {
     let (sender, listed) = std::sync::mpsc::sync_channel(1);
     let own_path = path.to_owned();
@@ -125,8 +125,8 @@ fn list_columns(directory: &Directory, path: &Path) -> Result<Vec<String>, Start
     match listed.recv_timeout(LIST_COLUMNS_LIMIT) {
         Ok(names) => directory.check(names, "read its column families"),
         Err(_) => Err(directory.refuse(format!(
-            "could not read its column families within {} s: its MANIFEST is damaged, or the disk \
-             doesn't answer; if the disk is sound, {REBUILD}",
+            "could not read its column families within {} s: its MANIFEST is corrupt, or the disk \
+             is not responding; if the disk is healthy, {REBUILD}",
             LIST_COLUMNS_LIMIT.as_secs()
         ))),
     }
@@ -144,12 +144,12 @@ pub(super) fn open_database(
         Ok(true) => {
             let damage = directory.check(manifest::damage(&path), "read its MANIFEST")?;
             if let Some(damage) = damage {
-                return Err(directory.refuse(format!("{damage}; if the disk is sound, {REBUILD}")));
+                return Err(directory.refuse(format!("{damage}; if the disk is healthy, {REBUILD}")));
             }
             list_columns(directory, &path)?
         }
         Ok(false) => Vec::new(),
-        Err(error) => return Err(directory.refuse(format!("could not look into it: {error}"))),
+        Err(error) => return Err(directory.refuse(format!("could not access it: {error}"))),
     };
     for name in [DEFAULT, META] {
         if !names.iter().any(|other| other == name) {
@@ -162,16 +162,16 @@ pub(super) fn open_database(
             return directory.refuse(format!("could not open its database: {error}; {MAKE_ROOM}"));
         }
         directory.refuse(format!(
-            "could not open its database: {error}; if the disk is sound, {REBUILD}"
+            "could not open its database: {error}; if the disk is healthy, {REBUILD}"
         ))
     })?;
     let log = Segments::open(&directory.log()).map_err(|error| {
-        directory.refuse(format!("{}; if the disk is sound, {REBUILD}", chain(&error)))
+        directory.refuse(format!("{}; if the disk is healthy, {REBUILD}", chain(&error)))
     })?;
     Ok((Database::new(db, log, lock), names))
 }
 
-/// Reads the directory's node and cluster ids; a new directory gets its node id, durably.
+/// Reads the directory's node and cluster IDs. For a new directory, generates and persists a node ID.
 fn identify(
     directory: &Directory,
     database: &Database,
@@ -182,7 +182,7 @@ fn identify(
         let identity = NodeIdentity::from_stored(&bytes).map_err(unreadable)?;
         let synced = SyncedFile::open(&path).map_err(|error| {
             directory.refuse(format!(
-                "could not read its file synced, which says what this node has promised: \
+                "could not read its `synced` file, which records this node's persisted votes and acks: \
                  {error}; {REBUILD}"
             ))
         })?;
@@ -199,7 +199,7 @@ fn identify(
             if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData) => {}
         Err(error) => return Err(directory.refuse(format!("could not read synced: {error}"))),
     }
-    let synced = directory.check(SyncedFile::create(&path), "create its file synced")?;
+    let synced = directory.check(SyncedFile::create(&path), "create its `synced` file")?;
     directory.sync()?;
     step!(MarkCreated);
     let identity = NodeIdentity { node_id: new_node_id(directory)?, cluster_id: None };
@@ -217,19 +217,19 @@ fn identify(
 
 pub(super) fn new_node_id(directory: &Directory) -> Result<u64, StartError> {
     loop {
-        let id = directory.check(getrandom::u64(), "get random bytes for the node id")?;
+        let id = directory.check(getrandom::u64(), "get random bytes for the node ID")?;
         if id != 0 {
             return Ok(id);
         }
     }
 }
 
-/// Reads the state's applied id, membership, hash and generation.
+/// Reads the state's applied ID, membership, hash and generation.
 pub(super) fn read_position(database: &Database) -> Result<Position, StoreError> {
     let generation = match database.meta(key::GENERATION)? {
         None => 0,
         Some(bytes) => u64::from_be_bytes(bytes.as_slice().try_into().map_err(|_| {
-            StoreError::Decode { what: "generation", reason: "it has not 8 bytes".to_owned() }
+            StoreError::Decode { what: "generation", reason: "it is not 8 bytes long".to_owned() }
         })?),
     };
     let applied = match database.meta(key::APPLIED)? {
@@ -254,7 +254,7 @@ pub(super) fn read_position(database: &Database) -> Result<Position, StoreError>
 }
 
 /// Reads the state's position, drops the column families of an interrupted install, and creates any
-/// that an interrupted first start left out.
+/// that are missing after an interrupted first startup.
 fn recover_position(
     database: &Database,
     columns: &ColumnOptions,
@@ -285,7 +285,7 @@ fn recover_position(
     Ok(position)
 }
 
-/// Refuses a directory that has lost synced entries.
+/// Rejects a directory that has lost synced entries.
 fn check_synced(
     directory: &Directory,
     database: &Database,
@@ -303,7 +303,7 @@ fn check_synced(
             synced: mark.log_end - 1,
         });
     }
-    // The mark is a lower bound: entries above it may be the torn end, but without a gap.
+    // The mark is a lower bound. Entries after it may belong to a torn tail, but must have no gaps.
     check_gapless(database, log, mark.log_end)
         .map_err(|error| directory.refuse(format!("{}; {REBUILD}", chain(&error))))
 }
@@ -320,7 +320,7 @@ fn check_gapless(database: &Database, log: &Log, from: u64) -> Result<(), StoreE
     Ok(())
 }
 
-/// Refuses a state that ends before the log begins: the missing entries can't be applied again.
+/// Rejects a state that ends before the log begins, because the missing entries can't be reapplied.
 pub(super) fn check_state(log: &Log, position: &Position) -> Result<(), StoreError> {
     let applied = position.applied.map_or(0, |id| id.index);
     match log.purged.filter(|purged| purged.index > applied) {

@@ -1,15 +1,15 @@
-//! Applied rows are in table files before the log forgets the entries that made them.
+//! Ensures that applied rows are in SST files before the entries that produced them are purged.
 //!
 //! ```text
 //!  entry ──► log, synced ──────────────────┬─────────────► purged
-//!    └─────► rows: memtables only ──► table files ─┘ only then
-//!                  └─ a crash: gone, with their applied id; the entries are applied again
+//!    └─────► rows: memtables only ──► SST files ───┘ only then
+//!                  └─ lost in a crash, along with their applied ID; the entries are reapplied
 //! ```
 //!
-//! A write-ahead log for rows would be the log a second time: a document's change would be written
-//! three times. Memtables become table files all at once (`atomic_flush`), so that what a crash
-//! leaves is the state after some entry. RocksDB does that by itself when memory is full; this
-//! module asks for a flush when a snapshot is wanted and the rows are still in memory only.
+//! A write-ahead log for rows would duplicate the Raft log, so a document change would be written three
+//! times. All memtables are flushed to SST files together (`atomic_flush`), so a crash always leaves the
+//! state as of some entry. RocksDB flushes automatically when the memtables are full. This module requests a
+//! flush when a snapshot is needed and the rows are still only in memory.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,29 +22,29 @@ use super::steps::step;
 use super::turns::Turns;
 use crate::blocking::blocking;
 
-/// How long a snapshot waits for RocksDB to flush by itself. Under load a memtable soon fills, and
-/// an early flush would add a table file to merge. Under light load this limit bounds the entries
-/// that a start applies again.
+/// How long a snapshot waits for RocksDB to flush automatically. Under load a memtable soon fills, and an
+/// early flush would add an SST file to compact. Under light load, this limit bounds the number of entries
+/// that are reapplied at startup.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// The pause between two checks of whether the rows are in table files.
+/// Interval between checks of whether the rows are in SST files.
 const LOOK_PAUSE: Duration = Duration::from_millis(250);
 
-/// Whether RocksDB is given time to write rows out by itself.
+/// Whether RocksDB is given time to flush rows automatically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Pace {
-    /// RocksDB gets up to [`PATIENCE`] before it is asked to flush.
+    /// Wait up to [`PATIENCE`] before requesting a flush.
     Patient,
-    /// RocksDB is asked to flush without a wait.
+    /// Request a flush immediately.
     AtOnce,
 }
 
-/// Decides when applied rows are written to table files.
+/// Decides when applied rows are flushed to SST files.
 pub(super) struct Persistence {
-    /// Held while the state is written to table files or gives its place to a snapshot, so that no flush has one
-    /// generation's rows with the position of another.
+    /// Held while the state is flushed to SST files or replaced by a snapshot, so that no flush combines one
+    /// generation's rows with another generation's position.
     pub generation: tokio::sync::Mutex<()>,
     pub turns: Turns,
-    /// Cancelled when the node stops, which makes snapshot builders flush without waiting.
+    /// Canceled when the node stops, which makes snapshot builders flush without waiting.
     pub ending: CancellationToken,
 }
 
@@ -54,7 +54,7 @@ impl Persistence {
     }
 }
 
-/// Returns when the rows of the entries up to `index`, which are applied, are in table files.
+/// Waits until the rows of the entries up to `index` are in SST files. The entries must be applied.
 pub(super) async fn persisted_up_to(
     core: &Arc<Core>,
     persistence: &Arc<Persistence>,
@@ -70,7 +70,7 @@ pub(super) async fn persisted_up_to(
             let persisted = blocking(move || persist(&core, &persistence, index));
             return persisted
                 .await
-                .map_err(|_| StoreError::Panicked("the writer of table files"))?;
+                .map_err(|_| StoreError::Panicked("the memtable flush task"))?;
         }
         ending.run_until_cancelled(tokio::time::sleep(LOOK_PAUSE)).await;
         waited += LOOK_PAUSE;
@@ -78,7 +78,7 @@ pub(super) async fn persisted_up_to(
     Ok(())
 }
 
-/// Writes out the rows of the entries up to `index`, which are applied. Blocks.
+/// Flushes the rows of the entries up to `index`, which must be applied. Blocks.
 fn persist(core: &Core, persistence: &Persistence, index: u64) -> Result<(), StoreError> {
     if core.database.persisted()? >= index {
         return Ok(());

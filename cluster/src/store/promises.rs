@@ -1,8 +1,8 @@
-//! The file `promises`, which records the votes and entries that other nodes have acknowledged as
+//! The `promises` file, which records the votes and entries that other nodes have acknowledged as
 //! durable.
 //!
-//! The file is written in place, which costs one page and no change of the directory. A write that
-//! a power cut tears makes the file unreadable; then nothing is known, as at the first start.
+//! The file is overwritten in place, which costs one page write and no directory update. A write torn by a
+//! power failure makes the file unreadable. It is then treated as empty, as on the first startup.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -24,9 +24,9 @@ pub(crate) struct PromisesFile {
 /// The content of the file when it was opened.
 #[derive(Debug, Default)]
 pub(crate) struct PromisesFound {
-    /// The other nodes' promises.
+    /// The other nodes' persisted votes and acks.
     pub(crate) promises: Vec<proto::Promise>,
-    /// Whether the file is a copy of the written file, and the data directory therefore a copy too.
+    /// Whether the file is a copy of the one that was written, which means that the data directory is too.
     pub(crate) is_copy: bool,
 }
 
@@ -44,7 +44,7 @@ impl PromisesFile {
         Ok((Self { file, inode }, found))
     }
 
-    /// Writes all promises; durable when it returns. Blocks.
+    /// Writes all records. Durable on return. Blocks.
     pub(crate) fn write(&self, promises: Vec<proto::Promise>) -> io::Result<()> {
         let body = proto::Promises { promises, inode: self.inode }.encode_to_vec();
         let length = u32::try_from(body.len()).map_err(io::Error::other)?;
@@ -63,9 +63,9 @@ fn decode(bytes: &[u8]) -> Option<proto::Promises> {
         .flatten()
 }
 
-/// The file's number in its file system.
+/// Returns the file's inode number.
 fn inode(file: &File) -> io::Result<u64> {
-    // Each crash in the simulation leaves a copy, which stands for the same disk.
+    // The simulation copies the directory at each crash, but the copy represents the same disk.
     #[cfg(test)]
     if crate::simulation::active() {
         return Ok(0);
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn promises_are_found_again_and_a_copy_is_known() {
+    fn records_survive_reopening_and_a_copied_file_is_detected() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("promises");
         let promise = |node_id| proto::Promise { node_id, term: 3, acknowledged: None };
@@ -91,7 +91,7 @@ mod tests {
         let copy = directory.path().join("copy");
         std::fs::copy(&path, &copy).unwrap();
         assert!(PromisesFile::open(&copy).unwrap().1.is_copy);
-        // A torn file yields no promises.
+        // A torn file yields no records.
         file.file.write_all_at(&[0xff], 9).unwrap();
         let (_, found) = PromisesFile::open(&path).unwrap();
         assert!(found.promises.is_empty() && !found.is_copy);

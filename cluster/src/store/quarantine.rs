@@ -1,7 +1,7 @@
-//! Taking a data directory out of service, for good.
+//! Permanently takes a data directory out of service.
 //!
-//! A node whose data is damaged or differs from the majority's must never serve or vote with that
-//! data again. So the reason is written into the directory, where every start looks first.
+//! A node whose data is corrupt or has diverged from the majority must never serve or vote with that data
+//! again. The reason is therefore written to the directory, where it is checked first on every startup.
 
 use std::sync::Arc;
 use std::{fs, io};
@@ -11,14 +11,14 @@ use tokio::sync::watch;
 use super::directory::Directory;
 use crate::error::StartError;
 
-/// The repair advice for a damaged node whose cluster has other voters.
+/// Repair advice for a corrupt node whose cluster has other voters.
 pub(super) const REPLACE: &str = "the other nodes have everything: remove this node from the cluster, empty its \
                        data directory, and let it join again";
-/// The repair advice for a damaged node that is the only voter.
+/// Repair advice for a corrupt node that is the only voter.
 pub(super) const RESTORE: &str = "there is no other node: keep this data directory, and restore the newest snapshot \
                        into an empty one";
 
-/// Holds the first sign of damage that any reader of the store meets.
+/// Holds the first corruption that any reader of the store detects.
 #[derive(Clone)]
 pub(super) struct Damage(Arc<watch::Sender<Option<String>>>);
 
@@ -27,7 +27,7 @@ impl Damage {
         Self(Arc::new(watch::Sender::new(None)))
     }
 
-    /// Notes damage. Only the first report is kept.
+    /// Records corruption. Only the first report is kept.
     pub(super) fn note(&self, what: impl Into<String>) {
         self.0.send_if_modified(|noted| {
             let first = noted.is_none();
@@ -38,7 +38,7 @@ impl Damage {
         });
     }
 
-    /// Notes a RocksDB error that reports corruption, and ignores other errors.
+    /// Records a RocksDB error that reports corruption, and ignores other errors.
     pub(super) fn note_if_corrupt(&self, doing: &str, error: &rocksdb::Error) {
         if error.kind() == rocksdb::ErrorKind::Corruption {
             self.note(format!("could not {doing}: {error}"));
@@ -51,7 +51,7 @@ impl Damage {
 }
 
 impl Directory {
-    /// Refuses a directory that was taken out of service.
+    /// Rejects a directory that was taken out of service.
     pub(crate) fn check_in_service(&self) -> Result<(), StartError> {
         match fs::read_to_string(self.out_of_service()) {
             Ok(reason) => {
@@ -63,7 +63,7 @@ impl Directory {
         }
     }
 
-    /// Takes the directory out of service; durable when it returns.
+    /// Takes the directory out of service. Durable on return.
     pub(super) fn take_out_of_service(&self, reason: &str) -> io::Result<()> {
         let path = self.out_of_service();
         if path.exists() {

@@ -1,4 +1,4 @@
-//! Reads the log without gaps, from memory where possible.
+//! Reads contiguous ranges of the log, from memory if possible.
 
 use std::fmt::Debug;
 use std::io;
@@ -16,12 +16,12 @@ use super::error::StoreError;
 use super::log_state::{Found, Limit};
 use crate::raft::{Entry, TypeConfig, Vote};
 
-/// What one request to a follower carries at most, so that it fits a message and a time limit.
+/// Maximum size of one request to a follower, so that it fits in a message and within the timeout.
 const REQUEST_LIMIT: Limit = Limit { entries: 512, bytes: 1 << 20 };
 /// No limit: the caller has bounded the range.
 const UNLIMITED: Limit = Limit { entries: usize::MAX, bytes: usize::MAX };
 
-/// Reads the log as it is at each call. Cheap to clone.
+/// Reads the log as of each call. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct LogReader {
     core: Arc<Core>,
@@ -32,10 +32,10 @@ impl LogReader {
         Self { core }
     }
 
-    /// Reads what the log has of a range, from the range's first present entry on.
+    /// Reads the entries of a range that are in the log, starting at the first one present.
     ///
     /// # Errors
-    /// An entry between the log's first and last is missing or damaged.
+    /// An entry between the log's first and last entries is missing or corrupt.
     fn read(&self, start: u64, end: u64, limit: Limit) -> Result<Vec<Entry>, StoreError> {
         let found = {
             let log = self.core.log();
@@ -75,7 +75,7 @@ impl LogReader {
     fn next_chunk(&self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         let entries = self.read_checked(start, end, REQUEST_LIMIT)?;
         match entries.first() {
-            // A purge has overtaken the stream, and going on would skip entries.
+            // A purge has overtaken the stream, and continuing would skip entries.
             Some(first) if first.log_id.index != start && self.purged_beyond(start) => {
                 Err(StoreError::MissingEntry { start, end, missing: start }.into())
             }
@@ -116,9 +116,9 @@ impl RaftLogReader<TypeConfig> for LogReader {
         let entries = self.read_checked(start, end, REQUEST_LIMIT)?;
         if start < end && entries.first().is_none_or(|first| first.log_id.index != start) {
             if self.purged_beyond(start) || !self.leads() {
-                // A stream to a follower briefly outlives the leadership, and its next entries may
-                // then be purged or truncated. openraft sends an empty result as a heartbeat, which
-                // the follower refuses. An error would end this node.
+                // A stream to a follower can briefly outlive this node's leadership, and its next entries
+                // may then be purged or truncated. openraft sends an empty result as a heartbeat, which
+                // the follower rejects. An error would shut down this node.
                 return Ok(Vec::new());
             }
             return Err(StoreError::MissingEntry { start, end, missing: start }.into());
@@ -157,7 +157,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
     }
 }
 
-/// Streams a range in chunks, so that a long one is never in memory as a whole. `check` is asked
+/// Streams a range in chunks, so that a long range is never entirely in memory. `check` is called
 /// before and after each chunk is read.
 fn chunks<E: From<io::Error> + Send + 'static>(
     reader: LogReader,
@@ -174,7 +174,7 @@ fn chunks<E: From<io::Error> + Send + 'static>(
     stream::iter(Chunks { read, next: Some(start) }).flat_map(stream::iter)
 }
 
-/// Yields chunks until the range or the log ends; an error is the last.
+/// Yields chunks until the end of the range or the log. Stops after an error.
 struct Chunks<F> {
     read: F,
     next: Option<u64>,

@@ -1,7 +1,7 @@
-//! Lets a new node begin in the data directory of a node that was removed.
+//! Lets a new node start in the data directory of a node that was removed.
 //!
-//! An orchestrator keeps the volume of a node that it has scaled away, and gives that volume to the next node of
-//! the same name. The removed node's id must never vote again, so its data moves into the folder `removed`.
+//! An orchestrator keeps a node's volume after scaling down, and attaches it to the next node with the same
+//! name. The removed node's ID must never vote again, so its data is moved to the `removed` subdirectory.
 
 use std::fs;
 use std::io;
@@ -10,13 +10,13 @@ use std::path::Path;
 use super::directory::{Directory, REMOVED, sync_directory};
 use crate::error::StartError;
 
-/// The folder that keeps the data of the node that was removed last.
+/// The subdirectory that holds the data of the most recently removed node.
 const FOLDER: &str = "removed";
 
-/// Moves a removed node's data aside; leaves every other directory as it is. Files of sinks stay in place.
+/// Moves a removed node's data aside, and does nothing in any other directory. Sink files stay in place.
 ///
 /// # Errors
-/// Another process uses the directory, or the file system refuses.
+/// Another process is using the directory, or a file system operation failed.
 pub(crate) fn put_aside(data_dir: &Path) -> Result<(), StartError> {
     let directory = Directory::create(data_dir)?;
     let _lock = directory.lock()?;
@@ -25,8 +25,8 @@ pub(crate) fn put_aside(data_dir: &Path) -> Result<(), StartError> {
     };
     directory.check_finished()?;
     let aside = data_dir.join(FOLDER);
-    directory.check(move_parts(&directory, &aside), "put the removed node's data aside")?;
-    tracing::info!(kept_in = %aside.display(), "{reason}; a new node begins in its data directory");
+    directory.check(move_parts(&directory, &aside), "move the removed node's data aside")?;
+    tracing::info!(kept_in = %aside.display(), "{reason}; starting a new node in its data directory");
     Ok(())
 }
 
@@ -38,7 +38,7 @@ fn move_parts(directory: &Directory, aside: &Path) -> io::Result<()> {
         directory.synced(),
         directory.promises(),
         directory.out_of_service(),
-        // The note of the removal moves last, so that the start after a crash finishes the move.
+        // The removal marker is moved last, so that the next startup finishes the move after a crash.
         directory.root().join(REMOVED),
     ];
     for part in parts {

@@ -1,9 +1,9 @@
-//! The rows that `apply` reads again and again, in memory.
+//! An in-memory cache of the rows that `apply` reads repeatedly.
 //!
-//! Deciding one request reads the cluster's clock and settings, an organisation, the head of its
-//! audit chain: the same few rows for many entries, each some microseconds in RocksDB. The machine
-//! is the only writer of rows, so a cache of its reads and writes always agrees with the newest
-//! view. Installing a snapshot empties the cache.
+//! Applying one request reads the cluster's clock and settings, an organization, and the head of its audit
+//! chain. Many entries read the same few rows, and each RocksDB read takes a few microseconds. The state
+//! machine is the only writer of rows, so a cache of its reads and writes is always consistent with the
+//! newest view. Installing a snapshot clears the cache.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -12,12 +12,12 @@ use peat_gateway_state::space::{ReadError, Reader, Space};
 
 use super::view::{View, full_key};
 
-/// Bytes of keys and values in one of the two halves. A full young half becomes the old one, whose
-/// rows are forgotten unless they were read meanwhile.
+/// Maximum size of the keys and values in each half of the cache. When the young half is full, it becomes
+/// the old half. Rows in the old half are evicted unless they are read again first.
 const HALF_BYTES_MAX: usize = 4 << 20;
-/// A longer value is not kept.
+/// Maximum size of a cached value.
 const VALUE_BYTES_MAX: usize = 4 << 10;
-/// The estimated memory of a cached row besides its key and value.
+/// Estimated memory overhead of a cached row, excluding its key and value.
 const ROW_BYTES: usize = 64;
 
 /// Whether rows of a space are worth caching. `apply` doesn't read appended rows back, and looks up
@@ -34,10 +34,10 @@ fn is_read_again(space: u8) -> bool {
     !APPENDED.contains(&space)
 }
 
-/// Values by full key; `None` where there is no row.
+/// Values by full key. `None` records that the row doesn't exist.
 type Half = HashMap<Vec<u8>, Option<Vec<u8>>, foldhash::fast::RandomState>;
 
-/// Rows as the newest view has them.
+/// Cached rows, consistent with the newest view.
 #[derive(Default)]
 pub(super) struct RowCache {
     young: Half,
@@ -98,7 +98,7 @@ impl RowCache {
         *self = Self::default();
     }
 
-    /// Shows the value to `see`; returns whether there is a row, `None` where that isn't known.
+    /// Passes the value to `see`. Returns whether the row exists, or `None` on a cache miss.
     fn look(&mut self, key: &[u8], see: &mut dyn FnMut(&[u8])) -> Option<bool> {
         if let Some(value) = self.young.get(key) {
             return Some(value.as_deref().map(see).is_some());
@@ -166,7 +166,7 @@ impl Reader for CachedView<'_> {
 }
 
 impl CachedView<'_> {
-    /// Whether a row of [`Space::IdempotencyExpiry`] lies before `end`.
+    /// Returns whether [`Space::IdempotencyExpiry`] has a row that sorts before `end`.
     fn may_have_expired(&self, end: &[u8]) -> Result<bool, ReadError> {
         let mut rows = self.rows.borrow_mut();
         if rows.first_expiry == First::Unknown {
@@ -184,7 +184,7 @@ impl CachedView<'_> {
     }
 }
 
-/// A key of [`Space::IdempotencyExpiry`] begins with a time.
+/// Length of the timestamp at the start of a [`Space::IdempotencyExpiry`] key.
 const EXPIRY_TIME_BYTES: usize = 8;
 
 #[cfg(test)]
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_is_found_as_it_was_last_kept_until_both_halves_have_moved_on() {
+    fn a_row_has_its_last_cached_value_until_it_is_evicted_from_both_halves() {
         let mut rows = RowCache::default();
         rows.keep(b"key".to_vec(), Some(b"old".to_vec()));
         rows.keep(b"key".to_vec(), Some(b"new".to_vec()));
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_expiry_is_known_only_while_it_surely_is() {
+    fn the_first_expiry_is_cached_only_while_it_is_certain() {
         let key = |number: u8| vec![Space::IdempotencyExpiry.byte(), number];
         let mut rows = RowCache::default();
         rows.keep(key(5), Some(vec![]));
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_value_is_not_kept_and_takes_the_shorter_one_before_it_along() {
+    fn an_oversized_value_is_not_cached_and_evicts_the_previous_value() {
         let mut rows = RowCache::default();
         rows.keep(b"key".to_vec(), Some(b"short".to_vec()));
         rows.keep(b"key".to_vec(), Some(vec![0; VALUE_BYTES_MAX + 1]));

@@ -1,11 +1,11 @@
-//! Reads all stored data slowly, to find damage before a request does.
+//! Reads all stored data at a throttled rate, to detect corruption before a request hits it.
 //!
 //! ```text
 //!  a view ──all rows──► checksums by RocksDB ──► sum ──equal?── the hash that `apply` keeps
 //!  the log ──all records──► their own checksums, no gap
 //! ```
 //!
-//! The view holds back the deletion of old rows for as long as the pass takes.
+//! The view prevents old rows from being deleted for the duration of the pass.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,7 @@ use super::error::StoreError;
 use super::layout::META;
 use crate::causes::chain;
 
-/// Bytes read between two looks at the clock.
+/// Number of bytes read between rate limit checks.
 const PACE_BYTES: u64 = 256 << 10;
 
 /// The amount of data that a scrub pass has read.
@@ -37,11 +37,11 @@ pub(crate) enum ScrubFailure {
     Damaged(String),
     /// The disk failed.
     Failed(StoreError),
-    /// The pass was cancelled.
+    /// The pass was canceled.
     Stopped,
 }
 
-/// How fast a pass reads, and whether it should go on.
+/// The rate limit and cancellation check of a scrub pass.
 pub(crate) struct Pace<'p> {
     bytes_per_second: u64,
     stop: &'p (dyn Fn() -> bool + Sync),
@@ -56,7 +56,7 @@ impl<'p> Pace<'p> {
         Self { bytes_per_second, stop, bytes: 0, unpaid: 0, begin: Instant::now() }
     }
 
-    /// Counts bytes read, and waits to keep within the rate.
+    /// Counts bytes read, and sleeps to stay within the rate limit.
     fn read(&mut self, bytes: u64) -> Result<(), ScrubFailure> {
         self.bytes += bytes;
         self.unpaid += bytes;
@@ -76,7 +76,7 @@ impl<'p> Pace<'p> {
 }
 
 impl Store {
-    /// Reads everything once. Blocks for as long as that takes.
+    /// Reads all stored data once. Blocks until the pass is complete.
     pub(crate) fn scrub(&self, pace: &mut Pace<'_>) -> Result<Scrubbed, ScrubFailure> {
         let mut done = Scrubbed::default();
         self.scrub_state(pace, &mut done)?;
@@ -149,8 +149,7 @@ fn failed(error: StoreError) -> ScrubFailure {
 
 #[cfg(test)]
 impl Store {
-    /// Puts a row into the state that no command wrote. With `honest`, the state hash includes the
-    /// row.
+    /// Injects a row into the state without a command. With `honest`, the state hash includes the row.
     pub(crate) fn plant_row(&self, key: &[u8], value: &[u8], honest: bool) {
         use super::layout::{key as meta_key, state_column};
         use super::view::full_key;

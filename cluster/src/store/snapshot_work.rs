@@ -12,10 +12,10 @@ use super::error::StoreError;
 use super::log_size::KeptLog;
 use super::steps::step;
 
-/// What the snapshots of one store share.
+/// State shared by all snapshots of one store.
 #[derive(Default)]
 pub(super) struct SnapshotWork {
-    /// Held by the one snapshot whose rows are loaded beside the state.
+    /// Held by the one snapshot whose rows are loaded alongside the current state.
     pub loading: Arc<tokio::sync::Mutex<()>>,
     /// Snapshots that are being built.
     pub builders: TaskTracker,
@@ -24,14 +24,14 @@ pub(super) struct SnapshotWork {
 }
 
 impl SnapshotWork {
-    /// Returns a fresh path for a temporary file or folder.
+    /// Returns an unused path for a temporary file or directory.
     pub(super) fn temporary_path(&self, directory: &Directory) -> PathBuf {
         let number = self.temporary_files.fetch_add(1, Ordering::Relaxed);
         directory.snapshots().join(format!("{number}.tmp"))
     }
 }
 
-/// Removes a file when dropped. If that fails, the next start removes the file.
+/// Removes a file when dropped. If that fails, the file is removed at the next startup.
 pub(super) struct Temporary(pub PathBuf);
 
 impl Drop for Temporary {
@@ -44,7 +44,7 @@ impl Drop for Temporary {
     }
 }
 
-/// Removes what unfinished transfers left in the directory.
+/// Removes the files that unfinished transfers left in the directory.
 pub(super) fn remove_unfinished(directory: &Path) -> Result<(), StoreError> {
     let listed = fs::read_dir(directory).map_err(StoreError::file("list", directory))?;
     for entry in listed {

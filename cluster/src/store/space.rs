@@ -1,6 +1,6 @@
-//! How much space the data directory's file system has, and the ballast that is given up before it is gone.
+//! Free space on the data directory's file system, and the ballast file that is released before it runs out.
 //!
-//! A node needs some free space to recover from a full disk. So writes are refused early, and a
+//! A node needs some free space to recover from a full disk. So writes are rejected early, and a
 //! ballast file reserves space. If the disk fills up anyway, removing the ballast leaves room for
 //! the log while the node drains.
 
@@ -12,30 +12,31 @@ use rustix::fs::FallocateFlags;
 
 use super::directory::Directory;
 
-/// The space of a file system.
+/// The size and free space of a file system.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Space {
-    /// Bytes that this process may still use.
+    /// Number of bytes available to this process.
     pub free_bytes: u64,
     /// The size of the file system.
     pub total_bytes: u64,
 }
 
-/// The thresholds of free space at which a node acts.
+/// The free space thresholds at which a node takes action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SpaceLimits {
-    /// Below this many free bytes, writes are refused.
+    /// Below this many free bytes, writes are rejected.
     pub low_bytes: u64,
-    /// Free bytes from which on writes are accepted again.
+    /// At or above this many free bytes, writes are accepted again.
     pub clear_bytes: u64,
-    /// Below this many, the ballast is given up.
+    /// Below this many free bytes, the ballast is released.
     pub critical_bytes: u64,
     /// The size of the ballast.
     pub ballast_bytes: u64,
 }
 
 impl SpaceLimits {
-    /// The limits on a file system of this size: the lower one of `bytes_max` and `percent` of it.
+    /// Computes the limits for a file system. The low threshold is the lesser of `bytes_max` and `percent`
+    /// of its size.
     pub(crate) fn of(total_bytes: u64, bytes_max: u64, percent: u64, ballast_max: u64) -> Self {
         let share = u64::try_from(u128::from(total_bytes) * u128::from(percent) / 100);
         let low_bytes = bytes_max.min(share.unwrap_or(u64::MAX));
@@ -45,7 +46,7 @@ impl SpaceLimits {
             // steps.
             clear_bytes: low_bytes + low_bytes / 8,
             critical_bytes: low_bytes / 4,
-            // Freeing the ballast must not clear the alarm: a quarter and a half of the limit are
+            // Releasing the ballast must not clear the alarm: a quarter plus a half of the limit is
             // still below the limit.
             ballast_bytes: ballast_max.min(low_bytes / 2),
         }
@@ -65,7 +66,7 @@ pub(crate) fn measure(path: &Path) -> io::Result<Space> {
 }
 
 impl Directory {
-    /// Makes the ballast, if it isn't there.
+    /// Creates the ballast file if it doesn't exist.
     ///
     /// # Errors
     /// The file system is full, or can't reserve space.
@@ -77,14 +78,14 @@ impl Directory {
         let file = OpenOptions::new().create(true).truncate(true).write(true).open(&path)?;
         let reserved = rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, bytes);
         if let Err(error) = reserved {
-            // Half a ballast is no use, and takes space.
+            // A partial ballast file is useless and takes up space.
             fs::remove_file(&path)?;
             return Err(error.into());
         }
         Ok(())
     }
 
-    /// Gives the ballast up; returns whether there was one.
+    /// Deletes the ballast file. Returns whether it existed.
     ///
     /// # Errors
     /// The file exists and could not be deleted.
@@ -103,7 +104,7 @@ impl Directory {
         if measure(root).is_ok_and(|space| space.free_bytes < ballast.len())
             && let Ok(true) = self.drop_ballast()
         {
-            tracing::warn!("the disk is full: the ballast is given up");
+            tracing::warn!("the disk is full; released the ballast file");
         }
     }
 }
@@ -127,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn ballast_holds_space_until_it_is_given_up() {
+    fn ballast_reserves_space_until_it_is_released() {
         let root = tempfile::tempdir().unwrap();
         let directory = Directory::create(root.path()).unwrap();
         directory.take_ballast(1 << 20).unwrap();

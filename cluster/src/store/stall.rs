@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Upper bounds of the histogram's buckets; a last one without bound follows.
+/// Upper bounds of the histogram buckets. A final unbounded bucket follows.
 const BOUNDS_MICROSECONDS: [u64; 14] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000,
     5_000_000, 30_000_000,
@@ -12,7 +12,7 @@ const BOUNDS_MICROSECONDS: [u64; 14] = [
 /// How long syncs of the write-ahead log took.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SyncTimes {
-    /// Upper bound in seconds and how many took at most that long, cumulative; the last bound is infinite.
+    /// Cumulative buckets, each an upper bound in seconds and a count. The last bound is infinite.
     pub buckets: Vec<(f64, u64)>,
     /// The total duration of all syncs.
     pub sum_seconds: f64,
@@ -44,7 +44,7 @@ impl Default for SyncWatch {
     }
 }
 
-/// The flusher is at work until this is dropped.
+/// Marks the flusher as busy until dropped.
 pub(crate) struct Working<'w> {
     watch: &'w SyncWatch,
     outermost: bool,
@@ -59,7 +59,7 @@ impl Drop for Working<'_> {
 }
 
 impl SyncWatch {
-    /// Notes that the flusher begins to work. Any delay from here on counts towards a stall.
+    /// Records that the flusher has started working. Any delay after this counts toward a stall.
     pub(crate) fn enter(&self) -> Working<'_> {
         let now = self.start.elapsed().as_millis() as u64 + 1;
         let entered = self.since.compare_exchange(0, now, Ordering::AcqRel, Ordering::Acquire);
@@ -85,7 +85,7 @@ impl SyncWatch {
         Some(self.start.elapsed().saturating_sub(Duration::from_millis(since_ms)))
     }
 
-    /// How long syncs took so far.
+    /// Returns the histogram of sync durations so far.
     pub(crate) fn times(&self) -> SyncTimes {
         let bounds = BOUNDS_MICROSECONDS.iter().map(|bound| *bound as f64 / 1e6);
         let mut total = 0;
@@ -101,7 +101,7 @@ impl SyncWatch {
         SyncTimes { buckets, sum_seconds }
     }
 
-    /// Makes every sync wait until the returned guard is dropped: a stuck disk.
+    /// Simulates a stalled disk by blocking every sync until the returned guard is dropped.
     #[cfg(test)]
     pub(crate) fn hold(&self) -> held::Hold<'_> {
         self.held.hold()
@@ -112,7 +112,7 @@ impl SyncWatch {
 pub(crate) mod held {
     use std::sync::{Condvar, Mutex};
 
-    /// The planted stall.
+    /// An injected stall.
     #[derive(Debug, Default)]
     pub(crate) struct Held {
         is_held: Mutex<bool>,
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_under_way_counts_and_nested_work_counts_from_its_outermost_begin() {
+    fn only_in_flight_work_counts_and_nested_work_counts_from_the_outermost_start() {
         let watch = SyncWatch::default();
         assert_eq!(watch.under_way(), None);
         let outer = watch.enter();

@@ -1,11 +1,11 @@
-//! The steps of storage work by name, so that a crash test can end the process between any two.
+//! Named steps of storage operations, so that a crash test can kill the process between any two.
 //!
-//! `step!(LogSynced);` marks the place right after a step. In this crate's unit tests the macro
+//! `step!(LogSynced);` marks the point right after a step. In this crate's unit tests the macro
 //! counts hits, and kills the process at the hit that a test chose (see `tests::steps`). In every
 //! other build the macro expands to nothing.
 
-/// Marks the place after a step: `step!(Name)`. With `step!(Name, half)`, a process that is to be
-/// killed here first evaluates `half`, which imitates a partly finished call.
+/// Marks the point after a step: `step!(Name)`. With `step!(Name, half)`, a process that is about to be
+/// killed here first evaluates `half`, which simulates a partially completed call.
 macro_rules! step {
     ($name:ident) => {
         #[cfg(test)]
@@ -18,7 +18,7 @@ macro_rules! step {
 }
 pub(super) use step;
 
-/// Plants a fault that a test must find: runs the given block if the test asked for this fault.
+/// Injects a fault that a test must detect: runs the given block if the test enabled this fault.
 macro_rules! fault {
     ($name:ident, $doing:expr) => {
         #[cfg(test)]
@@ -39,7 +39,7 @@ mod registry {
 
     macro_rules! steps {
         ($($name:ident)*) => {
-            /// What has just been done.
+            /// The step that has just completed.
             #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
             pub(in crate::store) enum Step { $($name,)* }
 
@@ -71,7 +71,7 @@ mod registry {
     /// `NAME:HIT`: kills the process when the step is reached for the HIT-th time.
     pub(in crate::store) const KILL_AT: &str = "PEAT_STORE_TEST_KILL_AT";
 
-    /// Name of the fault that the process has.
+    /// Names the fault to inject into the process.
     pub(in crate::store) const FAULT: &str = "PEAT_STORE_TEST_FAULT";
 
     static HITS: Mutex<BTreeMap<Step, u64>> = Mutex::new(BTreeMap::new());
@@ -89,14 +89,14 @@ mod registry {
             half();
             let own = rustix::process::getpid();
             rustix::process::kill_process(own, rustix::process::Signal::KILL).unwrap();
-            // The signal ends all threads, but perhaps not before this one's next instruction.
+            // The signal kills all threads, but possibly not before this one's next instruction.
             loop {
                 std::thread::park();
             }
         }
     }
 
-    /// How often each step was reached so far.
+    /// Returns the number of times that each step has been reached.
     pub(in crate::store) fn hits() -> BTreeMap<Step, u64> {
         HITS.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -1,18 +1,17 @@
 //! The synced mark, which records how much of the log must survive a crash.
 //!
-//! The end of the log may be torn, and is cut off then. For a voter that could be a broken
-//! promise: it told the leader that entries were on disk. So the flusher writes here, *after* each
-//! sync of the log, how far the log reached; at open, a log that ends earlier means that synced records
-//! are gone, and the node refuses to vote.
+//! A torn tail of the log is truncated. On a voter, that could drop entries that it had acknowledged to the
+//! leader as durable. So *after* each sync of the log, the flusher records the end of the log here. If the
+//! log ends earlier than that at startup, synced records were lost, and the node refuses to vote.
 //!
-//! The mark is a lower bound. It is written without a sync of its own, so it survives the end of
-//! the process exactly, and a power cut up to [`SYNC_INTERVAL`]. Two slots are written in turn, so
-//! a torn write leaves the previous mark. Where the log is truncated, the mark is lowered and
-//! synced first: otherwise a power cut would leave a mark above a log that is rightly shorter.
+//! The mark is a lower bound. It is written without its own sync, so it is exact after a process crash and
+//! up to [`SYNC_INTERVAL`] stale after a power failure. Writes alternate between two slots, so a torn write
+//! leaves the previous mark. Before the log is truncated, the mark is lowered and synced. Otherwise a power
+//! failure would leave the mark past the end of a log that is legitimately shorter.
 //!
-//! Before a vote is given, only this file is synced: eight kilobytes in place are quicker to sync
-//! than the log. The vote is also written to the log, which is synced before the next mark could
-//! tear.
+//! Before a vote is granted, only this file is synced, because syncing eight kilobytes in place is faster
+//! than syncing the log. The vote is also written to the log, which is synced before the next mark could be
+//! torn.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -24,11 +23,11 @@ use crate::raft::Vote;
 use crate::wire::stored::{vote_from_stored, vote_to_stored};
 use peat_gateway_proto::stored as proto;
 
-/// The mark is synced this long after it was written, at most.
+/// Maximum delay between writing the mark and syncing it.
 pub(super) const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
 const MAGIC: &[u8; 4] = b"PGSM";
-/// Sectors are written whole, so each slot has its own.
+/// Sector writes are atomic, so each slot has its own sector.
 const SLOT_BYTES: u64 = 4096;
 const SLOTS: u64 = 2;
 /// Magic, counter, log end, vote term, vote node, vote committed.
@@ -40,7 +39,7 @@ const CHECKSUM_BYTES: usize = 4;
 pub(super) struct SyncedMark {
     /// The index after the last synced entry; 0 while there is none.
     pub log_end: u64,
-    /// The last vote that was given.
+    /// The last vote that was cast.
     pub vote: Option<Vote>,
 }
 
@@ -70,7 +69,7 @@ impl SyncedFile {
     /// Opens the file.
     ///
     /// # Errors
-    /// `NotFound` where there is none; `InvalidData` where no slot is whole.
+    /// `NotFound` if the file doesn't exist, and `InvalidData` if neither slot is intact.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
         let newest = (0..SLOTS)
@@ -81,7 +80,7 @@ impl SyncedFile {
             })
             .max_by_key(|(counter, _)| *counter);
         let (counter, mark) = newest.ok_or_else(|| {
-            io::Error::new(io::ErrorKind::InvalidData, "neither of its two marks is whole")
+            io::Error::new(io::ErrorKind::InvalidData, "both of its marks are corrupt")
         })?;
         Ok(Self { file, counter, mark, dirty_since: None })
     }
@@ -91,7 +90,7 @@ impl SyncedFile {
         self.mark
     }
 
-    /// Writes a mark; it survives the process at once, and a power cut after [`Self::sync`].
+    /// Writes a mark. It survives a process crash immediately, and a power failure after [`Self::sync`].
     pub(super) fn record(&mut self, mark: SyncedMark) -> io::Result<()> {
         self.counter += 1;
         let slot = self.counter % SLOTS;
@@ -101,7 +100,7 @@ impl SyncedFile {
         Ok(())
     }
 
-    /// Makes the mark survive a power cut.
+    /// Makes the mark survive a power failure.
     pub(super) fn sync(&mut self) -> io::Result<()> {
         if self.dirty_since.take().is_some() {
             self.file.sync_data()?;
@@ -111,15 +110,14 @@ impl SyncedFile {
         Ok(())
     }
 
-    /// Rewrites and syncs the mark that was read. The previous process may have ended before its
+    /// Rewrites and syncs the mark that was read. The previous process may have exited before its
     /// sync, and after a failed sync the kernel treats unwritten pages as clean.
     pub(super) fn settle(&mut self) -> io::Result<()> {
         self.record(self.mark)?;
         self.sync()
     }
 
-    /// Returns the time left until the mark must be synced; `None` where the mark is synced
-    /// already.
+    /// Returns the time left until the mark must be synced, or `None` if it is already synced.
     pub(super) fn due(&self) -> Option<Duration> {
         self.dirty_since.map(|since| SYNC_INTERVAL.saturating_sub(since.elapsed()))
     }
@@ -164,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_whole_mark_is_found_and_a_torn_one_is_passed_over() {
+    fn the_newest_intact_mark_is_found_and_a_torn_one_is_skipped() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("synced");
         let vote = Vote { leader_id: LeaderId { term: 3, voted_for: 8 }, committed: true };

@@ -1,4 +1,4 @@
-//! Notes which rows were written, while a tap exists. Otherwise a batch pays one uncontended lock.
+//! Records which rows are written while a tap exists. Without a tap, a batch costs one uncontended lock.
 
 use std::sync::{Arc, PoisonError};
 
@@ -7,7 +7,7 @@ use super::core::Core;
 use super::tap_notes::{KeyDepth, Notes, Touched};
 use super::{Store, View};
 
-/// Has the store note written rows until this is dropped. A store has one tap: a new one replaces the old one.
+/// Makes the store record written rows until dropped. A store has one tap, so a new one replaces the old.
 pub struct Tap {
     core: Arc<Core>,
     applier: Arc<Applier>,
@@ -22,7 +22,7 @@ impl Tap {
     /// Returns the newest view, and the rows written since the previous call's view. Blocks while a
     /// batch is written.
     ///
-    /// The rows are `None` at the first look, after a snapshot was installed, and where too much was written.
+    /// The rows are `None` on the first call, after a snapshot install, and if too many rows were written.
     pub fn look(&self) -> (View, Option<Touched>) {
         let mut notes = self.applier.tap.lock().unwrap_or_else(PoisonError::into_inner);
         let view = self.core.view();

@@ -1,4 +1,4 @@
-//! The notes that applying a batch leaves for a tap.
+//! The changes that are recorded for a tap when a batch is applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
@@ -6,25 +6,26 @@ use std::sync::Weak;
 use peat_gateway_state::apply::RowChange;
 use peat_gateway_state::{Space, codec};
 
-/// Most key prefixes noted for one space between two looks. Beyond that, the tap says that it lost track.
+/// Maximum number of key prefixes recorded per space between polls. Beyond it, the tap reports an overflow.
 const PREFIXES_MAX: usize = 1024;
 
-/// Says how many leading text components of a space's keys are noted; `None` ignores the space.
+/// Returns how many leading text components of a space's keys to record, or `None` to ignore the space.
 pub type KeyDepth = fn(Space) -> Option<usize>;
 
 /// The prefixes of the keys that were written or deleted, by space.
 pub type Touched = BTreeMap<Space, BTreeSet<Vec<u8>>>;
 
-/// What was written since the tap's last look.
+/// The writes since the tap was last polled.
 pub(super) struct Notes {
     pub depth: Weak<KeyDepth>,
-    /// The log index up to which nothing is missing.
+    /// The log index up to which the record is complete.
     pub through: u64,
     pub touched: Touched,
 }
 
 impl Notes {
-    /// Adds the batch that leads from index `from` to `to`. Returns `None` where the notes are of no more use.
+    /// Adds the batch that advances the state from index `from` to `to`. Returns `None` if the record is no
+    /// longer usable.
     pub(super) fn with(mut self, rows: &[RowChange], from: u64, to: u64) -> Option<Self> {
         let depth = self.depth.upgrade().filter(|_| self.through == from)?;
         for (space, key, _) in rows {

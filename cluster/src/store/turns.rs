@@ -1,16 +1,16 @@
-//! Nodes write their memtables to the disk one after the other.
+//! Staggers memtable flushes across nodes.
 //!
 //! ```text
-//!           all at once                in turn
+//!           simultaneous               staggered
 //!  node 1   ▁▂▃▄▅▆█▁▂▃▄▅▆█▁▂▃▄▅▆█      ▁▂█▁▂▃▄▅▆█▁▂▃▄▅▆█▁▂▃▄
 //!  node 2   ▁▂▃▄▅▆█▁▂▃▄▅▆█▁▂▃▄▅▆█      ▁▂▃▄█▁▂▃▄▅▆█▁▂▃▄▅▆█▁▂
 //!  node 3   ▁▂▃▄▅▆█▁▂▃▄▅▆█▁▂▃▄▅▆█      ▁▂▃▄▅▆█▁▂▃▄▅▆█▁▂▃▄▅▆█
 //! ```
 //!
-//! A sync of the log takes longer while a memtable is written out, and a proposal waits for the syncs of a quorum. All
-//! nodes apply the same rows, so memtables that began together are full together, and then no quorum is quick. That is
-//! why a first memtable, after a start or after all were written out on request, is written out before it is full: at a
-//! size that follows from the node's place among the voters. From then on their turns stay apart.
+//! A log sync is slower during a memtable flush, and a proposal waits for a quorum of nodes to sync. All
+//! nodes apply the same rows, so memtables that start together fill up together, and then every quorum is
+//! slow. To avoid this, the first memtable after startup or after a manual flush is flushed early, at a size
+//! derived from the node's position among the voters. Later flushes then remain staggered.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -25,29 +25,30 @@ use super::view::Position;
 use crate::causes::chain;
 use crate::raft::StoredMembership;
 
-/// Bytes of applied rows between two looks at the size of memtables.
+/// Number of bytes of applied rows between checks of the memtable size.
 const LOOK_BYTES: usize = 1 << 20;
 
-/// Whether this node's first memtables still wait for their turn.
+/// Tracks whether this node's first memtables are still waiting for their early flush.
 #[derive(Debug)]
 pub(super) struct Turns {
     first: AtomicBool,
-    /// Bytes written since the last look.
+    /// Number of bytes written since the last check.
     unseen: AtomicUsize,
 }
 
 impl Turns {
-    /// All memtables are empty.
+    /// Creates the initial state, in which all memtables are empty.
     pub(super) fn new() -> Self {
         Self { first: AtomicBool::new(true), unseen: AtomicUsize::new(0) }
     }
 
-    /// All memtables are empty again, other nodes' probably too.
+    /// Restarts staggering after all memtables were flushed, as they probably were on other nodes too.
     pub(super) fn begin(&self) {
         self.first.store(true, Ordering::Relaxed);
     }
 
-    /// Has the first memtables written out if it is this node's turn. Called with the bytes of rows that were applied.
+    /// Flushes the first memtables if they have reached this node's threshold. `bytes` is the size of the
+    /// rows just applied.
     pub(super) fn take_turn(
         &self,
         core: &Core,
@@ -62,7 +63,7 @@ impl Turns {
         }
         unseen.store(0, Ordering::Relaxed);
         let Some(turn) = turn(core.identity().node_id, &position.membership) else {
-            // This node has no early turn: RocksDB flushes its memtables when they are full.
+            // This node doesn't flush early. RocksDB flushes its memtables when they are full.
             first.store(false, Ordering::Relaxed);
             return Ok(());
         };
@@ -70,34 +71,34 @@ impl Turns {
             return Ok(());
         }
         first.store(false, Ordering::Relaxed);
-        // With this many new table files, a flush would stall `apply` until RocksDB has merged some.
+        // With this many level-0 SST files, a flush would stall `apply` until RocksDB has compacted some.
         if largest(&core.database, &num_files_at_level(0), position.generation)?
             >= NEW_FILES_MERGED as u64
         {
             return Ok(());
         }
         if let Err(error) = core.database.write_out(position.generation, false) {
-            // No harm is done: RocksDB flushes the memtables when they are full.
-            tracing::debug!(error = chain(&error), "could not write memtables out in turn");
+            // This is harmless, because RocksDB flushes the memtables when they are full.
+            tracing::debug!(error = chain(&error), "could not start a staggered memtable flush");
         }
         Ok(())
     }
 }
 
-/// The largest value that a property has among the state's column families.
+/// Returns the largest value of a property across the state's column families.
 fn largest(database: &Database, property: &PropName, generation: u64) -> Result<u64, StoreError> {
     let mut largest = 0;
     for family in Family::ALL {
         let column = database.column(&state_column(family, generation))?;
         let value = database.db.property_int_value_cf(&column, property);
-        let value = value.map_err(StoreError::database("ask for a property"))?;
+        let value = value.map_err(StoreError::database("read a RocksDB property"))?;
         largest = largest.max(value.unwrap_or(0));
     }
     Ok(largest)
 }
 
-/// The size at which a node's first memtable is written out; `None` for the last voter, and for a
-/// node without a vote.
+/// Returns the size at which a node flushes its first memtable, or `None` for the last voter and for
+/// non-voters.
 fn turn(node_id: u64, membership: &StoredMembership) -> Option<usize> {
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
     let place = voters.iter().position(|voter| *voter == node_id)? + 1;

@@ -17,7 +17,7 @@ use super::error::StoreError;
 use super::layout::{Database, Db, state_column};
 use crate::raft::{LogId, StoredMembership};
 
-/// The state as of one applied index. Cheap to clone; holds back the deletion of old rows, so drop it soon.
+/// The state as of one applied index. Cheap to clone. Drop it promptly, because it pins old rows on disk.
 #[derive(Clone)]
 pub struct View {
     inner: Arc<Inner>,
@@ -28,7 +28,7 @@ struct Inner {
     rows: SnapshotCell,
 }
 
-/// The metadata of a view, which `raft_meta` stores beside the rows.
+/// The metadata of a view, which is stored in `raft_meta` alongside the rows.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Position {
     pub applied: Option<LogId>,
@@ -52,7 +52,7 @@ self_cell!(
 );
 
 impl View {
-    /// Takes a view of what is in the database now, which must be the state at `position`.
+    /// Takes a view of the database's current contents, which must be the state at `position`.
     pub(super) fn take(database: &Arc<Database>, position: Position) -> Result<Self, StoreError> {
         let generation = position.generation;
         let rows = SnapshotCell::try_new(database.clone(), |database| {
@@ -74,7 +74,7 @@ impl View {
         self.inner.position.applied.map_or(0, |id| id.index)
     }
 
-    /// Ids of the members as of this view.
+    /// Returns the member IDs as of this view.
     pub(crate) fn members(&self) -> impl Iterator<Item = u64> {
         self.inner.position.membership.nodes().map(|(node, _)| *node)
     }
@@ -84,12 +84,12 @@ impl View {
         self.inner.position.membership.log_id().as_ref().map_or(0, |id| id.index)
     }
 
-    /// Applied id, membership, hash and generation of this view.
+    /// Returns the applied ID, membership, hash and generation of this view.
     pub(super) fn position(&self) -> &Position {
         &self.inner.position
     }
 
-    /// Shows a row to `see` by its full key; returns whether there is one.
+    /// Looks up a row by its full key and passes its value to `see`. Returns whether the row exists.
     pub(super) fn look_full(
         &self,
         space: Space,
@@ -102,7 +102,7 @@ impl View {
         Ok(value.as_deref().map(see).is_some())
     }
 
-    /// Damage takes the node out of service even if the reader ignores the error.
+    /// Corruption takes the node out of service even if the reader ignores the error.
     fn failed(&self, space: Space, source: rocksdb::Error) -> ReadError {
         let doing = format!("read a {} row", space.name());
         self.inner.rows.borrow_owner().damage.note_if_corrupt(&doing, &source);
@@ -193,7 +193,7 @@ pub(super) fn full_key(space: Space, key: &[u8]) -> Vec<u8> {
     full
 }
 
-/// Puts the space's byte in front of an owned key, mostly without a new allocation.
+/// Prepends the space's byte to an owned key, usually without reallocating.
 pub(super) fn into_full_key(space: Space, mut key: Vec<u8>) -> Vec<u8> {
     key.insert(0, space.byte());
     key

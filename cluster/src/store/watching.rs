@@ -1,4 +1,4 @@
-//! What the watchers of a node ask of the store: damage, state hashes and the size of the log.
+//! Store methods for a node's background monitors: corruption, state hashes and log size.
 
 use std::io;
 
@@ -10,29 +10,29 @@ use super::error::StoreError;
 use super::flusher::MarkChange;
 use super::log_facts::LogWrite;
 
-/// The least distance between two samples of [`Store::measure_log`].
+/// Minimum number of bytes between two samples of [`Store::measure_log`].
 const MARK_BYTES: u64 = 1 << 20;
 
 impl Store {
-    /// Watches for damage that a reader met.
+    /// Watches for corruption detected by a reader.
     pub(crate) fn damage(&self) -> watch::Receiver<Option<String>> {
         self.core.database.damage.watch()
     }
 
-    /// Takes the data directory out of service for good; durable when it returns. Blocks.
+    /// Permanently takes the data directory out of service. Durable on return. Blocks.
     ///
     /// # Errors
-    /// The disk failed: the process should stay out of service all the same.
+    /// The disk failed. The process should stay out of service regardless.
     pub(crate) fn take_out_of_service(&self, reason: &str) -> io::Result<()> {
         self.core.directory.take_out_of_service(reason)
     }
 
-    /// Appends the repair advice that suits the cluster's size to a description of damage.
+    /// Appends repair advice for the cluster's size to a description of corruption.
     pub(crate) fn with_repair(&self, what: &str) -> String {
         self.core.with_repair(what)
     }
 
-    /// The state's hash at all indexes that are known, in order; the last is the newest view's.
+    /// Returns the known state hashes in index order. The last one is the newest view's.
     pub(crate) fn state_hashes(&self) -> Vec<(u64, Hash32)> {
         let mut hashes = self.core.checkpoints.all();
         let now = self.state_hash();
@@ -41,26 +41,26 @@ impl Store {
         hashes
     }
 
-    /// Returns the bytes by which the log may exceed its bound during a snapshot transfer: the
-    /// snapshot's size. If the log grows faster than the snapshot travels, the receiver can't catch
-    /// up anyway.
+    /// Returns the number of bytes by which the log may exceed its limit during a snapshot transfer, which
+    /// is the size of the snapshot. If the log grows faster than the snapshot is transferred, the receiver
+    /// can't catch up anyway.
     pub(crate) fn log_allowance(&self) -> u64 {
         self.snapshots.kept_log.allowance()
     }
 
-    /// Notes whether the log has more bytes than it may.
+    /// Records whether the log exceeds its size limit.
     pub(crate) fn note_log_is_full(&self, is_full: bool) {
         self.snapshots.kept_log.note_full(is_full);
     }
 
-    /// The first and the last index of the log; the first is above the last where it is empty.
+    /// Returns the first and last index of the log. If the log is empty, the first is greater than the last.
     pub(crate) fn log_bounds(&self) -> (u64, u64) {
         let log = self.core.log();
         let last = log.last_id().map_or(0, |id| id.index);
         (log.first.unwrap_or(last + 1), last)
     }
 
-    /// Returns pairs of an index and the log's bytes up to that index, in ascending order.
+    /// Returns pairs of an index and the log's cumulative size up to that index, in ascending order.
     pub(crate) fn measure_log(&self) -> Vec<(u64, u64)> {
         let mut marks = Vec::new();
         let (mut sum, mut marked, mut last) = (0, 0, None);
@@ -78,11 +78,11 @@ impl Store {
         marks
     }
 
-    /// Writes and syncs the committed position, if no append has carried it yet. The last node of a
-    /// lost cluster then knows which entries were acknowledged.
+    /// Writes and syncs the committed position, if no append has included it yet. This lets the last
+    /// surviving node of a cluster determine which entries were acknowledged.
     ///
     /// # Errors
-    /// The disk failed; the process must end.
+    /// The disk failed, and the process must exit.
     pub(crate) async fn note_committed(&self) -> Result<(), StoreError> {
         {
             let mut log = self.core.log();

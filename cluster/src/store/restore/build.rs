@@ -1,4 +1,4 @@
-//! Rows become the data directory of a node that is a cluster of its own.
+//! Builds the data directory of a single-node cluster from rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -27,31 +27,31 @@ use crate::store::synced::{SyncedFile, SyncedMark};
 use crate::store::view::{Position, View, cluster_version, full_key};
 use crate::wire::stored::{log_id, log_id_to_stored, stored_membership_to_stored, vote_to_stored};
 
-/// Entries that don't count as a node's data: a volume's own folder, our notes, the key of a
-/// cluster of one, the output of file sinks. A note whose writer was killed is still under its
-/// temporary name.
+/// Entries that don't count as a node's data: the volume's `lost+found`, our marker files, the key of a
+/// single-node cluster, and the output of file sinks. A marker file still has its temporary name if its
+/// writer was killed.
 const NO_DATA: [&str; 7] =
     ["lost+found", "LOCK", UNFINISHED, "UNFINISHED.tmp", "new", "kek", "sinks"];
 
 /// The new cluster and its only node.
 pub(crate) struct Plan {
-    /// Facts about the old state that the new cluster is made from.
+    /// Metadata about the old state that the new cluster is created from.
     pub(crate) facts: Facts,
-    /// The node's id, never used before.
+    /// The node's ID, which has never been used before.
     pub(crate) node_id: u64,
 }
 
 /// The position and size of a restored state.
 pub(crate) struct Built {
-    /// The log index of the new cluster's first state.
+    /// The log index of the new cluster's initial state.
     pub(crate) index: u64,
-    /// The hash of the new cluster's first state.
+    /// The hash of the new cluster's initial state.
     pub(crate) state_hash: Hash32,
-    /// Rows that were read.
+    /// Number of rows read.
     pub(crate) rows: u64,
 }
 
-/// Why nothing was built.
+/// Why the build failed.
 pub(crate) enum BuildError {
     /// The rows are invalid, or the disk failed.
     Store(StoreError),
@@ -71,20 +71,20 @@ impl From<StartError> for BuildError {
     }
 }
 
-/// Mints a node id.
+/// Generates a node ID.
 pub(crate) fn new_node_id(directory: &Directory) -> Result<u64, StartError> {
     open::new_node_id(directory)
 }
 
-/// Refuses a directory that holds anything that a restore would hide or mix with.
+/// Rejects a directory that contains anything that a restore would hide or mix with the restored data.
 pub(crate) fn check_empty(directory: &Directory) -> Result<(), StartError> {
     let entries = directory.check(fs::read_dir(directory.root()), "list it")?;
     for entry in entries {
         let name = directory.check(entry, "list it")?.file_name();
         if !NO_DATA.iter().any(|allowed| name == *allowed) {
             return Err(directory.refuse(format!(
-                "it holds {}; a restore needs a directory without data: choose an empty one, or \
-                 move away what is there",
+                "it contains {}; a restore requires a directory with no data: choose an empty one, or \
+                 move the existing files elsewhere",
                 name.display()
             )));
         }
@@ -92,7 +92,7 @@ pub(crate) fn check_empty(directory: &Directory) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Builds the directory `target` from the rows that `fill` adds, as the old cluster had them.
+/// Builds the directory `target` from the old cluster's rows, which `fill` adds unmodified.
 ///
 /// All data is durable on return, except the directory entry of `target`.
 pub(crate) fn build(
@@ -112,7 +112,7 @@ pub(crate) fn build(
     let ends_tokens = plan.facts.backup.is_some_and(|backup| !backup.keeps_tokens);
     load_rows(&database, &columns, 0, &tables, |add| {
         fill(&mut |family, key, value| {
-            let unknown = || StoreError::Snapshot("a row is of no known key space".to_owned());
+            let unknown = || StoreError::Snapshot("a row has an unknown key space".to_owned());
             let (byte, own_key) = key.split_first().ok_or_else(unknown)?;
             let space = Space::from_byte(*byte).ok_or_else(unknown)?;
             let value = raise(space, value, ends_tokens).map_err(unreadable)?;
@@ -173,9 +173,9 @@ fn finish_rows(
     }
 }
 
-/// Writes the node's identity and where its log begins: right behind the state, with nothing in it.
+/// Writes the node's identity and the start of its log, which is empty and begins right after the state.
 ///
-/// The member has no addresses yet: the node's first start fills them in.
+/// The member has no addresses yet. The node adds them when it first starts.
 fn write_meta(
     database: &Database,
     identity: NodeIdentity,
@@ -199,10 +199,10 @@ fn write_meta(
     batch.put_cf(&meta, key::MEMBERSHIP, membership);
     batch.put_cf(&meta, key::STATE_HASH, codec::encode(hash));
     batch.put_cf(&meta, key::VOTE, vote_to_stored(&vote(term, node_id)).encode_to_vec());
-    database.write(batch, "write who the new node is")
+    database.write(batch, "write the new node's identity")
 }
 
-/// Reports a row that can't be read or decoded as a fault of the snapshot.
+/// Reports a row that can't be read or decoded as a snapshot error.
 fn unreadable(error: ReadError) -> StoreError {
     StoreError::Snapshot(crate::causes::chain(&error))
 }
@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_restore_that_was_killed_while_it_noted_itself_leaves_room_for_the_next() {
+    fn a_restore_killed_while_writing_its_marker_does_not_block_the_next() {
         let folder = tempfile::tempdir().unwrap();
         let directory = Directory::create(folder.path()).unwrap();
         check_empty(&directory).unwrap();
@@ -221,6 +221,6 @@ mod tests {
         fs::rename(&note, note.with_extension("tmp")).unwrap();
         check_empty(&directory).unwrap();
         fs::write(folder.path().join("db"), "data").unwrap();
-        assert!(check_empty(&directory).unwrap_err().to_string().contains("it holds db"));
+        assert!(check_empty(&directory).unwrap_err().to_string().contains("it contains db"));
     }
 }

@@ -1,8 +1,8 @@
-//! Making the first data directory of a new cluster out of an old cluster's state.
+//! Creates the first data directory of a new cluster from an old cluster's state.
 //!
-//! * `place`: the directory is built aside and put in its place at the end.
-//! * `build`: rows, raised and completed, become a data directory of a node that is alone.
-//! * `survivor`: what a stopped node has, read without changing anything.
+//! * `place`: builds the directory in a staging location, then moves it into place.
+//! * `build`: loads the rows, advances their counters and finalizes them as a single node's data directory.
+//! * `survivor`: reads a stopped node's data without modifying it.
 
 mod build;
 mod place;

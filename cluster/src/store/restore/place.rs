@@ -1,13 +1,13 @@
-//! Builds a data directory aside, and moves it into place when complete.
+//! Builds a data directory in a staging location, and moves it into place when it is complete.
 //!
 //! ```text
-//!  UNFINISHED "restore" ──► new/ is built ──► UNFINISHED "switch" ──► what was there goes aside
-//!                                                                ──► new/ comes in, FORMAT, done
+//!  UNFINISHED "restore" ──► new/ is built ──► UNFINISHED "switch" ──► old data is moved aside
+//!                                                                ──► new/ is moved in, FORMAT, done
 //! ```
 //!
 //! The old data is untouched until the switch begins. Running the command again completes an
 //! interrupted switch. No node starts in between: this build sees `UNFINISHED`, and an older build
-//! misses `FORMAT`.
+//! finds no `FORMAT`.
 
 use std::fs;
 use std::io;
@@ -22,19 +22,19 @@ use crate::store::directory::{
 const NEW: &str = "new";
 /// The second line of `UNFINISHED` once the switch has begun; a third names where the old data goes.
 const SWITCH: &str = "switch";
-/// What a data directory consists of, besides its notes.
+/// The parts of a data directory, other than its marker files.
 const DATABASE: &str = "db";
 const SYNCED: &str = "synced";
 const LOG: &str = "log";
 const SNAPSHOTS: &str = "snapshots";
 const FORMAT: &str = "FORMAT";
 
-/// The operation that builds a directory, as `UNFINISHED` names it.
+/// The operation that builds a directory, as recorded in `UNFINISHED`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verb {
     /// A snapshot is restored into an empty directory.
     Restore,
-    /// A stopped node's directory is recovered, and its old data put aside.
+    /// A stopped node's directory is recovered, and its old data is moved aside.
     Recover,
 }
 
@@ -47,22 +47,22 @@ impl Verb {
     }
 }
 
-/// The folder into which the old data is moved, and the note that is left there.
+/// The subdirectory that the old data is moved to, and the marker text that is left there.
 pub(crate) struct Retire {
-    /// Name of the folder in the data directory.
+    /// Name of the subdirectory in the data directory.
     pub(crate) folder: String,
-    /// The note that says why the old data must not be opened again.
+    /// The marker text, which explains why the old data must not be opened again.
     pub(crate) text: String,
 }
 
-/// A data directory in the making.
+/// A data directory that is being built.
 pub(crate) struct Site<'d> {
     directory: &'d Directory,
     verb: Verb,
 }
 
 impl<'d> Site<'d> {
-    /// Begins, removing what an interrupted attempt has built.
+    /// Starts a build, removing anything left by an interrupted attempt.
     pub(crate) fn begin(directory: &'d Directory, verb: Verb) -> Result<Self, StartError> {
         directory.write_note(UNFINISHED, &format!("{}\nbuild\n", verb.word()))?;
         directory.check(remove_folder(&directory.root().join(NEW)), "remove an old attempt")?;
@@ -74,7 +74,7 @@ impl<'d> Site<'d> {
         self.directory.root().join(NEW)
     }
 
-    /// Gives up, leaving the old data untouched.
+    /// Aborts the build, leaving the old data untouched.
     pub(crate) fn abandon(self) {
         let root = self.directory.root();
         let removed = remove_folder(&root.join(NEW))
@@ -93,7 +93,7 @@ impl<'d> Site<'d> {
             let made = fs::create_dir_all(&aside)
                 .and_then(|()| fs::write(aside.join(RETIRED), text))
                 .and_then(|()| sync_directory(&aside));
-            self.directory.check(made, "make the folder of what is put aside")?;
+            self.directory.check(made, "create the directory for the old data")?;
             note.push_str(&folder);
             note.push('\n');
         }
@@ -102,9 +102,9 @@ impl<'d> Site<'d> {
     }
 }
 
-/// Ends a switch that has begun; returns whether there was one.
+/// Completes a switch that has started. Returns whether there was one.
 ///
-/// Every step may have been done before: a name that is in its new place is left there.
+/// Every step is idempotent: an entry that is already at its destination is left there.
 pub(crate) fn complete_switch(directory: &Directory) -> Result<bool, StartError> {
     let Some(note) = directory.read_note(UNFINISHED)? else { return Ok(false) };
     let mut lines = note.lines().skip(1);
@@ -113,11 +113,11 @@ pub(crate) fn complete_switch(directory: &Directory) -> Result<bool, StartError>
     }
     let root = directory.root();
     let moved = switch(root, lines.next().map(|folder| root.join(folder)).as_deref());
-    directory.check(moved, "put the new data in its place")?;
+    directory.check(moved, "move the new data into place")?;
     let ended = remove_folder(&root.join(NEW))
         .and_then(|()| fs::remove_file(root.join(UNFINISHED)))
         .and_then(|()| sync_directory(root));
-    directory.check(ended, "end the switch")?;
+    directory.check(ended, "complete the switch")?;
     Ok(true)
 }
 
@@ -131,7 +131,7 @@ fn switch(root: &Path, aside: Option<&Path>) -> io::Result<()> {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => sync_directory(root)?,
         }
-        // The new directory has no log and no notes yet, so any that are here belong to the old node.
+        // The new directory has no log or marker files yet, so any found here belong to the old node.
         for part in [DATABASE, LOG, SYNCED, SNAPSHOTS, PROMISES, OUT_OF_SERVICE, REMOVED] {
             move_once(&root.join(part), &aside.join(part))?;
         }
@@ -164,7 +164,7 @@ fn remove_folder(path: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// A directory with old data, and new data built beside it.
+    /// Creates a directory with old data and staged new data.
     fn prepared(root: &Path) -> Directory {
         let directory = Directory::create(root).unwrap();
         directory.write_format(1).unwrap();
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_switch_that_stopped_after_any_step_is_ended_by_the_next_attempt() {
+    fn a_switch_interrupted_after_any_step_is_completed_by_the_next_attempt() {
         // The steps of a switch, in order.
         let aside = |root: &Path| root.join("retired-1");
         let steps: Vec<fn(&Path)> = vec![
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn notes_that_barred_the_old_node_go_aside_with_its_data() {
+    fn markers_that_blocked_the_old_node_are_moved_aside_with_its_data() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path();
         let directory = prepared(root);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn an_attempt_that_stopped_while_it_built_is_begun_anew_and_may_be_given_up() {
+    fn an_interrupted_build_is_restarted_and_can_be_abandoned() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path();
         let directory = prepared(root);
@@ -249,7 +249,7 @@ mod tests {
         let error = directory.check_finished().unwrap_err().to_string();
         assert!(error.contains("cluster recover"), "{error}");
         let site = Site::begin(&directory, Verb::Recover).unwrap();
-        assert!(!site.new_directory().exists(), "what an old attempt built must not be used");
+        assert!(!site.new_directory().exists(), "an earlier attempt's output must not be used");
         assert_eq!(text(root.join(DATABASE).join("rows")), "old");
         site.abandon();
         directory.check_finished().unwrap();

@@ -24,38 +24,38 @@ use crate::store::snapshot::AddRow;
 use crate::store::synced::SyncedFile;
 use crate::store::view::{View, full_key};
 
-/// A stopped node's data. While it lives, no process can open the directory.
+/// A stopped node's data. No other process can open the directory while this value exists.
 pub(crate) struct Survivor {
-    /// The ids of the stopped node and its cluster.
+    /// The IDs of the stopped node and its cluster.
     pub(crate) identity: NodeIdentity,
-    /// The last applied entry on the disk; none where the node died before it first wrote out its memory.
+    /// The last applied entry on disk, or `None` if the node died before its first memtable flush.
     pub(crate) applied: Option<LogId>,
     /// The last entry that the node knew to be committed.
     pub(crate) committed: Option<LogId>,
-    /// The id of the last entry in the node's log.
+    /// The ID of the last entry in the node's log.
     pub(crate) last: LogId,
     /// The node's last vote, if it ever voted.
     pub(crate) vote: Option<Vote>,
-    /// Index of the last entry that the node had promised to keep; more than `last` where the disk
+    /// Index of the last entry that the node had acknowledged as durable. Greater than `last` if the disk
     /// lost entries.
     pub(crate) promised: Option<u64>,
-    /// Index of the first entry above the applied ones.
+    /// Index of the first unapplied entry.
     pending_first: u64,
     view: View,
     database: Arc<Database>,
 }
 
-/// An entry above the applied ones.
+/// A log entry that has not been applied.
 pub(crate) struct Pending {
     /// The entry's position in the old log.
     pub(crate) id: LogId,
     /// Whether the node knew that the entry is committed.
     pub(crate) committed: bool,
-    /// The kind of entry, in words for an operator.
+    /// A description of the entry's kind, for the operator.
     pub(crate) what: String,
 }
 
-/// Which entries above the applied ones become part of the state.
+/// Which unapplied entries become part of the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Keep {
     /// Only entries that are known to be committed.
@@ -68,7 +68,7 @@ impl Survivor {
     /// Opens a directory.
     ///
     /// # Errors
-    /// The directory is in use, is no data directory, belongs to no cluster, or can't be read.
+    /// The directory is in use, is not a data directory, doesn't belong to a cluster, or can't be read.
     pub(crate) fn open(directory: &Directory, lock: DirectoryLock) -> Result<Self, StartError> {
         let unreadable = |error: StoreError| {
             directory.refuse(format!("{}; recover from a snapshot instead", chain(&error)))
@@ -82,7 +82,7 @@ impl Survivor {
             .map_err(StoreError::database("read its column families"))
             .map_err(unreadable)?;
         if [DEFAULT, META].iter().any(|name| !names.iter().any(|other| other == name)) {
-            return Err(directory.refuse("it holds no node's data".to_owned()));
+            return Err(directory.refuse("it contains no node data".to_owned()));
         }
         let descriptors =
             names.iter().map(|name| ColumnFamilyDescriptor::new(name, columns.of(name)));
@@ -122,27 +122,27 @@ impl Survivor {
     /// Recomputes the hash of all rows, and compares it with the stored one.
     ///
     /// # Errors
-    /// The rows don't give the stored hash: the disk is damaged.
+    /// The rows don't match the stored hash, which means that the disk is corrupt.
     pub(crate) fn verify(&self) -> Result<Hash32, StoreError> {
         let mut hash = StateHash::default();
         for family in Family::ALL {
             self.view.each_row(family, |key, value| {
                 let space = key.first().and_then(|byte| Space::from_byte(*byte));
-                let space = space.ok_or_else(|| damaged("a row is of no known key space"))?;
+                let space = space.ok_or_else(|| damaged("a row has an unknown key space"))?;
                 hash.add(space, &key[1..], value);
                 Ok(())
             })?;
         }
         if hash.digest() != self.view.position().hash.digest() {
-            return Err(damaged("its rows don't give its state hash"));
+            return Err(damaged("its rows don't match its state hash"));
         }
         Ok(hash.digest())
     }
 
-    /// The entries above the applied ones, in order.
+    /// Returns the unapplied entries in order.
     ///
     /// # Errors
-    /// An entry is missing or damaged.
+    /// An entry is missing or corrupt.
     pub(crate) fn pending(&self) -> Result<Vec<Pending>, StoreError> {
         let mut pending = Vec::new();
         self.each_pending(self.last.index, |entry| {
@@ -156,10 +156,10 @@ impl Survivor {
         Ok(pending)
     }
 
-    /// The newest members that the node knew of.
+    /// Returns the latest membership known to the node.
     ///
     /// # Errors
-    /// An entry is missing or damaged.
+    /// An entry is missing or corrupt.
     pub(crate) fn membership(&self) -> Result<StoredMembership, StoreError> {
         let mut newest = self.view.position().membership.clone();
         self.each_pending(self.last.index, |entry| {
@@ -171,7 +171,7 @@ impl Survivor {
         Ok(newest)
     }
 
-    /// Index of the last entry that is kept; 0 where there is none.
+    /// Returns the index of the last entry that is kept, or 0 if there is none.
     pub(crate) fn kept(&self, keep: Keep) -> u64 {
         match keep {
             Keep::Committed => self.committed.map_or(0, |id| id.index.min(self.last.index)),
@@ -189,7 +189,7 @@ impl Survivor {
         Ok(hash.digest())
     }
 
-    /// Gives all rows of the state with the kept entries applied, in the order of a store.
+    /// Passes all rows of the state to `add` in storage order, with the kept entries applied.
     ///
     /// # Errors
     /// An entry can't be read or applied, or `add` failed.
@@ -240,8 +240,8 @@ fn damaged(reason: &str) -> StoreError {
     StoreError::Decode { what: "state", reason: reason.to_owned() }
 }
 
-/// Names an entry's kind and actor. The content is left out, because it may be confidential to an
-/// organisation.
+/// Describes an entry's kind and actor. The contents are omitted, because they may be confidential to an
+/// organization.
 fn describe(entry: &Entry) -> String {
     match &entry.payload {
         EntryPayload::Blank => "no command".to_owned(),

@@ -14,10 +14,10 @@ use crate::store::log_facts::{LogEnds, LogFacts};
 use crate::store::steps::step;
 use crate::wire::entry::encoded_bytes;
 
-/// The largest buffer that is kept for later.
+/// Maximum capacity of a buffer that is kept for reuse.
 const KEPT_BUFFER_BYTES: usize = 4 << 20;
 
-/// Bytes that wait for the flusher.
+/// A write that is queued for the flusher.
 pub(super) struct Write {
     pub file: Arc<File>,
     pub at: u64,
@@ -35,16 +35,16 @@ pub(super) struct Files {
     pub leaving: Vec<Segment>,
     /// Files that are ready to hold the next segments.
     pub spare: Vec<LogFile>,
-    /// Files found at the start that are no part of the log. They are reused only after their
+    /// Files found at startup that are not part of the log. They are reused only after their
     /// headers are durably erased.
     pub unused: Vec<LogFile>,
     /// The number of the newest segment.
     pub newest: u64,
     /// The highest number used in a file name.
     pub names: u64,
-    /// Whether a file is being made for the next segment.
+    /// Whether a file is being created for the next segment.
     pub making: bool,
-    /// Whether a file was made whose name isn't synced.
+    /// Whether a file was created whose directory entry isn't synced yet.
     pub made: bool,
     pub facts: LogFacts,
     pub queue: Vec<Write>,
@@ -61,7 +61,7 @@ impl Files {
         LogEnds { facts, first: first.map(|first| first.max(behind)), last }
     }
 
-    /// Notes facts that have changed.
+    /// Records a change to the log's metadata.
     pub(super) fn note(&mut self, facts: LogFacts) -> Result<(), StoreError> {
         if self.live.is_empty() {
             let file = self.next_file()?;
@@ -108,7 +108,7 @@ impl Files {
         Ok(())
     }
 
-    /// Cuts the log back to the entry `last`, or to the purged position. All entries are written.
+    /// Truncates the log after the entry `last`, or at the purged position. No entries may still be queued.
     pub(super) fn truncate(&mut self, last: Option<LogId>) -> Result<(), StoreError> {
         let end = first_behind(last);
         let file = self.next_file()?;
@@ -121,8 +121,8 @@ impl Files {
         };
         let kept = (end - tail.first().unwrap_or(end)) as usize;
         if let Some(cut) = tail.records.starts.get(kept).copied() {
-            // Truncated records stay in the file for readers that are under way; a new segment goes
-            // on from the cut.
+            // Truncated records stay in the file for in-flight readers. A new segment continues from the
+            // truncation point.
             let bytes = tail.file.read_up_to(cut)?;
             let records = scan(&bytes, &tail.header, cut);
             if records.end != cut {
@@ -164,7 +164,7 @@ impl Files {
             .collect()
     }
 
-    /// Keeps memory that the next records can use: new memory costs a fault for each page.
+    /// Keeps a buffer for the next records, because newly allocated memory costs a page fault per page.
     pub(super) fn keep_buffer(&mut self, write: Option<Write>) {
         if let Some(Write { mut bytes, .. }) = write
             && bytes.capacity() <= KEPT_BUFFER_BYTES
@@ -187,7 +187,7 @@ impl Files {
         Ok(file)
     }
 
-    /// Begins a segment behind the last record.
+    /// Starts a segment after the last record.
     fn go_on(&mut self, file: LogFile) {
         let tail = self.live.back();
         let behind = tail.map(|tail| tail.records.place(tail.header.number));

@@ -1,18 +1,18 @@
-//! How a segment of the log is laid out.
+//! The on-disk format of a log segment.
 //!
 //! ```text
-//!  0      header    magic, layout, number of the segment; where it goes on: number of the segment before it,
-//!                   place and chain there, last log id before it; what is known besides entries; CRC-32C
-//!  4096   records   length be32 ‖ kind ‖ chain be32 ‖ payload, whose last 4 bytes are a CRC-32C of the others
-//!  ...    what an earlier use of the file has left
+//!  0      header    magic, layout, segment number; link to the predecessor: its number, the offset and chain
+//!                   there, and the preceding log ID; vote and log positions; CRC-32C
+//!  4096   records   length be32 ‖ kind ‖ chain be32 ‖ payload, whose last 4 bytes are a CRC-32C of the rest
+//!  ...    stale data from an earlier use of the file
 //! ```
 //!
-//! A record's chain is a checksum over the record and the previous chain, starting at the header.
-//! So a leftover from an earlier use of the file, or from a truncated tail, is never taken for the
-//! next record. A record that a crash cut off may reappear if a leader resends all records before
-//! it; the log then merely equals its earlier self.
+//! A record's chain is a checksum over the record and the previous chain, starting at the header. Stale data
+//! from an earlier use of the file or from a truncated tail is therefore never mistaken for the next record.
+//! A record that was cut off by a crash may reappear if a leader resends all records before it, which only
+//! returns the log to a state that it had before.
 //!
-//! A header is smaller than a sector, and so is written whole or not at all. A segment with only a
+//! A header is smaller than a sector, so it is written atomically. A segment with only a
 //! header is valid, and the log ends there.
 
 use bytes::{Buf, BufMut, Bytes};
@@ -23,7 +23,7 @@ use crate::wire::entry::{decode, encode_to};
 use crate::wire::stored::{log_id, vote_from_stored, vote_to_stored};
 use peat_gateway_proto::stored as proto;
 
-/// Sectors are written whole, and the header has one of its own.
+/// Sector writes are atomic, so the header has its own sector.
 pub(super) const HEADER_BYTES: usize = 4096;
 /// Length, kind and chain of a record.
 pub(super) const FRAME_BYTES: usize = 9;
@@ -32,9 +32,9 @@ const MAGIC: &[u8; 4] = b"PGLS";
 /// The layout that this build writes.
 const LAYOUT: u32 = 1;
 const CHECKSUM_BYTES: usize = 4;
-/// Magic, layout, number; number, end and chain of the one before, last id before; facts.
+/// Magic, layout, number; the predecessor's number, end and chain; the preceding log ID; log metadata.
 const HEADER_BODY_BYTES: usize = 4 + 4 + 8 + 8 + 4 + 4 + ID_BYTES + FACTS_BYTES;
-/// The encoded size of an optional log id: a presence byte, the term and the index.
+/// The encoded size of an optional log ID: a presence byte, the term and the index.
 const ID_BYTES: usize = 1 + 8 + 8;
 /// The encoded size of the vote, the committed position and the purged position.
 const FACTS_BYTES: usize = 3 * ID_BYTES;
@@ -43,33 +43,33 @@ const FACTS_BYTES: usize = 3 * ID_BYTES;
 const ENTRY: u8 = 1;
 const FACTS: u8 = 2;
 
-/// A place behind a record of another segment.
+/// The position just after a record in another segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Place {
     /// The segment's number.
     pub number: u64,
-    /// Where the record ends.
+    /// The offset at which the record ends.
     pub end: u32,
-    /// The chained checksum of the last record before this place.
+    /// The chained checksum of the last record before this position.
     pub chain: u32,
 }
 
 /// The start of a segment, which links the segment to its predecessor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
-    /// Rises with each use of a file; never 0.
+    /// Increases with each use of a file. Never 0.
     pub number: u64,
-    /// The place in an older segment that this segment follows; `None` where no older segment is
-    /// part of the log.
+    /// The position in an older segment that this segment follows, or `None` if no older segment is part of
+    /// the log.
     pub behind: Option<Place>,
     /// The last entry before this segment.
     pub before: Option<LogId>,
-    /// The log's facts at the time when the segment was begun.
+    /// The log's metadata when the segment was started.
     pub facts: LogFacts,
 }
 
 impl Header {
-    /// The header's sector.
+    /// Encodes the header as a full sector.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(HEADER_BYTES);
         bytes.put_slice(MAGIC);
@@ -86,11 +86,11 @@ impl Header {
         bytes
     }
 
-    /// Reads a header; `None` where none was written, as in a new file.
+    /// Decodes a header. Returns `None` if none was written, as in a new file.
     ///
     /// # Errors
-    /// A newer version wrote the header, or the header is damaged, which no crash causes. Ignoring
-    /// a damaged header could bring truncated records back.
+    /// A newer version wrote the header, or the header is corrupt, which a crash can't cause. Ignoring a
+    /// corrupt header could resurrect truncated records.
     pub(super) fn decode(bytes: &[u8]) -> Result<Option<Self>, String> {
         let Some(mut body) = bytes.get(..HEADER_BODY_BYTES + CHECKSUM_BYTES) else {
             return Ok(None);
@@ -99,12 +99,12 @@ impl Header {
             return Ok(None);
         }
         if !is_whole(body) || !body.starts_with(MAGIC) {
-            return Err("its header is damaged".to_owned());
+            return Err("its header is corrupt".to_owned());
         }
         body.advance(MAGIC.len());
         let layout = body.get_u32();
         if layout != LAYOUT {
-            return Err(format!("its layout is {layout}, this version reads {LAYOUT}"));
+            return Err(format!("its layout is {layout}, but this version reads {LAYOUT}"));
         }
         let number = body.get_u64();
         let place = Place { number: body.get_u64(), end: body.get_u32(), chain: body.get_u32() };
@@ -119,12 +119,12 @@ impl Header {
     }
 }
 
-/// Appends an entry's record to a buffer; returns the chain behind it.
+/// Appends an entry's record to a buffer, and returns the new chain.
 pub(super) fn put_entry(bytes: &mut Vec<u8>, chain: u32, entry: &crate::raft::Entry) -> u32 {
     put_record(bytes, chain, ENTRY, |bytes| encode_to(entry, bytes))
 }
 
-/// Appends a record of the log's facts, and returns the new chain.
+/// Appends a record of the log's metadata, and returns the new chain.
 pub(super) fn put_noted(bytes: &mut Vec<u8>, chain: u32, facts: &LogFacts) -> u32 {
     put_record(bytes, chain, FACTS, |bytes| {
         let begin = bytes.len();
@@ -139,7 +139,7 @@ fn put_record(bytes: &mut Vec<u8>, chain: u32, kind: u8, fill: impl FnOnce(&mut 
     bytes.extend_from_slice(&[0; FRAME_BYTES]);
     fill(bytes);
     let (frame, payload) = bytes[begin..].split_at_mut(FRAME_BYTES);
-    // An entry is a few megabytes at most: requests have limits.
+    // An entry is a few megabytes at most, because request sizes are limited.
     frame[..4].copy_from_slice(&(payload.len() as u32).to_be_bytes());
     frame[4] = kind;
     let chain = next_chain(chain, frame, payload);
@@ -147,7 +147,7 @@ fn put_record(bytes: &mut Vec<u8>, chain: u32, kind: u8, fill: impl FnOnce(&mut 
     chain
 }
 
-/// The payload's own checksum stands for its bytes, so that they are read only once.
+/// Chains the payload's own checksum instead of its bytes, so that the bytes are read only once.
 fn next_chain(chain: u32, frame: &[u8], payload: &[u8]) -> u32 {
     let checksum = &payload[payload.len().saturating_sub(CHECKSUM_BYTES)..];
     crc32c::crc32c_append(crc32c::crc32c_append(chain, &frame[..5]), checksum)
@@ -156,19 +156,19 @@ fn next_chain(chain: u32, frame: &[u8], payload: &[u8]) -> u32 {
 /// The offsets of a segment's entries, and the log's state after the segment's last record.
 #[derive(Debug)]
 pub(super) struct Records {
-    /// Where the record of each entry begins.
+    /// The offset of each entry's record.
     pub starts: Vec<u32>,
-    /// Where the next record would begin.
+    /// The offset of the next record.
     pub end: u32,
     /// The chained checksum at the end of the records.
     pub chain: u32,
     /// The segment's last entry, or the last entry before a segment that has none.
     pub last: Option<LogId>,
-    /// The log's facts as of the last record.
+    /// The log's metadata as of the last record.
     pub facts: LogFacts,
 }
 
-/// Reads the records of a segment that end before or at `limit`, up to the first that isn't whole.
+/// Reads the records of a segment that end at or before `limit`, stopping at the first invalid one.
 pub(super) fn scan(bytes: &Bytes, header: &Header, limit: u32) -> Records {
     let bytes = bytes.slice(..bytes.len().min(limit as usize));
     let mut records = Records::none(header);
@@ -177,7 +177,7 @@ pub(super) fn scan(bytes: &Bytes, header: &Header, limit: u32) -> Records {
 }
 
 impl Records {
-    /// Returns the empty records of a segment that was just begun.
+    /// Returns the empty record list of a new segment.
     pub(super) fn none(header: &Header) -> Self {
         Self {
             starts: Vec::new(),
@@ -188,12 +188,12 @@ impl Records {
         }
     }
 
-    /// The place behind the last record, in the segment of this number.
+    /// Returns the position after the last record, in the segment with this number.
     pub(super) fn place(&self, number: u64) -> Place {
         Place { number, end: self.end, chain: self.chain }
     }
 
-    /// Reads the next record; `None` where no whole record continues the chain.
+    /// Reads the next record. Returns `None` if no intact record continues the chain.
     fn read_next(&mut self, bytes: &Bytes) -> Option<()> {
         let begin = self.end as usize;
         let payload_begin = begin + FRAME_BYTES;
@@ -226,7 +226,7 @@ impl Records {
     }
 }
 
-/// The entry's bytes in a record that begins `bytes`.
+/// Returns the encoded entry in the record at the start of `bytes`.
 pub(super) fn entry_of(bytes: &Bytes) -> Option<Bytes> {
     let length = u32::from_be_bytes(bytes.get(..4)?.try_into().ok()?) as usize;
     let end = FRAME_BYTES.checked_add(length)?;
@@ -249,7 +249,7 @@ fn put_facts(bytes: &mut Vec<u8>, facts: &LogFacts) {
     put_id(bytes, facts.purged.as_ref());
 }
 
-/// Decodes the log's facts from the next [`FACTS_BYTES`] bytes.
+/// Decodes the log's metadata from the next [`FACTS_BYTES`] bytes.
 fn get_facts(bytes: &mut &[u8]) -> LogFacts {
     let kind = bytes.get_u8();
     let vote =
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_up_to_a_limit() {
+    fn written_records_are_read_back_up_to_a_limit() {
         let (header, facts, bytes) = sample();
         assert_eq!(Header::decode(&bytes).unwrap(), Some(header));
         let bytes = Bytes::from(bytes);
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_an_earlier_use_are_no_part_of_the_log() {
+    fn stale_records_in_a_reused_file_are_not_part_of_the_log() {
         let (header, _, mut bytes) = sample();
         let next = Header { number: 10, ..header };
         bytes[..HEADER_BYTES].copy_from_slice(&next.encode());

@@ -1,8 +1,8 @@
-//! Rebuilds the log from a folder of segments at a start.
+//! Rebuilds the log from a directory of segments at startup.
 //!
-//! Each segment names the place in an older segment that it follows, down to the first segment that
-//! needs no older one. Segments are synced in order. So where that place is missing, the newer
-//! segment was never acknowledged, and the log ends in the older one.
+//! Each segment records the position in an older segment that it follows, back to the first segment that
+//! needs no predecessor. Segments are synced in order, so if that position is missing, the newer segment was
+//! never acknowledged and the log ends in the older one.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -16,10 +16,10 @@ use super::segment::{LogFile, Segment};
 use crate::store::error::StoreError;
 use crate::store::log_facts::LogFacts;
 
-/// The files' extension.
+/// The extension of segment files.
 const EXTENSION: &str = "segment";
 
-/// Reads all segments, and writes nothing.
+/// Reads all segments without modifying them.
 pub(super) fn load(folder: &Path) -> Result<Files, StoreError> {
     let mut files = Files { folder: folder.to_owned(), ..Files::default() };
     let mut segments = Vec::new();
@@ -85,7 +85,7 @@ impl Files {
         }
     }
 
-    /// Drops the segments loaded so far, which were begun but never acknowledged.
+    /// Drops the segments loaded so far, which were started but never acknowledged.
     fn drop_live(&mut self) {
         let dropped = std::mem::take(&mut self.live);
         self.unused.extend(dropped.into_iter().map(|segment| segment.file));
@@ -113,7 +113,7 @@ fn list(folder: &Path) -> Result<Vec<LogFile>, StoreError> {
     Ok(files)
 }
 
-/// Opens a segment for writing where possible: a caller that only reads may be on a read-only disk.
+/// Opens a segment for writing if possible. A read-only caller may be on a read-only disk.
 fn open(path: &Path) -> io::Result<File> {
     match OpenOptions::new().read(true).write(true).open(path) {
         Err(error)
@@ -128,7 +128,7 @@ fn open(path: &Path) -> io::Result<File> {
     }
 }
 
-/// The header's bytes, or fewer where the file is shorter.
+/// Reads the header's bytes. The result is empty if the file is shorter than a header.
 fn read_header(file: &File) -> io::Result<Vec<u8>> {
     let mut header = vec![0; HEADER_BYTES];
     match file.read_exact_at(&mut header, 0) {

@@ -1,18 +1,18 @@
-//! The log in files of its own, which are only ever appended to.
+//! Stores the log in dedicated append-only files.
 //!
 //! ```text
 //!  write ──records──► queue ──flusher: written, then synced──► newest segment
-//!  read  ──what is queued is written first──► the files
+//!  read  ──queued records are written first──► the files
 //!
-//!  segments  [ 1 … 90 ] ◄─ [ 91 … 170 ] ◄─ [ 171 …          each says behind which record it goes on
-//!              purged: written over                          truncated: a new one goes on further up
+//!  segments  [ 1 … 90 ] ◄─ [ 91 … 170 ] ◄─ [ 171 …          each links to the record that it follows
+//!              purged: file is reused                        truncated: a new one follows an earlier record
 //! ```
 //!
-//! A record waits in this process's memory until the flusher writes and syncs it, so killing the process loses what a
-//! power cut would, and tests that kill prove durability too.
+//! A record stays in this process's memory until the flusher writes and syncs it. Killing the process
+//! therefore loses the same data as a power failure, so tests that kill the process also verify durability.
 //!
-//! A file is reused once the purge of its entries is durable, because syncing bytes in place leaves
-//! the file system's journal alone.
+//! A file is reused once the purge of its entries is durable, because syncing an in-place overwrite doesn't
+//! involve the file system's journal.
 
 mod files;
 mod format;
@@ -48,11 +48,11 @@ pub(super) struct Segments {
     spares: Spares,
 }
 
-/// The writes that the operating system has and that aren't synced yet.
+/// Writes that were passed to the operating system but aren't synced yet.
 #[derive(Default)]
 struct Written {
     files: Vec<Arc<File>>,
-    /// Whether a file was made whose name isn't synced.
+    /// Whether a file was created whose directory entry isn't synced yet.
     made: bool,
     /// Segments whose files are free once these writes are synced.
     leaving: Vec<Segment>,
@@ -61,15 +61,15 @@ struct Written {
 }
 
 impl Segments {
-    /// Loads the log from a folder, which is created if missing. Call [`Self::settle`] before
+    /// Loads the log from a directory, which is created if missing. Call [`Self::settle`] before
     /// anything relies on the log.
     ///
     /// # Errors
-    /// The disk failed, or a file is damaged.
+    /// The disk failed, or a file is corrupt.
     pub(super) fn open(folder: &Path) -> Result<Self, StoreError> {
         match std::fs::create_dir(folder) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-            // A power cut must not lose the new folder and its segments.
+            // A power failure must not lose the new directory and its segments.
             created => created
                 .and_then(|()| folder.parent().map_or(Ok(()), sync_directory))
                 .map_err(StoreError::file("create", folder))?,
@@ -77,10 +77,10 @@ impl Segments {
         Self::load(folder)
     }
 
-    /// Reads what a folder holds, and writes nothing. A folder that is missing holds an empty log.
+    /// Loads the log from a directory without writing to it. A missing directory is an empty log.
     ///
     /// # Errors
-    /// The disk failed, or a file is damaged.
+    /// The disk failed, or a file is corrupt.
     pub(super) fn load(folder: &Path) -> Result<Self, StoreError> {
         let files = Arc::new(Mutex::new(load::load(folder)?));
         let spares = Spares::new(&files);
@@ -92,20 +92,20 @@ impl Segments {
         self.files().live.is_empty()
     }
 
-    /// Sets the facts of a new log. The facts reach the disk with the next write.
+    /// Sets the metadata of a new log. It reaches the disk with the next write.
     pub(super) fn begin_with(&self, facts: LogFacts) {
         self.files().facts = facts;
     }
 
-    /// Returns the log's facts, and its first and last entries.
+    /// Returns the log's metadata, and its first and last entries.
     pub(super) fn ends(&self) -> LogEnds {
         self.files().ends()
     }
 
-    /// Queues records, readable at once, durable with the next sync.
+    /// Queues records. They are readable immediately and durable after the next sync.
     ///
     /// # Errors
-    /// No file could be made.
+    /// A segment file could not be created.
     pub(super) fn write(&self, write: &LogWrite<'_>) -> Result<(), StoreError> {
         let mut files = self.files();
         let facts = write.facts(&files.facts);
@@ -119,7 +119,7 @@ impl Segments {
         Ok(())
     }
 
-    /// Removes the entries behind `last`, which is in the log or was purged last.
+    /// Removes the entries after `last`, which must be in the log or be the last purged entry.
     ///
     /// # Errors
     /// The disk failed.
@@ -128,7 +128,7 @@ impl Segments {
         self.files().truncate(last)
     }
 
-    /// The entries of a range that is in the log.
+    /// Returns the entries of a range, which must be in the log.
     ///
     /// # Errors
     /// The queued records could not be written.
@@ -148,15 +148,15 @@ impl Segments {
         Ok(whole)
     }
 
-    /// For each entry in the log its index and the bytes of its record.
+    /// Returns the index and record size of each entry in the log.
     pub(super) fn sizes(&self) -> Vec<(u64, u64)> {
         self.files().sizes()
     }
 
-    /// Hands the queued records to the operating system, without a sync.
+    /// Writes the queued records to the operating system, without a sync.
     ///
     /// # Errors
-    /// The disk failed; nothing will be durable any more.
+    /// The disk failed. No later write will become durable.
     pub(super) fn hand_over(&self) -> Result<(), StoreError> {
         self.write_queued().map(drop).map_err(StoreError::Flush)
     }
@@ -190,12 +190,12 @@ impl Segments {
     /// Makes all writes so far durable. Only the flusher calls this.
     ///
     /// # Errors
-    /// The disk failed; nothing will be durable any more.
+    /// The disk failed. No later write will become durable.
     pub(super) fn sync(&self) -> Result<(), String> {
         let Written { files, made, leaving, .. } = std::mem::take(&mut *self.write_queued()?);
         step!(SegmentsWritten);
         let synced = files.iter().try_for_each(|file| sync_file(file)).and_then(|()| {
-            // The name of a new file must last as long as its bytes.
+            // A new file's directory entry must be as durable as its contents.
             if made { sync_directory(&self.folder) } else { Ok(()) }
         });
         if let Err(error) = synced {

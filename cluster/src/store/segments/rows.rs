@@ -11,7 +11,7 @@ use crate::raft::Entry;
 use crate::store::error::StoreError;
 use crate::wire::entry::decode;
 
-/// Bytes that are read at a time; a longer entry is read whole.
+/// Number of bytes read at a time. A larger entry is read in full.
 const READ_BYTES: u32 = 256 << 10;
 
 /// A range of a segment's entries. The bytes aren't overwritten while this value exists.
@@ -22,13 +22,13 @@ pub(super) struct Part {
     pub _reader: Arc<()>,
 }
 
-/// Entries in order, as the log was when they were asked for.
+/// Iterates over entries in order, as of the time they were requested.
 pub(in crate::store) struct SegmentRows {
     parts: std::vec::IntoIter<Part>,
     part: Option<Part>,
     /// The next entry of the part.
     next: usize,
-    /// The bytes that were read of the current segment; the next field says where they begin.
+    /// The bytes read from the current segment, starting at offset `begin`.
     bytes: Bytes,
     begin: u32,
 }
@@ -42,7 +42,7 @@ impl SegmentRows {
     /// Returns the next entry and its size in bytes; `None` after the last entry.
     ///
     /// # Errors
-    /// The entry could not be read, or is damaged.
+    /// The entry could not be read, or is corrupt.
     pub(in crate::store) fn next(&mut self) -> Result<Option<(Entry, usize)>, StoreError> {
         loop {
             if let Some(part) = &self.part
@@ -93,7 +93,7 @@ impl WholeSegment {
         }
     }
 
-    /// Reads and checks the whole segment; returns its numbers of entries and bytes.
+    /// Reads and verifies the entire segment. Returns its entry count and size in bytes.
     ///
     /// # Errors
     /// The segment could not be read, or differs from what was written.

@@ -12,8 +12,8 @@ use super::format::{Header, Records};
 use crate::raft::LogId;
 use crate::store::error::StoreError;
 
-/// Bytes of records after which the next segment begins. Two more files exist beside the full
-/// segments: the file being written, and a spare.
+/// Size at which the next segment is started. Besides the full segments there are two more files: the
+/// one being written, and a spare.
 #[cfg(not(test))]
 pub(super) const SEGMENT_BYTES: u64 = 16 << 20;
 
@@ -41,7 +41,7 @@ impl Segment {
             .filter(|_| !self.records.starts.is_empty())
     }
 
-    /// Whether the next record, of so many bytes, should go into another file.
+    /// Returns whether the next record, of the given size, should go into a new file.
     pub(super) fn is_full(&self, bytes: u64) -> bool {
         let (end, has_entries) = (u64::from(self.records.end), !self.records.starts.is_empty());
         end > SEGMENT_BYTES || has_entries && end + bytes > SEGMENT_BYTES
@@ -79,7 +79,7 @@ impl LogFile {
     }
 }
 
-/// Makes a file with room for a segment.
+/// Creates a file and preallocates space for a segment.
 pub(super) fn make_file(folder: &Path, name: u64) -> Result<LogFile, StoreError> {
     let path = folder.join(format!("{name:08}.segment"));
     let made = OpenOptions::new().create_new(true).read(true).write(true).open(&path);
@@ -95,9 +95,9 @@ pub(super) fn make_file(folder: &Path, name: u64) -> Result<LogFile, StoreError>
 }
 
 pub(super) fn remove(path: &Path) {
-    // A file that can't be removed does no harm: the next start reuses or removes it.
+    // A file that can't be removed is harmless, because the next startup reuses or removes it.
     if let Err(error) = std::fs::remove_file(path) {
-        tracing::warn!(%error, path = %path.display(), "could not remove a file of the log");
+        tracing::warn!(%error, path = %path.display(), "could not remove a log segment file");
     }
 }
 

@@ -1,9 +1,9 @@
-//! Making durable what a start has read.
+//! Makes the log that was read at startup durable.
 //!
-//! A new process reads back its predecessor's writes, synced or not. After a failed sync, the
-//! kernel even treats pages as written that never reached the disk. Consensus, however,
-//! acknowledges the entries that it finds without writing them again. So every byte not known to be
-//! synced is rewritten and synced at the start.
+//! A new process reads back its predecessor's writes, whether or not they were synced. After a failed sync,
+//! the kernel even marks pages as clean that never reached the disk. Consensus, however, acknowledges the
+//! entries that it finds without writing them again. So every byte not known to be synced is rewritten and
+//! synced at startup.
 
 use std::os::unix::fs::FileExt;
 
@@ -16,9 +16,9 @@ use crate::store::error::StoreError;
 use crate::store::steps::step;
 
 impl Segments {
-    /// Makes the loaded log durable. Entries before `synced_end` are durable already.
+    /// Makes the loaded log durable. Entries before `synced_end` are already durable.
     ///
-    /// Files outside the log lose their headers, so that no such file is ever taken for the newest
+    /// Erases the headers of files that aren't part of the log, so that none is ever mistaken for the newest
     /// segment.
     ///
     /// # Errors
@@ -38,7 +38,7 @@ impl Segments {
             let written = file.file.write_all_at(&bytes, from.into());
             written
                 .and_then(|()| sync_file(&file.file))
-                .map_err(StoreError::file("write again", &file.path))?;
+                .map_err(StoreError::file("rewrite", &file.path))?;
         }
         sync_directory(&self.folder).map_err(StoreError::file("sync", &self.folder))?;
         step!(LogSettled);
@@ -46,7 +46,7 @@ impl Segments {
             let emptied = file.file.write_all_at(&[0; HEADER_BYTES], 0);
             emptied
                 .and_then(|()| sync_file(&file.file))
-                .map_err(StoreError::file("empty", &file.path))?;
+                .map_err(StoreError::file("erase the header of", &file.path))?;
             if files.spare.len() < SPARE_FILES_MAX {
                 files.spare.push(file);
             } else {

@@ -1,6 +1,6 @@
-//! Files that the log can write over, and making one before it is needed.
+//! Spare segment files, which are either recycled or preallocated.
 //!
-//! Creating a file can wait for the file system's journal, so a thread of its own does that instead of consensus.
+//! Creating a file can block on the file system's journal, so it runs on a separate thread from consensus.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -8,7 +8,7 @@ use std::thread::JoinHandle;
 use super::files::Files;
 use super::segment::{SEGMENT_BYTES, Segment, make_file, remove};
 
-/// Files kept for later; more are removed.
+/// Maximum number of spare files. Any others are removed.
 pub(super) const SPARE_FILES_MAX: usize = 2;
 
 /// Keeps a file ready for the next segment.
@@ -45,8 +45,8 @@ impl Spares {
                     files.spare.push(made);
                     files.made = true;
                 }
-                // The next segment then creates its own file, and reports any lasting error.
-                Err(error) => tracing::debug!(%error, "could not make a file for the log ahead"),
+                // The next segment then creates its own file, and reports the error if it persists.
+                Err(error) => tracing::debug!(%error, "could not preallocate a log segment file"),
             }
         });
         if let Ok(maker) = maker {
@@ -56,10 +56,10 @@ impl Spares {
         }
     }
 
-    /// Keeps the file of a segment that nothing needs any more, or removes it.
+    /// Recycles or removes the file of a segment that is no longer needed.
     pub(super) fn take(&self, segment: Segment) {
         let mut files = self.files.lock().unwrap_or_else(PoisonError::into_inner);
-        // Only live segments get new readers, so this count can't rise any more.
+        // Only live segments get new readers, so this count can no longer increase.
         let is_read = Arc::strong_count(&segment.readers) > 1;
         if is_read || files.spare.len() >= SPARE_FILES_MAX {
             remove(&segment.file.path);
@@ -70,11 +70,11 @@ impl Spares {
 }
 
 impl Drop for Spares {
-    /// Nothing may write into the folder once its lock is released.
+    /// Nothing may write to the directory after its lock is released.
     fn drop(&mut self) {
         let maker = self.maker.lock().unwrap_or_else(PoisonError::into_inner).take();
         if maker.is_some_and(|maker| maker.join().is_err()) {
-            tracing::error!("the thread that makes files for the log panicked");
+            tracing::error!("the log segment preallocation thread panicked");
         }
     }
 }

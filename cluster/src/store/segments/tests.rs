@@ -1,4 +1,4 @@
-//! Segments on real files.
+//! Tests of segments on real files.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,11 +12,11 @@ use crate::raft::{Entry, LogCommand};
 use crate::store::tests::{Random, copy};
 use crate::wire::stored::log_id;
 
-/// Bytes of a command: some thirty entries fill a segment.
+/// Size of a command, chosen so that about thirty entries fill a segment.
 const COMMAND_BYTES: usize = 100;
 
 impl Segments {
-    /// The newest segment's file, and where its records end.
+    /// Returns the newest segment's file and the end offset of its records.
     pub(in crate::store) fn tail(&self) -> (PathBuf, u64) {
         let files = self.files();
         let tail = files.live.back().unwrap();
@@ -24,7 +24,7 @@ impl Segments {
     }
 }
 
-/// Opens and settles the log, as a starting node does.
+/// Opens the log and makes it durable, as a node does at startup.
 fn start(folder: &Path) -> Segments {
     let segments = Segments::open(folder).unwrap();
     segments.settle(0).unwrap();
@@ -61,7 +61,7 @@ fn names(folder: &TempDir) -> usize {
 }
 
 #[test]
-fn files_of_purged_entries_are_written_over_and_the_log_keeps_its_size() {
+fn files_of_purged_entries_are_reused_and_the_log_keeps_its_size() {
     let folder = tempfile::tempdir().unwrap();
     let segments = Segments::open(folder.path()).unwrap();
     for index in 1..=3_000 {
@@ -73,15 +73,14 @@ fn files_of_purged_entries_are_written_over_and_the_log_keeps_its_size() {
     }
     let wanted: Vec<_> = (2_961..=3_000).map(|index| entry(1, index)).collect();
     assert_eq!(everything(&segments), wanted);
-    // Live segments, segments that leave with the next sync, spare files, and one file that is
-    // being made.
+    // Live segments, segments that the next sync frees, spare files, and one file that is being created.
     assert!(names(&folder) <= 8, "{} files for 40 entries", names(&folder));
     drop(segments);
     assert_eq!(everything(&Segments::open(folder.path()).unwrap()), wanted);
 }
 
 #[test]
-fn reader_sees_the_log_as_it_was_while_its_files_are_wanted_for_others() {
+fn reader_sees_a_stable_log_while_its_segments_are_truncated_and_purged() {
     let folder = tempfile::tempdir().unwrap();
     let segments = Segments::open(folder.path()).unwrap();
     let old: Vec<_> = (1..=200).map(|index| entry(1, index)).collect();
@@ -146,7 +145,7 @@ fn crash_after_any_write_leaves_what_was_synced_and_at_most_what_was_written() {
             let next = next.map_or(1, |id| id.index + 1);
             match random.below(8) {
                 0 if known.log.len() > 1 => {
-                    // A new leader's entries take the place of the last ones.
+                    // A new leader's entries replace the last ones.
                     let kept =
                         known.log.len() - 1 - random.below(known.log.len() as u64 - 1) as usize;
                     known.log.truncate(kept);
@@ -209,17 +208,17 @@ fn crashed(segments: &Segments, known: &Written, random: &mut Random) -> (Segmen
         log.iter().map(|entry| entry.log_id.index).eq(purged + 1..purged + 1 + log.len() as u64)
     );
     for entry in known.synced.iter().filter(|entry| entry.log_id.index > purged) {
-        assert!(log.contains(entry), "{:?} was synced and is gone", entry.log_id);
+        assert!(log.contains(entry), "{:?} was synced but is missing", entry.log_id);
     }
     (found, left)
 }
 
-/// Loses some sectors that were written since the files were as in `disk`.
+/// Randomly reverts sectors that were written since the files were copied to `disk`.
 fn lose_power(folder: &Path, disk: &Path, random: &mut Random) {
     for file in fs::read_dir(folder).unwrap().map(|file| file.unwrap().path()) {
         let synced = fs::read(disk.join(file.file_name().unwrap()));
         if synced.is_err() && random.below(2) == 0 {
-            // The file's name wasn't synced either.
+            // The file's directory entry wasn't synced either.
             fs::remove_file(&file).unwrap();
             continue;
         }
@@ -250,7 +249,7 @@ fn segment_that_was_dropped_never_comes_back() {
     let files = segments.files();
     let first = &files.live[0];
     let (kept, lost) = (first.records.starts.len() - 2, first.records.starts.len());
-    // A power cut took the first segment's end, and left the second.
+    // A power failure lost the end of the first segment, but kept the second.
     first.file.file.write_all_at(&[0; 300], first.records.starts[kept].into()).unwrap();
     drop(files);
     let segments = start(folder.path());
@@ -265,7 +264,7 @@ fn segment_that_was_dropped_never_comes_back() {
 }
 
 #[test]
-fn records_that_a_crash_cut_off_come_back_only_where_all_before_them_is_written_again() {
+fn records_cut_off_by_a_crash_reappear_only_if_all_earlier_records_are_rewritten() {
     for term in [1, 2] {
         let folder = tempfile::tempdir().unwrap();
         let (segments, _) = synced(folder.path(), 10);
@@ -279,7 +278,7 @@ fn records_that_a_crash_cut_off_come_back_only_where_all_before_them_is_written_
         append(&segments, &[entry(term, 11)]);
         segments.sync().unwrap();
         let found = start(folder.path());
-        // Records come back only behind their original predecessors, so the result is a log that
+        // Records reappear only after their original predecessors, so the result is a log that
         // once existed.
         let back = (7, Some(log_id(1, 5)));
         let gone = (11, None);
@@ -289,12 +288,12 @@ fn records_that_a_crash_cut_off_come_back_only_where_all_before_them_is_written_
 }
 
 #[test]
-fn log_begins_behind_what_was_purged_where_only_its_header_reached_the_disk() {
+fn log_starts_after_the_purged_position_if_only_the_header_reached_the_disk() {
     let folder = tempfile::tempdir().unwrap();
     let segments = start(folder.path());
     append(&segments, &(1..=10).map(|index| entry(1, index)).collect::<Vec<_>>());
     segments.sync().unwrap();
-    // A snapshot reached further than the log.
+    // A snapshot extends past the end of the log.
     purge(&segments, log_id(1, 50));
     append(&segments, &[entry(1, 51)]);
     segments.sync().unwrap();
@@ -319,7 +318,7 @@ fn every_flipped_bit_of_the_log_is_found_by_reading_all_of_it() {
     assert!(whole.len() >= 2 && entries == 60);
     let (path, end) = segments.tail();
     let sound = fs::read(&path).unwrap();
-    // The rest of the header's sector holds nothing.
+    // The rest of the header's sector is unused.
     for at in (0..100).chain(4096..end as usize) {
         let file = fs::OpenOptions::new().write(true).open(&path).unwrap();
         file.write_all_at(&[sound[at] ^ (1 << (at % 8))], at as u64).unwrap();
@@ -330,7 +329,7 @@ fn every_flipped_bit_of_the_log_is_found_by_reading_all_of_it() {
 }
 
 #[test]
-fn log_is_whole_while_it_grows() {
+fn log_passes_verification_while_it_grows() {
     let folder = tempfile::tempdir().unwrap();
     let segments = Segments::open(folder.path()).unwrap();
     std::thread::scope(|scope| {
@@ -351,7 +350,7 @@ fn log_is_whole_while_it_grows() {
 }
 
 #[test]
-fn what_was_cut_off_does_not_come_back_where_a_header_is_damaged() {
+fn truncated_entries_do_not_reappear_if_a_header_is_corrupt() {
     let folder = tempfile::tempdir().unwrap();
     let (segments, _) = synced(folder.path(), 20);
     segments.truncate(Some(log_id(1, 8))).unwrap();
@@ -365,12 +364,12 @@ fn what_was_cut_off_does_not_come_back_where_a_header_is_damaged() {
         damaged[at] ^= 1 << (at % 8);
         fs::write(&path, damaged).unwrap();
         let refused = Segments::load(folder.path()).err().unwrap().to_string();
-        assert!(refused.contains("damaged"), "{refused}");
+        assert!(refused.contains("corrupt"), "{refused}");
     }
 }
 
 #[test]
-fn segment_that_was_begun_but_never_synced_is_no_part_of_the_log() {
+fn segment_that_was_started_but_never_synced_is_not_part_of_the_log() {
     let folder = tempfile::tempdir().unwrap();
     let (segments, all) = synced(folder.path(), 60);
     let files = segments.files();
@@ -383,7 +382,7 @@ fn segment_that_was_begun_but_never_synced_is_no_part_of_the_log() {
     drop(files);
     let found = start(folder.path());
     assert_eq!(everything(&found), all[..lost]);
-    // The log goes on from there.
+    // The log continues from there.
     append(&found, &[entry(2, lost as u64 + 1)]);
     found.sync().unwrap();
     let log = everything(&Segments::load(folder.path()).unwrap());
@@ -391,7 +390,7 @@ fn segment_that_was_begun_but_never_synced_is_no_part_of_the_log() {
 }
 
 #[test]
-fn segment_behind_one_that_never_reached_the_disk_is_no_part_of_the_log() {
+fn segment_after_one_that_never_reached_the_disk_is_not_part_of_the_log() {
     let folder = tempfile::tempdir().unwrap();
     let (segments, all) = synced(folder.path(), 100);
     let files = segments.files();
@@ -401,7 +400,7 @@ fn segment_behind_one_that_never_reached_the_disk_is_no_part_of_the_log() {
     drop(files);
     let found = Segments::load(folder.path()).unwrap();
     assert_eq!(everything(&found), all[..kept]);
-    // The segment is no part of the log either where no older segment is left.
+    // The segment is also not part of the log if no older segment is left.
     let files = segments.files();
     files.live[0].file.file.write_all_at(&[0; 4096], 0).unwrap();
     drop(files);

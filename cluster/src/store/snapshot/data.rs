@@ -19,10 +19,10 @@ use crate::store::persist::{Pace, Persistence, persisted_up_to};
 use crate::store::snapshot_work::SnapshotWork;
 use crate::store::view::View;
 
-/// A snapshot as consensus hands it around. Cheap to clone.
+/// A snapshot as consensus passes it around. Cheap to clone.
 #[derive(Clone)]
 pub(crate) enum SnapshotData {
-    /// A view of this node's own state. Holds back the deletion of old rows.
+    /// A view of this node's own state. Prevents old rows from being deleted.
     Held(HeldSnapshot),
     /// A snapshot that another node sent, ready to become the state.
     Loaded(LoadedSnapshot),
@@ -60,8 +60,8 @@ impl SnapshotData {
         }
     }
 
-    /// Has this node keep the entries behind its snapshot until the returned value is dropped: the
-    /// snapshot's receiver needs them next.
+    /// Makes this node retain the entries after the snapshot until the returned guard is dropped, because
+    /// the receiver needs them next.
     pub(crate) fn keep_log(&self) -> impl Sized + Send + use<> {
         match self {
             Self::Held(held) => Some(held.snapshots.kept_log.keep()),
@@ -69,7 +69,7 @@ impl SnapshotData {
         }
     }
 
-    /// The snapshot as a file, which is removed with its last clone.
+    /// Returns the snapshot as a file, which is removed when its last clone is dropped.
     ///
     /// # Errors
     /// The disk failed.
@@ -82,7 +82,7 @@ impl SnapshotData {
                     blocking(move || SnapshotFile::write(&core, &snapshots, &view))
                 };
                 let file =
-                    write.await.map_err(|_| StoreError::Panicked("the writer of a snapshot"))??;
+                    write.await.map_err(|_| StoreError::Panicked("the snapshot writer"))??;
                 snapshots.kept_log.note_snapshot(file.bytes());
                 Ok(file)
             }
@@ -96,7 +96,7 @@ impl SnapshotData {
     }
 }
 
-/// Builds a snapshot by making durable the state as of the builder's creation.
+/// Builds a snapshot by persisting the state as of the builder's creation.
 pub(crate) struct SnapshotBuilder {
     held: HeldSnapshot,
     persistence: Arc<Persistence>,

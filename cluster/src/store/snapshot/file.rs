@@ -1,4 +1,4 @@
-//! A whole snapshot in one file, on its way between two nodes.
+//! A complete snapshot in one file, for transfer between two nodes.
 
 use std::fs::File;
 use std::io;
@@ -24,8 +24,8 @@ use crate::wire::stored::{
     stored_membership_to_stored,
 };
 
-/// A file that is whole and checked, or that this node wrote. Cheap to clone; the file goes with the last
-/// clone.
+/// A snapshot file that is complete and verified, or that this node wrote. Cheap to clone. The file is
+/// removed when the last clone is dropped.
 #[derive(Clone)]
 pub(crate) struct SnapshotFile {
     header: Arc<proto::SnapshotHeader>,
@@ -35,7 +35,7 @@ pub(crate) struct SnapshotFile {
 }
 
 impl SnapshotFile {
-    /// Takes over a file.
+    /// Takes ownership of a file.
     fn new(header: proto::SnapshotHeader, file: File, bytes: u64, path: Temporary) -> Self {
         Self { header: Arc::new(header), file: Arc::new(file), bytes, path: Arc::new(path) }
     }
@@ -43,7 +43,7 @@ impl SnapshotFile {
     /// Opens a snapshot file, and checks only its header.
     pub(super) fn open(path: Temporary) -> Result<Self, StoreError> {
         let (header, file) = SnapshotReader::open(&path.0)?.into_parts();
-        let bytes = file.metadata().map_err(StoreError::file("look at", &path.0))?.len();
+        let bytes = file.metadata().map_err(StoreError::file("stat", &path.0))?.len();
         Ok(Self::new(header, file, bytes, path))
     }
 
@@ -71,7 +71,7 @@ impl SnapshotFile {
         Ok(Self::new(header, file, bytes, path))
     }
 
-    /// Returns the header, which names the snapshot's cluster and log position.
+    /// Returns the header, which identifies the snapshot's cluster and log position.
     pub(crate) fn header(&self) -> &proto::SnapshotHeader {
         &self.header
     }
@@ -120,7 +120,7 @@ impl SnapshotFile {
     }
 }
 
-/// The header of a view's snapshot, without the number of rows.
+/// Builds the snapshot header for a view, without the row count.
 pub(super) fn header_of(core: &Core, view: &View) -> Result<proto::SnapshotHeader, StoreError> {
     let position = view.position();
     let cluster_id = core.identity().cluster_id.map_or(Vec::new(), |id| id.to_vec());

@@ -21,37 +21,37 @@ use prost::Message;
 
 use crate::store::error::StoreError;
 
-/// The format of a snapshot. Its header says the cluster's version.
+/// The snapshot format version. The cluster version is recorded separately in the header.
 pub(super) const FORMAT: u32 = 2;
 const MAGIC: &[u8; 8] = b"PEATSNAP";
-/// Room for the header; a thousand members fit.
+/// Space reserved for the header, which is enough for a thousand members.
 const HEADER_REGION_BYTES: usize = 128 << 10;
-/// A block is written once its rows reach this.
+/// A block is written once its rows reach this size.
 const BLOCK_BYTES: usize = 64 << 10;
-/// The largest block that is read: one row of the largest size. Larger is damage.
+/// Maximum size of a block, which holds one maximum-size row. A larger block indicates corruption.
 const BLOCK_BYTES_MAX: usize = 64 << 20;
-/// Buffer of reads and writes.
+/// Size of the read and write buffers.
 const BUFFER_BYTES: usize = 256 << 10;
 const TRAILER_BYTES: usize = 8 + blake3::OUT_LEN;
 
-/// Refuses a snapshot whose format or cluster version this build can't read.
+/// Rejects a snapshot whose format or cluster version this build can't read.
 fn check_format(header: &proto::SnapshotHeader) -> Result<(), StoreError> {
     let (format, version) = (header.format, header.cluster_version);
     if format != FORMAT {
         return Err(StoreError::Snapshot(format!(
-            "its format is {format}, this version of peat-gateway reads {FORMAT}"
+            "its format is {format}, but this version of peat-gateway reads {FORMAT}"
         )));
     }
     if version > u32::from(VERSION) {
         return Err(StoreError::Snapshot(format!(
-            "its cluster has version {version}, this build understands up to {VERSION}; use a newer \
+            "its cluster has version {version}, but this build supports up to {VERSION}; use a newer \
              build"
         )));
     }
     Ok(())
 }
 
-/// Writes blocks and the trailer; the header region belongs before them.
+/// Writes the blocks and the trailer, which follow the header region.
 pub(super) struct BlockWriter<W> {
     to: W,
     /// The destination's name in error messages.
@@ -63,7 +63,7 @@ pub(super) struct BlockWriter<W> {
 }
 
 impl<W: Write> BlockWriter<W> {
-    /// Begins with the first block.
+    /// Creates a writer positioned at the first block.
     pub(super) fn new(to: W, place: &Path) -> Self {
         Self {
             to,
@@ -75,7 +75,7 @@ impl<W: Write> BlockWriter<W> {
         }
     }
 
-    /// Adds a row; families and keys come in order.
+    /// Adds a row. Rows must be sorted by family and key.
     pub(super) fn add(
         &mut self,
         family: Family,
@@ -100,7 +100,7 @@ impl<W: Write> BlockWriter<W> {
         Ok(())
     }
 
-    /// Rows added so far.
+    /// Returns the number of rows added so far.
     pub(super) fn rows(&self) -> u64 {
         self.rows
     }
@@ -147,7 +147,7 @@ pub(super) struct SnapshotWriter {
 }
 
 impl SnapshotWriter {
-    /// Begins a file.
+    /// Creates a snapshot file.
     pub(super) fn create(path: &Path) -> Result<Self, StoreError> {
         let open = || {
             let mut file =
@@ -160,7 +160,7 @@ impl SnapshotWriter {
         Ok(Self { path: path.to_owned(), blocks: BlockWriter::new(file, path) })
     }
 
-    /// Adds a row; families and keys come in order.
+    /// Adds a row. Rows must be sorted by family and key.
     pub(super) fn add(
         &mut self,
         family: Family,
@@ -170,8 +170,7 @@ impl SnapshotWriter {
         self.blocks.add(family, key, value)
     }
 
-    /// Ends the file and makes it durable; returns its header, the file and its size. The number of rows is
-    /// filled into the header.
+    /// Finishes and syncs the file. Returns the header with the row count filled in, the file and its size.
     pub(super) fn finish(
         self,
         mut header: proto::SnapshotHeader,
@@ -208,7 +207,7 @@ pub(super) fn header_region(header: &proto::SnapshotHeader) -> Result<Vec<u8>, S
     Ok(region)
 }
 
-/// Reads a snapshot and trusts nothing in it.
+/// Reads a snapshot, treating all of it as untrusted input.
 pub(crate) struct SnapshotReader<R = BufReader<File>> {
     file: R,
     header: proto::SnapshotHeader,
@@ -219,13 +218,13 @@ impl SnapshotReader {
     /// Opens a file and reads its header.
     ///
     /// # Errors
-    /// The file is no snapshot, or of a newer format.
+    /// The file is not a snapshot, or has a newer format.
     pub(crate) fn open(path: &Path) -> Result<Self, StoreError> {
         let file = File::open(path).map_err(StoreError::file("open", path))?;
         Self::read(BufReader::with_capacity(BUFFER_BYTES, file))
     }
 
-    /// Ends reading, and returns the header and the open file.
+    /// Consumes the reader, and returns the header and the open file.
     pub(super) fn into_parts(self) -> (proto::SnapshotHeader, File) {
         (self.header, self.file.into_inner())
     }
@@ -235,7 +234,7 @@ impl<R: Read> SnapshotReader<R> {
     /// Reads the header.
     ///
     /// # Errors
-    /// The bytes don't begin as a snapshot does, or the format is newer than this build.
+    /// The input doesn't start with a snapshot header, or its format is newer than this build supports.
     pub(crate) fn read(mut file: R) -> Result<Self, StoreError> {
         let mut region = vec![0; HEADER_REGION_BYTES];
         file.read_exact(&mut region).map_err(|error| damaged(&format!("header: {error}")))?;
@@ -243,11 +242,11 @@ impl<R: Read> SnapshotReader<R> {
         let body_start = MAGIC.len() + 4;
         let checksum_at = body_start.saturating_add(length);
         if &region[..MAGIC.len()] != MAGIC {
-            return Err(StoreError::Snapshot("it is no snapshot of peat-gateway".to_owned()));
+            return Err(StoreError::Snapshot("it is not a peat-gateway snapshot".to_owned()));
         }
         let checksum = region.get(..checksum_at).map(crc32c::crc32c);
         if checksum.is_none() || read_u32(&region, checksum_at) != checksum {
-            return Err(damaged("its header is none of a snapshot"));
+            return Err(damaged("its header is invalid"));
         }
         let header = proto::SnapshotHeader::decode(&region[body_start..checksum_at])
             .map_err(|error| damaged(&format!("header: {error}")))?;
@@ -255,7 +254,7 @@ impl<R: Read> SnapshotReader<R> {
         Ok(Self { file, header, region })
     }
 
-    /// Returns the header, whose claims are checked only once all rows are read.
+    /// Returns the header. It is checked against the rows only after all of them have been read.
     pub(crate) fn header(&self) -> &proto::SnapshotHeader {
         &self.header
     }
@@ -276,12 +275,12 @@ impl<R: Read> SnapshotReader<R> {
         while let Some((family, block)) = self.next_block(&mut hasher)? {
             let mut rest = &block[..];
             while !rest.is_empty() {
-                let (key, value) = take_row(&mut rest).ok_or_else(|| damaged("a row is cut"))?;
+                let (key, value) = take_row(&mut rest).ok_or_else(|| damaged("a row is truncated"))?;
                 let space = key
                     .first()
                     .and_then(|byte| Space::from_byte(*byte))
                     .filter(|space| space.family() == family)
-                    .ok_or_else(|| damaged("a row is of no key space of its family"))?;
+                    .ok_or_else(|| damaged("a row's key space does not belong to its family"))?;
                 if last.as_ref().is_some_and(|(f, k)| (*f, k.as_slice()) >= (family, key)) {
                     return Err(damaged("its rows are out of order"));
                 }
@@ -302,7 +301,7 @@ impl<R: Read> SnapshotReader<R> {
         let wanted: StateHash = peat_gateway_state::codec::decode(&self.header.state_hash)
             .map_err(|reason| damaged(&format!("state hash: {reason}")))?;
         if wanted.digest() != sums.digest() {
-            return Err(damaged("its rows don't give its state hash"));
+            return Err(damaged("its rows don't match its state hash"));
         }
         Ok(())
     }
@@ -322,7 +321,7 @@ impl<R: Read> SnapshotReader<R> {
             return Err(damaged("a block is too long"));
         }
         self.fill(&mut head[4..])?;
-        let family = family_of(head[4]).ok_or_else(|| damaged("a block is of no family"))?;
+        let family = family_of(head[4]).ok_or_else(|| damaged("a block has an unknown family"))?;
         let mut block = vec![0; length];
         self.fill(&mut block)?;
         let mut checksum = [0; 4];
@@ -346,7 +345,7 @@ impl<R: Read> SnapshotReader<R> {
         }
         match self.file.read(&mut [0]) {
             Ok(0) => Ok(()),
-            _ => Err(damaged("bytes follow its end")),
+            _ => Err(damaged("it has trailing bytes")),
         }
     }
 
@@ -369,7 +368,7 @@ fn read_u32(bytes: &[u8], at: usize) -> Option<u32> {
 }
 
 fn damaged(reason: &str) -> StoreError {
-    StoreError::Snapshot(format!("it is damaged: {reason}"))
+    StoreError::Snapshot(format!("it is corrupt: {reason}"))
 }
 
 /// Returns a family's byte in a block. The values are part of the format, and are never reused.

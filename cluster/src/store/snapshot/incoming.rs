@@ -14,7 +14,7 @@ use crate::store::error::StoreError;
 use crate::store::snapshot_work::{SnapshotWork, Temporary};
 use crate::store::steps::step;
 
-/// Most bytes of a snapshot that is received; a sender that goes on is refused.
+/// Maximum size of a received snapshot. A larger transfer is rejected.
 const SNAPSHOT_BYTES_MAX: u64 = 1 << 40;
 
 /// A snapshot that is being received. Dropping the value removes the partial file.
@@ -40,26 +40,26 @@ impl IncomingSnapshot {
     /// Adds the next bytes of the file.
     ///
     /// # Errors
-    /// The disk failed, or the snapshot is larger than any could be.
+    /// The disk failed, or the snapshot exceeds the maximum size.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
         self.bytes += bytes.len() as u64;
         if self.bytes > SNAPSHOT_BYTES_MAX {
-            return Err(StoreError::Snapshot(format!("it has over {SNAPSHOT_BYTES_MAX} bytes")));
+            return Err(StoreError::Snapshot(format!("it exceeds {SNAPSHOT_BYTES_MAX} bytes")));
         }
         self.file.write_all(bytes).map_err(StoreError::file("write", &self.path.0))?;
         step!(ReceiveWritten, self.file.flush());
         Ok(())
     }
 
-    /// Checks the whole file: format, cluster, every checksum, the order of rows, both hashes. Then
-    /// its rows are loaded beside the state, so that the installation takes no time.
+    /// Verifies the entire file: format, cluster, every checksum, row order and both hashes. Then loads its
+    /// rows alongside the current state, so that the installation is nearly instant.
     ///
     /// # Errors
-    /// `Snapshot` where anything is wrong: the state is as before, and the sender may try again.
+    /// `Snapshot` if any check fails. The state is unchanged, and the sender may retry.
     pub(crate) async fn finish(self) -> Result<SnapshotData, StoreError> {
         let (core, snapshots) = (self.core.clone(), self.snapshots.clone());
         let checked = blocking(move || self.check()).await;
-        let file = checked.map_err(|_| StoreError::Panicked("the check of a snapshot"))??;
+        let file = checked.map_err(|_| StoreError::Panicked("the snapshot verifier"))??;
         Ok(SnapshotData::Loaded(LoadedSnapshot::load(&core, &snapshots, file).await?))
     }
 

@@ -1,4 +1,4 @@
-//! Replacing the state by a snapshot.
+//! Replaces the state with a snapshot.
 
 use std::sync::Arc;
 
@@ -21,10 +21,10 @@ use crate::store::steps::step;
 use crate::store::view::Position;
 use crate::wire::stored::{log_id_to_stored, stored_membership_to_stored};
 
-/// Replaces the state by a snapshot. The old state or the new one is there after a crash.
+/// Replaces the state with a snapshot. A crash leaves either the old state or the new one.
 ///
 /// # Errors
-/// `Snapshot` where the snapshot isn't what `meta` says: the state is as before.
+/// `Snapshot` if the snapshot doesn't match `meta`. The state is unchanged.
 pub(in crate::store) async fn install(
     core: &Arc<Core>,
     applier: &Applier,
@@ -39,7 +39,7 @@ pub(in crate::store) async fn install(
     };
     let file = loaded.file();
     if file.meta()? != *meta {
-        return Err(StoreError::Snapshot("it is another one than was announced".to_owned()));
+        return Err(StoreError::Snapshot("it does not match the announced metadata".to_owned()));
     }
     let old_generation = core.view().position().generation;
     let position = Position {
@@ -48,7 +48,7 @@ pub(in crate::store) async fn install(
         hash: file.hash()?,
         generation: loaded.generation(),
     };
-    // A truncation of the log must be durable before the state moves on to the snapshot.
+    // A truncation of the log must be durable before the state advances to the snapshot.
     core.flusher.flush(MarkChange::None).await?;
     let replacing = persistence.generation.lock().await;
     loaded.keep_rows();
@@ -66,7 +66,7 @@ pub(in crate::store) async fn install(
     persisted_up_to(core, persistence, applied, Pace::AtOnce).await
 }
 
-/// The one write that makes the new generation the state; durable when it returns.
+/// Switches the state to the new generation in a single write. Durable on return.
 async fn switch(core: &Core, position: &Position) -> Result<(), StoreError> {
     let mut batch = WriteBatch::default();
     {

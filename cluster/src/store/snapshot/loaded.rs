@@ -1,8 +1,8 @@
-//! The rows of a snapshot, loaded beside the state.
+//! The rows of a snapshot, loaded alongside the current state.
 //!
 //! ```text
-//!  file ──► table files ──► column families of the next generation ──► installed: they are the state
-//!                                                                  └─► dropped: they go
+//!  file ──► SST files ──► column families of the next generation ──► installed: they become the state
+//!                                                                └─► dropped: they are deleted
 //! ```
 //!
 //! Loading a large state takes minutes, and consensus can't even vote during an installation. So
@@ -27,7 +27,7 @@ use crate::store::layout::{ColumnOptions, Database, state_column};
 use crate::store::snapshot_work::SnapshotWork;
 use crate::store::steps::step;
 
-/// A table file is ended once it has this many bytes.
+/// An SST file is finished once it reaches this size.
 const TABLE_BYTES: u64 = 64 << 20;
 
 /// A snapshot whose rows are in the database, where nothing reads them yet. Cheap to clone;
@@ -42,12 +42,12 @@ struct LoadedRows {
     core: Arc<Core>,
     generation: u64,
     installed: AtomicBool,
-    /// Keeps other snapshots from loading, because each would use the generation after the state's.
+    /// Prevents other snapshots from loading, because they would all use the same next generation.
     _alone: OwnedMutexGuard<()>,
 }
 
 impl LoadedSnapshot {
-    /// Loads a checked file, durably; waits where another snapshot is about to be installed.
+    /// Durably loads a verified file. Waits if another snapshot is about to be installed.
     ///
     /// # Errors
     /// The disk failed.
@@ -68,7 +68,7 @@ impl LoadedSnapshot {
             load(&rows.core, &snapshots, file.path(), rows.generation)?;
             Ok(Self { file, rows: Arc::new(rows) })
         });
-        loading.await.map_err(|_| StoreError::Panicked("the loader of a snapshot"))?
+        loading.await.map_err(|_| StoreError::Panicked("the snapshot loader"))?
     }
 
     pub(super) fn file(&self) -> &SnapshotFile {
@@ -80,8 +80,7 @@ impl LoadedSnapshot {
     }
 
     /// Keeps the rows when this value is dropped. Call this before the switch to the new
-    /// generation: if the switch fails half-way, the next start removes whichever generation is
-    /// unused.
+    /// generation: if the switch fails partway, the next startup removes whichever generation is unused.
     pub(super) fn keep_rows(&self) {
         self.rows.installed.store(true, Ordering::Relaxed);
     }
@@ -94,7 +93,7 @@ impl Drop for LoadedRows {
         }
         if let Err(error) = drop_generation(&self.core.database, self.generation) {
             let error = chain(&error);
-            tracing::warn!(error, "the rows of a refused snapshot stay until the next start");
+            tracing::warn!(error, "could not delete the rows of a rejected snapshot; they remain until the next restart");
         }
     }
 }
@@ -117,12 +116,12 @@ fn load(core: &Core, work: &SnapshotWork, path: &Path, generation: u64) -> Resul
     loaded
 }
 
-/// Takes one row; families and keys come in order.
+/// Accepts one row. Rows must be sorted by family and key.
 pub(crate) type AddRow<'a> = dyn FnMut(Family, &[u8], &[u8]) -> Result<(), StoreError> + 'a;
 
 /// Creates the column families of a generation and loads the rows that `fill` adds.
 ///
-/// The table files are made in `directory` and moved from there.
+/// The SST files are created in `directory` and then moved into the database.
 pub(in crate::store) fn load_rows(
     database: &Database,
     columns: &ColumnOptions,
@@ -160,7 +159,7 @@ pub(in crate::store) fn load_rows(
     Ok(())
 }
 
-/// Table files in the making.
+/// The SST files that are being written.
 struct Tables<'o> {
     directory: &'o Path,
     open: Option<(Family, PathBuf, SstFileWriter<'o>)>,
@@ -184,17 +183,17 @@ impl<'o> Tables<'o> {
             none => {
                 let path = self.directory.join(format!("{}.sst", self.finished.len()));
                 let writer = SstFileWriter::create(options);
-                writer.open(&path).map_err(StoreError::database("create a table file"))?;
+                writer.open(&path).map_err(StoreError::database("create an SST file"))?;
                 step!(InstallTableBegun);
                 none.insert((family, path, writer))
             }
         };
-        writer.put(key, value).map_err(StoreError::database("write a table file"))
+        writer.put(key, value).map_err(StoreError::database("write an SST file"))
     }
 
     fn end_table(&mut self) -> Result<(), StoreError> {
         if let Some((family, path, mut writer)) = self.open.take() {
-            writer.finish().map_err(StoreError::database("finish a table file"))?;
+            writer.finish().map_err(StoreError::database("finish an SST file"))?;
             step!(InstallTableFinished);
             self.finished.push((family, path));
         }
@@ -202,8 +201,7 @@ impl<'o> Tables<'o> {
     }
 }
 
-/// Drops the column families that exist of a generation. Open views of the generation stay
-/// readable.
+/// Drops any existing column families of a generation. Open views of the generation stay readable.
 pub(in crate::store) fn drop_generation(
     database: &Database,
     generation: u64,

@@ -1,19 +1,19 @@
-//! Snapshots: the whole state at one applied index, kept, sent and installed.
+//! Snapshots of the entire state at one applied index: how they are kept, sent and installed.
 //!
 //! ```text
-//!  keep:     a view of the rows where they are, once these are in table files
+//!  keep:     a view of the rows in place, once they are in SST files
 //!  send:     view ──rows in key order──► <n>.tmp ──chunks──► the other node
-//!  receive:  bytes ──► <n>.tmp ──every checksum, hash and key checked──► table files
+//!  receive:  bytes ──► <n>.tmp ──every checksum, hash and key checked──► SST files
 //!                              ──► column families of the next generation ──► SnapshotData
-//!  install:  SnapshotData ──► one synced write: generation, applied id, membership, hash
+//!  install:  SnapshotData ──► one synced write: generation, applied ID, membership, hash
 //! ```
 //!
-//! A node's own snapshot is its state: the applied rows are in table files before the purge that
-//! relies on them, so no second copy is needed (ADR 0004, ADR 0005). A file is written only for a
-//! node that is too far behind for the log, and is gone when it has been sent.
+//! A node's own snapshot is its state. The applied rows are in SST files before the purge that relies on
+//! them, so no second copy is needed (ADR 0004, ADR 0005). A file is written only for a node that is too far
+//! behind to catch up from the log, and is deleted after it has been sent.
 //!
 //! A single write switches the state from the old generation to the new generation. After a crash,
-//! the next start removes the unused generation.
+//! the next startup removes the unused generation.
 
 mod data;
 mod file;

@@ -1,7 +1,7 @@
-//! A snapshot as a stream: nothing touches this node's disk, and nothing is held but one block.
+//! Streams a snapshot without writing to this node's disk, buffering only one block.
 //!
 //! The header comes first and holds the number of rows, so the view is read twice: once to count,
-//! once to write. Old rows that the view shows are kept on the disk while that takes.
+//! once to write. Old rows that are visible to the view stay on disk in the meantime.
 
 use std::io::Write;
 use std::path::Path;
@@ -18,7 +18,7 @@ use crate::store::view::View;
 ///
 /// # Errors
 /// The rows can't be read, or `to` failed. The bytes written so far are a truncated snapshot, which
-/// a reader refuses.
+/// a reader rejects.
 pub(in crate::store) fn stream(
     core: &Core,
     view: &View,

@@ -1,4 +1,4 @@
-//! kill -9, again and again: nothing that was acknowledged is ever gone.
+//! Repeatedly kills a process with `kill -9`, and checks that nothing acknowledged is lost.
 //!
 //! Unsynced records wait in the process's own memory (see `segments`), so a kill loses them.
 
@@ -12,7 +12,7 @@ use openraft::storage::RaftLogStorage;
 use super::{Random, append, apply, blank, last_index, open, vote};
 use crate::wire::stored::log_id;
 
-/// Names the data directory to the child.
+/// The environment variable that passes the data directory to the child.
 const CHILD: &str = "PEAT_STORE_TEST_CRASH_DIRECTORY";
 const KILLS: u64 = 12;
 
@@ -42,7 +42,7 @@ async fn kill_nine_never_loses_an_acknowledged_entry_or_vote() {
         let (voted, votes) = std::sync::mpsc::sync_channel(1);
         let reader = std::thread::spawn(move || {
             let mut acknowledged = Vec::new();
-            // The kill may cut the last line short, so only lines that end with a full stop count below.
+            // The kill may truncate the last line, so only lines that end with a period count below.
             for line in BufReader::new(stdout).lines().map_while(Result::ok) {
                 if line.starts_with("vote ") {
                     voted.try_send(()).ok();
@@ -74,9 +74,9 @@ async fn kill_nine_never_loses_an_acknowledged_entry_or_vote() {
         let mut log = store.log();
         let mut reader = log.get_log_reader().await;
         let last = last_index(&mut log).await.unwrap_or(0);
-        assert!(last >= entry, "round {round}: entry {entry} was acknowledged, {last} is there");
+        assert!(last >= entry, "round {round}: entry {entry} was acknowledged, found {last}");
         let kept = reader.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
-        assert!(kept >= term, "round {round}: vote {term} was acknowledged, {kept} is there");
+        assert!(kept >= term, "round {round}: vote {term} was acknowledged, found {kept}");
         // The state may have lost its last entries, so the log must still hold them.
         let applied = store.view().applied_index();
         let purged = log.get_log_state().await.unwrap().last_purged_log_id.map_or(0, |id| id.index);

@@ -9,16 +9,16 @@ use super::{CLUSTER, open};
 use crate::store::Store;
 
 fn refusal(path: &std::path::Path) -> String {
-    Store::open(path).err().expect("must be refused").to_string()
+    Store::open(path).err().expect("must be rejected").to_string()
 }
 
 #[test]
-fn a_second_user_of_the_directory_is_refused_until_the_first_has_closed_it() {
+fn a_second_user_of_the_directory_is_rejected_until_the_first_has_closed_it() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     let view = store.view();
     let error = refusal(directory.path());
-    assert!(error.contains("another process uses it"), "{error}");
+    assert!(error.contains("another process is using it"), "{error}");
     drop(store);
     refusal(directory.path());
     drop(view);
@@ -26,7 +26,7 @@ fn a_second_user_of_the_directory_is_refused_until_the_first_has_closed_it() {
 }
 
 #[test]
-fn a_newer_format_is_refused_and_the_message_says_what_to_start() {
+fn a_newer_format_is_rejected_and_the_error_names_the_version_to_start() {
     let directory = tempfile::tempdir().unwrap();
     drop(open(directory.path()));
     fs::write(directory.path().join("FORMAT"), "peat-gateway data directory\nformat 4\n").unwrap();
@@ -35,7 +35,7 @@ fn a_newer_format_is_refused_and_the_message_says_what_to_start() {
 }
 
 #[test]
-fn directory_of_a_newer_cluster_is_refused_and_one_of_this_version_is_marked() {
+fn directory_of_a_newer_cluster_is_rejected_and_one_of_this_version_is_marked() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     let format = directory.path().join("FORMAT");
@@ -46,11 +46,11 @@ fn directory_of_a_newer_cluster_is_refused_and_one_of_this_version_is_marked() {
     let marked = text(&format!("format 3\ncluster version {VERSION}"));
     assert_eq!(written(), marked);
     store.mark_version(FIRST_VERSION).unwrap();
-    assert_eq!(written(), marked, "it goes back");
+    assert_eq!(written(), marked, "the version was lowered");
     drop(store);
     // A state that lags behind the marked version doesn't lower the mark.
     let store = open(directory.path());
-    assert_eq!(written(), marked, "it goes back");
+    assert_eq!(written(), marked, "the version was lowered");
     store.mark_version(VERSION + 1).unwrap();
     drop(store);
     let error = refusal(directory.path());
@@ -59,7 +59,7 @@ fn directory_of_a_newer_cluster_is_refused_and_one_of_this_version_is_marked() {
 }
 
 #[test]
-fn a_directory_of_somebody_else_is_refused_and_left_alone() {
+fn an_unrelated_directory_is_rejected_and_left_untouched() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("thesis.tex"), "mine").unwrap();
     let error = refusal(directory.path());
@@ -72,7 +72,7 @@ fn a_directory_of_somebody_else_is_refused_and_left_alone() {
 }
 
 #[test]
-fn a_node_id_is_made_once_and_the_cluster_is_adopted_once() {
+fn a_node_id_is_generated_once_and_the_cluster_is_adopted_once() {
     let directory = tempfile::tempdir().unwrap();
     let opened = Store::open(directory.path()).unwrap();
     assert!(opened.was_new);
@@ -81,7 +81,7 @@ fn a_node_id_is_made_once_and_the_cluster_is_adopted_once() {
     opened.store.adopt(CLUSTER).unwrap();
     opened.store.adopt(CLUSTER).unwrap();
     assert!(opened.store.adopt([9; 16]).is_err());
-    assert!(opened.store.failure().borrow().is_none(), "a refusal is no failure");
+    assert!(opened.store.failure().borrow().is_none(), "a rejection is not a store failure");
     drop(opened);
     let store = open(directory.path());
     assert_eq!(store.identity().node_id, identity.node_id);
@@ -91,7 +91,7 @@ fn a_node_id_is_made_once_and_the_cluster_is_adopted_once() {
 
 /// The previous build marked a new directory with version 1 until the cluster had settings.
 #[test]
-fn directory_that_was_left_right_after_its_first_start_is_opened() {
+fn directory_abandoned_right_after_its_first_start_can_be_opened() {
     let directory = tempfile::tempdir().unwrap();
     drop(open(directory.path()));
     let format = directory.path().join("FORMAT");
@@ -105,12 +105,12 @@ fn directory_that_was_left_right_after_its_first_start_is_opened() {
 fn an_interrupted_first_start_is_finished_by_the_next() {
     let directory = tempfile::tempdir().unwrap();
     drop(open(directory.path()));
-    // As if the process had ended right after FORMAT was written.
+    // Simulates a process that exited right after FORMAT was written.
     fs::remove_dir_all(directory.path().join("db")).unwrap();
     fs::remove_file(directory.path().join("synced")).unwrap();
     assert!(Store::open(directory.path()).unwrap().was_new);
 
-    // As if the process had ended while FORMAT still had its temporary name.
+    // Simulates a process that exited while FORMAT still had its temporary name.
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("FORMAT.tmp"), "peat-gateway data").unwrap();
     assert!(Store::open(directory.path()).unwrap().was_new);

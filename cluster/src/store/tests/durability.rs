@@ -50,7 +50,7 @@ async fn restart_keeps_vote_log_committed_applied_membership_and_hash() {
 }
 
 #[tokio::test]
-async fn a_failed_entry_stops_the_machine_and_says_why() {
+async fn a_failed_entry_stops_the_machine_and_reports_why() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     let entries = futures_util::stream::iter([Ok((filled(1, 30), None))]);
@@ -69,7 +69,7 @@ async fn an_entry_is_never_applied_twice() {
     assert!(store.machine().apply(again).await.is_err());
 }
 
-/// Bytes of an entry's command: thirty entries fit into one segment of the tests.
+/// Size of an entry's command, chosen so that thirty entries fit into one test segment.
 const BYTES: usize = 80;
 
 /// Appends 20 synced entries, each with its own sync.
@@ -99,13 +99,13 @@ async fn torn_tail_is_cut_and_synced_records_survive() {
         let last = last_index(&mut reopened.log()).await.unwrap();
         assert!((20..=30).contains(&last), "cut {cut}: {last}");
         assert_eq!(last == 30, cut == 0, "cut {cut}: {last}");
-        // The log goes on from there.
+        // The log continues from there.
         append(&mut reopened.log(), [filled(last + 1, 10)]).await;
     }
 }
 
 #[tokio::test]
-async fn a_damaged_page_in_the_unsynced_tail_is_no_obstacle() {
+async fn a_corrupt_page_in_the_unsynced_tail_does_not_prevent_startup() {
     let directory = tempfile::tempdir().unwrap();
     let data = directory.path().join("data");
     let store = twenty_synced(&data).await;
@@ -126,7 +126,7 @@ async fn a_damaged_page_in_the_unsynced_tail_is_no_obstacle() {
 }
 
 #[tokio::test]
-async fn a_lost_synced_record_is_refused() {
+async fn a_directory_that_lost_a_synced_record_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let data = directory.path().join("data");
     let store = twenty_synced(&data).await;
@@ -176,7 +176,7 @@ async fn a_vote_survives_without_the_log() {
     }
 }
 
-/// openraft counts what was appended before a vote as durable once the vote is saved.
+/// Once a vote is saved, openraft treats all entries appended before it as durable.
 #[tokio::test]
 async fn a_saved_vote_means_that_earlier_entries_are_synced() {
     let directory = tempfile::tempdir().unwrap();
@@ -202,7 +202,7 @@ async fn a_saved_vote_means_that_earlier_entries_are_synced() {
 }
 
 #[tokio::test]
-async fn a_missing_mark_is_refused() {
+async fn a_directory_without_its_synced_mark_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     drop(twenty_synced(directory.path()).await);
     std::fs::remove_file(directory.path().join("synced")).unwrap();
@@ -211,12 +211,12 @@ async fn a_missing_mark_is_refused() {
 }
 
 #[tokio::test]
-async fn a_truncated_log_opens_whenever_the_crash_comes() {
+async fn a_truncated_log_opens_after_a_crash_at_any_point() {
     let directory = tempfile::tempdir().unwrap();
     let data = directory.path().join("data");
     let store = twenty_synced(&data).await;
     let mut log = store.log();
-    // The truncation itself stays unsynced: the mark must be low already.
+    // The truncation itself stays unsynced, so the mark must already have been lowered.
     log.truncate_after(Some(log_id(1, 8))).await.unwrap();
     let before = directory.path().join("before");
     copy(&data, &before);
@@ -232,7 +232,7 @@ async fn a_truncated_log_opens_whenever_the_crash_comes() {
 }
 
 #[tokio::test]
-async fn entries_that_leave_a_gap_are_refused() {
+async fn entries_that_leave_a_gap_are_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     append(&mut store.log(), [filled(1, 10)]).await;

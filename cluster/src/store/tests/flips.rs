@@ -1,5 +1,5 @@
-//! A bit that flips on the disk of a node that is down: refused at the start, found by reading, or provably
-//! harmless. Never is a wrong value served, and never is an entry missing that was synced (INV-1, INV-10).
+//! A bit flip on the disk of a stopped node is rejected at startup, detected on read, or provably harmless.
+//! A wrong value is never served, and a synced entry is never missing (INV-1, INV-10).
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,9 +14,9 @@ use crate::store::layout::{Db, database_options};
 use crate::store::scrub::{Pace, ScrubFailure, Scrubbed};
 use crate::store::{LogStore, Store};
 
-/// Flips per kind of file; `PEAT_TEST_FLIPS` asks for more.
+/// Default number of flips per kind of file. Set `PEAT_TEST_FLIPS` to run more.
 const FLIPS: u64 = 40;
-/// Entries in the directory: half of them in table files, half in the write-ahead log only.
+/// Number of entries in the directory. Half are in SST files, and half are only in the write-ahead log.
 const LAST: u64 = 400;
 
 /// The outcome of a flipped bit.
@@ -59,14 +59,14 @@ async fn facts(store: &Store) -> Facts {
     Facts { entries, rows, hash: store.state_hash() }
 }
 
-/// Makes a directory with table files and a log, as it is when a node was killed.
+/// Creates a directory with SST files and a log, as a killed node would leave it.
 async fn original(path: &Path) -> Facts {
     let live = TempDir::new().unwrap();
     let store = open(live.path());
     store.adopt(super::CLUSTER).unwrap();
     populate(&store, LAST / 2).await;
     drop(store);
-    // The end of the process wrote everything into table files.
+    // The shutdown flushed everything to SST files.
     let store = open(live.path());
     let more = || (LAST / 2 + 1..=LAST).map(create_organization);
     append(&mut store.log(), more()).await;
@@ -130,7 +130,7 @@ async fn examine(path: &Path, wanted: &Facts) -> (End, String) {
     }
     match scrub(&store) {
         Ok(_) => {
-            let log = log.expect("a log that the scrub found well can be read");
+            let log = log.expect("a log that passed the scrub is readable");
             if behind {
                 let applied = store.state_hash().0;
                 let rest = log.into_iter().filter(|entry| entry.log_id.index > applied);
@@ -141,7 +141,7 @@ async fn examine(path: &Path, wanted: &Facts) -> (End, String) {
             (End::Harmless, String::new())
         }
         Err(ScrubFailure::Damaged(what)) => (End::Found, what),
-        Err(other) => panic!("neither well nor damaged: {other:?}"),
+        Err(other) => panic!("the scrub neither passed nor found corruption: {other:?}"),
     }
 }
 
@@ -150,7 +150,7 @@ async fn flips_end_well(kind: &str, of_kind: &dyn Fn(&str) -> bool, expected: &[
     let seed: u64 = seed.unwrap_or_else(|| getrandom::u64().unwrap());
     let flips = std::env::var("PEAT_TEST_FLIPS").ok().and_then(|text| text.parse().ok());
     let flips: u64 = flips.unwrap_or(FLIPS);
-    eprintln!("{kind}: {flips} flips; PEAT_TEST_SEED={seed} repeats them");
+    eprintln!("{kind}: {flips} flips; reproduce with PEAT_TEST_SEED={seed}");
     let mut random = Random::new(seed);
     let root = TempDir::new().unwrap();
     let wanted = original(&root.path().join("original")).await;
@@ -174,17 +174,17 @@ async fn flips_end_well(kind: &str, of_kind: &dyn Fn(&str) -> bool, expected: &[
 }
 
 #[tokio::test]
-async fn bits_that_flip_in_table_files_are_refused_found_or_harmless() {
-    flips_end_well("table files", &|name| name.ends_with(".sst"), &[End::Found]).await;
+async fn bit_flips_in_sst_files_are_rejected_detected_or_harmless() {
+    flips_end_well("SST files", &|name| name.ends_with(".sst"), &[End::Found]).await;
 }
 
 #[tokio::test]
-async fn bits_that_flip_in_the_log_are_refused_or_harmless() {
+async fn bit_flips_in_the_log_are_rejected_or_harmless() {
     flips_end_well("log", &|name| name.ends_with(".segment"), &[End::Refused]).await;
 }
 
 #[tokio::test]
-async fn bits_that_flip_in_the_manifest_are_refused_or_harmless() {
+async fn bit_flips_in_the_manifest_are_rejected_or_harmless() {
     flips_end_well("manifest", &|name| name.starts_with("MANIFEST"), &[End::Refused]).await;
 }
 
@@ -198,12 +198,12 @@ fn record_ends(bytes: &[u8]) -> Vec<usize> {
         at += HEADER_BYTES + usize::from(u16::from_le_bytes([header[4], header[5]]));
         ends.push(at);
     }
-    assert_eq!(ends.last(), Some(&bytes.len()), "one block of whole records");
+    assert_eq!(ends.last(), Some(&bytes.len()), "expected one block of complete records");
     ends
 }
 
 #[tokio::test]
-async fn a_manifest_that_ends_early_is_refused_or_harmless() {
+async fn a_truncated_manifest_is_rejected_or_harmless() {
     let root = TempDir::new().unwrap();
     let original = root.path().join("original");
     let wanted = self::original(&original).await;
@@ -224,18 +224,18 @@ async fn a_manifest_that_ends_early_is_refused_or_harmless() {
     assert!(ends.contains_key(&End::Refused) && ends.contains_key(&End::Harmless), "{ends:?}");
 }
 
-/// How many of a MANIFEST's last records get a damaged length.
+/// Number of records at the end of a MANIFEST whose length is corrupted.
 const LENGTHS: usize = 6;
 
 #[tokio::test]
-async fn lengths_that_flip_in_the_manifest_are_refused_or_harmless_whatever_was_written_last() {
+async fn flipped_manifest_lengths_are_rejected_or_harmless_whichever_family_was_flushed_last() {
     let root = TempDir::new().unwrap();
     let original = root.path().join("original");
     let wanted = self::original(&original).await;
     let columns = Db::list_cf(&database_options(), original.join("db")).unwrap();
     let mut ends = BTreeMap::new();
     for last in &columns {
-        // This family's rows are the last that go into a table file; then their write-ahead log is removed.
+        // This family's rows are flushed to an SST file last, after which their write-ahead log is removed.
         let base = root.path().join(format!("last-{last}"));
         copy(&original, &base);
         let store = open(&base);
@@ -252,10 +252,10 @@ async fn lengths_that_flip_in_the_manifest_are_refused_or_harmless_whatever_was_
             let path = root.path().join("flipped");
             copy(&base, &path);
             let mut flipped = bytes.clone();
-            // Longer than the rest of the file, as a record that a power cut tore would be.
+            // Make the record longer than the rest of the file, like one torn by a power failure.
             flipped[begin + 5] ^= 0x40;
             fs::write(path.join("db").join(manifest.file_name().unwrap()), flipped).unwrap();
-            eprintln!("{last} was written last; the length at {begin} of {} flips", bytes.len());
+            eprintln!("{last} was flushed last; flipping the length at {begin} of {}", bytes.len());
             let (found, said) = examine(&path, &wanted).await;
             eprintln!("{found:?} {said}");
             *ends.entry(found).or_insert(0) += 1;
@@ -268,7 +268,7 @@ async fn lengths_that_flip_in_the_manifest_are_refused_or_harmless_whatever_was_
 }
 
 #[tokio::test]
-async fn bits_that_flip_in_small_files_are_refused_or_harmless() {
+async fn bit_flips_in_small_files_are_rejected_or_harmless() {
     let small = |name: &str| {
         matches!(name, "CURRENT" | "FORMAT" | "synced" | "IDENTITY") || name.starts_with("OPTIONS")
     };

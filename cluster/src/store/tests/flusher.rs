@@ -1,4 +1,4 @@
-//! Group commit, with syncs that end only when the test allows.
+//! Tests of group commit, with syncs that complete only when the test allows.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,9 +10,9 @@ use crate::store::synced::SyncedFile;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A flusher whose every sync says that it began, and waits for its result.
+/// A flusher whose syncs each signal that they have started, then wait for the test to supply a result.
 ///
-/// Fields drop in order: letting go of `results` lets the flusher's last sync succeed.
+/// Fields drop in order: dropping `results` lets the flusher's final sync succeed.
 struct Held {
     results: Sender<Result<(), String>>,
     flusher: Flusher,
@@ -33,7 +33,7 @@ fn held() -> Held {
     let counters = Arc::new(Counters::default());
     let flusher = Flusher::start(synced, failure.clone(), counters, move || {
         count.fetch_add(1, Ordering::SeqCst);
-        // Once the test has let go, every sync succeeds.
+        // Once the test has dropped the sender, every sync succeeds.
         begin.send(()).ok();
         result.recv().unwrap_or(Ok(()))
     })
@@ -61,7 +61,7 @@ fn append_callback_fires_only_after_the_wal_is_synced() {
     let (answer, answers) = channel();
     held.submit(MarkChange::LogEnd(7), 1, &answer);
     held.began.recv_timeout(PATIENCE).unwrap();
-    assert!(answers.try_recv().is_err(), "the sync has not ended");
+    assert!(answers.try_recv().is_err(), "the sync has not completed");
     assert_eq!(held.mark_on_disk(), 0, "nothing is known to be synced yet");
     held.results.send(Ok(())).unwrap();
     assert_eq!(answers.recv_timeout(PATIENCE).unwrap(), (1, Ok(())));
@@ -69,7 +69,7 @@ fn append_callback_fires_only_after_the_wal_is_synced() {
 }
 
 #[test]
-fn jobs_that_wait_share_one_sync_and_end_in_order() {
+fn pending_jobs_share_one_sync_and_complete_in_order() {
     let held = held();
     let (answer, answers) = channel();
     held.submit(MarkChange::LogEnd(1), 0, &answer);
@@ -90,7 +90,7 @@ fn jobs_that_wait_share_one_sync_and_end_in_order() {
 }
 
 #[test]
-fn a_failed_sync_fails_all_later_jobs_and_is_never_tried_again() {
+fn a_failed_sync_fails_all_later_jobs_and_is_never_retried() {
     let held = held();
     let (answer, answers) = channel();
     held.submit(MarkChange::LogEnd(3), 1, &answer);
@@ -104,5 +104,5 @@ fn a_failed_sync_fails_all_later_jobs_and_is_never_tried_again() {
     assert_eq!(held.mark_on_disk(), 0);
     let syncs = held.syncs.clone();
     drop(held);
-    assert_eq!(syncs.load(Ordering::SeqCst), 1, "not at the end either");
+    assert_eq!(syncs.load(Ordering::SeqCst), 1, "the sync is not retried at shutdown either");
 }

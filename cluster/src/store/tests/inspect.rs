@@ -27,13 +27,13 @@ impl Store {
         LogSeen { vote, purged, last, committed, applied: self.view().position().applied }
     }
 
-    /// Returns the applied index, and the sums of which the state's hash is the digest.
+    /// Returns the applied index, and the sums from which the state hash is computed.
     pub(crate) fn state_sums(&self) -> (u64, StateHash) {
         let view = self.view();
         (view.applied_index(), view.position().hash.clone())
     }
 
-    /// Hands the queued writes to the operating system without a sync.
+    /// Passes the queued writes to the operating system without a sync.
     pub(crate) fn hand_over_unsynced(&self) {
         self.core.database.hand_over().unwrap();
     }

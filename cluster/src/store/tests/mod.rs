@@ -1,4 +1,4 @@
-//! What the store promises, proven on real files.
+//! Tests of the store's guarantees, on real files.
 
 mod checkpoints;
 mod crash;
@@ -36,10 +36,10 @@ use super::{LogStore, Machine, Store};
 use crate::raft::{Entry, LogCommand, Vote};
 use crate::wire::stored::log_id;
 
-/// The cluster of these tests.
+/// The cluster ID used in these tests.
 const CLUSTER: [u8; 16] = *b"cluster of tests";
 
-/// A small generator of numbers; tests print its seed.
+/// A small random number generator. Tests print its seed.
 pub(crate) struct Random(u64);
 
 impl Random {
@@ -47,7 +47,7 @@ impl Random {
         Self(seed | 1)
     }
 
-    /// A number below `bound`, which is above 0.
+    /// Returns a number below `bound`, which must be greater than 0.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
         // Xorshift64*: good enough to pick cases.
         self.0 ^= self.0 >> 12;
@@ -69,7 +69,7 @@ fn blank(index: u64) -> Entry {
     Entry { log_id: log_id(1, index), payload: EntryPayload::Blank }
 }
 
-/// An entry whose bytes follow from its index, never to be applied.
+/// Returns an entry whose bytes are derived from its index. It must never be applied.
 fn filled(index: u64, bytes: usize) -> Entry {
     let envelope = Bytes::from(vec![index as u8; bytes]);
     let command = LogCommand { time_ms: index, envelope };
@@ -129,7 +129,8 @@ async fn apply(machine: &mut Machine, entries: impl IntoIterator<Item = Entry>) 
     machine.apply(stream::iter(entries)).await.unwrap();
 }
 
-/// Fills a store: entry 1 membership, 2 initialises, then organisations up to `last`.
+/// Fills a store: entry 1 is the membership, entry 2 initializes the cluster, and the entries up to `last`
+/// create organizations.
 async fn populate(store: &Store, last: u64) {
     let entries =
         || [membership(1), initialize(2)].into_iter().chain((3..=last).map(create_organization));
@@ -143,7 +144,7 @@ async fn last_index(log: &mut LogStore) -> Option<u64> {
 
 /// Copies a data directory as a crash at this moment would leave it.
 pub(crate) fn copy(from: &Path, to: &Path) {
-    assert!(from.is_dir(), "there is no {}", from.display());
+    assert!(from.is_dir(), "{} is not a directory", from.display());
     while let Err(error) = try_copy(from, to) {
         // RocksDB deletes files in the background, so a copy that misses a file is inconsistent.
         assert_eq!(error.kind(), std::io::ErrorKind::NotFound, "{error}");
@@ -165,12 +166,12 @@ fn try_copy(from: &Path, to: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-/// The newest file of a data directory's log, and where its records end.
+/// Returns the newest log file of a data directory, and the end offset of its records.
 fn log_tail(data: &Path) -> (PathBuf, u64) {
     Segments::load(&data.join("log")).unwrap().tail()
 }
 
-/// Loses the last bytes of the log.
+/// Zeroes the last bytes of the log.
 fn lose_end(data: &Path, bytes: u64) {
     let (path, end) = log_tail(data);
     let log = fs::OpenOptions::new().write(true).open(path).unwrap();

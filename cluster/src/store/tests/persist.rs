@@ -1,4 +1,4 @@
-//! Applied rows are in memory only for as long as the log has their entries.
+//! Applied rows may exist only in memory as long as the log still has their entries.
 
 use std::time::Duration;
 
@@ -25,13 +25,13 @@ fn killed(store: &Store, data: &TempDir) -> (TempDir, Store) {
 }
 
 #[tokio::test]
-async fn what_a_kill_took_from_the_state_is_applied_again_from_the_log() {
+async fn rows_lost_in_a_kill_are_reapplied_from_the_log() {
     let data = tempfile::tempdir().unwrap();
     let store = open(data.path());
     populate(&store, LAST).await;
     let (_left, reopened) = killed(&store, &data);
     let applied = reopened.view().applied_index();
-    assert_eq!(applied, 0, "rows are written once, and not to the log's files too");
+    assert_eq!(applied, 0, "rows are written once, without a write-ahead log");
     let mut reader = reopened.log().get_log_reader().await;
     let behind = reader.try_get_log_entries(applied + 1..).await.unwrap();
     apply(&mut reopened.machine(), behind).await;
@@ -39,7 +39,7 @@ async fn what_a_kill_took_from_the_state_is_applied_again_from_the_log() {
 }
 
 #[tokio::test]
-async fn a_killed_node_that_is_the_last_one_left_knows_what_was_acknowledged() {
+async fn a_killed_last_surviving_node_knows_what_was_acknowledged() {
     let data = tempfile::tempdir().unwrap();
     let store = open(data.path());
     store.adopt([7; 16]).unwrap();
@@ -58,7 +58,7 @@ async fn a_killed_node_that_is_the_last_one_left_knows_what_was_acknowledged() {
 }
 
 #[tokio::test]
-async fn the_log_forgets_no_entry_whose_rows_a_kill_could_take() {
+async fn the_log_purges_no_entry_whose_rows_a_kill_could_lose() {
     let data = tempfile::tempdir().unwrap();
     let store = open(data.path());
     populate(&store, LAST).await;
@@ -77,7 +77,7 @@ async fn the_log_forgets_no_entry_whose_rows_a_kill_could_take() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_gives_memtables_time_to_fill_and_then_writes_them() {
+async fn a_snapshot_gives_memtables_time_to_fill_and_then_flushes_them() {
     let data = tempfile::tempdir().unwrap();
     let store = open(data.path());
     populate(&store, LAST).await;
@@ -92,7 +92,7 @@ async fn a_snapshot_gives_memtables_time_to_fill_and_then_writes_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_of_a_node_that_stops_waits_for_nothing_and_leaves_the_store() {
+async fn a_snapshot_on_a_stopping_node_finishes_immediately_and_releases_the_store() {
     let data = tempfile::tempdir().unwrap();
     let store = open(data.path());
     populate(&store, LAST).await;

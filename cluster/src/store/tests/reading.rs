@@ -21,7 +21,7 @@ async fn reads_are_bounded_and_the_same_from_memory_and_from_disk() {
     let all: Vec<_> = small.into_iter().chain(large).chain([huge]).collect();
     {
         let store = open(directory.path());
-        // On a leader, a missing entry counts as damage.
+        // On a leader, a missing entry counts as corruption.
         store.log().save_vote(&vote(1, store.identity().node_id)).await.unwrap();
         append(&mut store.log(), all.clone()).await;
         check_reads(&store, &all).await;
@@ -42,7 +42,7 @@ async fn check_reads(store: &crate::store::Store, all: &[crate::raft::Entry]) {
 }
 
 #[tokio::test]
-async fn what_a_view_shows_counts_as_applied_before_anybody_is_told_of_it() {
+async fn a_published_view_counts_as_applied_before_watchers_are_notified() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     let mut position = store.view().position().clone();
@@ -52,7 +52,7 @@ async fn what_a_view_shows_counts_as_applied_before_anybody_is_told_of_it() {
 }
 
 #[tokio::test]
-async fn purged_entries_are_an_error_or_no_answer_and_never_a_shorter_one() {
+async fn reading_purged_entries_returns_an_error_or_nothing_but_never_a_partial_result() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     let mut log = store.log();
@@ -67,7 +67,7 @@ async fn purged_entries_are_an_error_or_no_answer_and_never_a_shorter_one() {
 }
 
 #[tokio::test]
-async fn entries_that_another_leader_had_cut_off_are_no_damage() {
+async fn entries_truncated_by_another_leader_are_not_corruption() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     let own = store.identity().node_id;
@@ -93,12 +93,12 @@ async fn a_leaders_stream_ends_with_its_leadership() {
     assert!(stream.next().await.unwrap().is_ok());
     log.save_vote(&vote(3, 8)).await.unwrap();
     let rest: Vec<_> = stream.collect().await;
-    assert!(rest.len() < 999, "what was read already may still come, the rest may not");
+    assert!(rest.len() < 999, "only entries that were already read may still be returned");
     assert!(rest.last().unwrap().is_err());
 }
 
 #[tokio::test]
-async fn a_view_stays_as_it_was_while_entries_are_applied() {
+async fn a_view_is_unchanged_while_entries_are_applied() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     populate(&store, 5).await;
@@ -116,7 +116,7 @@ async fn a_view_stays_as_it_was_while_entries_are_applied() {
 }
 
 #[tokio::test]
-async fn scans_keep_to_their_space_and_range_in_both_directions() {
+async fn scans_stay_within_their_space_and_range_in_both_directions() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     populate(&store, 8).await;

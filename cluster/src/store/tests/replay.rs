@@ -1,4 +1,4 @@
-//! Golden replay: the log that an earlier build wrote, decided by this one.
+//! Golden replay: this build applies a log that an earlier build wrote.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use peat_gateway_state::ids::Hash32;
 
 use super::{apply, open};
 
-/// Folders of `tests/fixtures/compat`, one per build whose formats have changed since.
+/// Returns the directories in `tests/fixtures/compat`, one per build whose formats have changed since.
 fn fixtures() -> Vec<PathBuf> {
     let crate_root = std::env::var("CARGO_MANIFEST_DIR").unwrap();
     let root = Path::new(&crate_root).join("../tests/fixtures/compat");
@@ -53,7 +53,7 @@ async fn log_of_an_earlier_build_gives_the_state_hash_that_it_recorded() {
                 apply(&mut machine, part.to_vec()).await;
             }
             let (applied, found): (u64, Hash32) = store.state_hash();
-            assert_eq!((applied, found.to_string().as_str()), (index, hash), "{batch} at once");
+            assert_eq!((applied, found.to_string().as_str()), (index, hash), "batch size {batch}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Snapshots: whole or not at all.
+//! Snapshots are installed completely or not at all.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -62,7 +62,7 @@ pub(super) fn files(data: &std::path::Path) -> Vec<String> {
     names
 }
 
-/// A leader with organisations up to `last`, and its snapshot's bytes.
+/// Returns a leader with organizations up to `last`, and its snapshot's bytes.
 async fn leader(last: u64) -> (tempfile::TempDir, Store, Vec<u8>) {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -80,7 +80,7 @@ async fn the_state_hash_is_equal_after_a_transfer_and_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     let follower = open(directory.path());
     follower.adopt(CLUSTER).unwrap();
-    // The follower holds something else, which the snapshot replaces.
+    // The follower has a different state, which the snapshot replaces.
     apply(&mut follower.machine(), [blank(1), membership(2)]).await;
     let old_view = follower.view();
     install(&follower, receive(&follower, &bytes).await.unwrap()).await;
@@ -90,7 +90,7 @@ async fn the_state_hash_is_equal_after_a_transfer_and_a_restart() {
     assert_eq!(follower.changes().borrow().configuration, 400);
     assert_eq!(old_view.applied_index(), 2);
     assert_eq!(old_view.get(Space::Cluster, &[1]).unwrap(), None, "old views stay readable");
-    // Both go on from there and stay equal.
+    // Both continue from there and stay equal.
     apply(&mut follower.machine(), [create_organization(401)]).await;
     apply(&mut leader.machine(), [create_organization(401)]).await;
     assert_eq!(follower.state_hash(), leader.state_hash());
@@ -106,7 +106,7 @@ async fn the_state_hash_is_equal_after_a_transfer_and_a_restart() {
 }
 
 #[tokio::test]
-async fn a_snapshot_stays_as_it_was_while_the_state_moves_on() {
+async fn a_snapshot_is_unchanged_while_the_state_advances() {
     let (directory, store, bytes) = leader(10).await;
     let old = store.machine().get_current_snapshot().await.unwrap().unwrap().snapshot;
     let file = old.clone().into_file().await.unwrap();
@@ -114,7 +114,7 @@ async fn a_snapshot_stays_as_it_was_while_the_state_moves_on() {
     assert_eq!(build(&store).await.applied(), Some(log_id(1, 11)));
     assert_eq!(bytes_of(&old).await, bytes);
     assert_eq!(bytes_of_file(&file).await, bytes);
-    assert_eq!(files(directory.path()).len(), 1, "the file is there for as long as it is sent");
+    assert_eq!(files(directory.path()).len(), 1, "the file exists while it is being sent");
     drop(file);
     assert!(files(directory.path()).is_empty());
 }
@@ -136,7 +136,7 @@ async fn a_snapshot_that_an_install_overtook_replaces_nothing() {
 }
 
 #[tokio::test]
-async fn foreign_and_damaged_snapshots_are_refused_with_the_old_state_intact() {
+async fn foreign_and_corrupt_snapshots_are_rejected_with_the_old_state_intact() {
     let (_leader_dir, _leader, bytes) = leader(50).await;
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -156,7 +156,7 @@ async fn foreign_and_damaged_snapshots_are_refused_with_the_old_state_intact() {
 }
 
 #[tokio::test]
-async fn every_damaged_byte_of_a_snapshot_is_found() {
+async fn every_corrupt_byte_of_a_snapshot_is_detected() {
     let (_leader_dir, _leader, bytes) = leader(20).await;
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -166,7 +166,7 @@ async fn every_damaged_byte_of_a_snapshot_is_found() {
     let end = Instant::now() + Duration::from_secs(2);
     while Instant::now() < end {
         let mut damaged = bytes.clone();
-        // Most of the file is the padding of the header: look at the rest more often.
+        // Most of the file is header padding, so pick from the rest more often.
         let from = if random.below(4) == 0 { 0 } else { 128 << 10 };
         let at = (from + random.below(bytes.len() as u64 - from)) as usize;
         damaged[at] ^= 1 << random.below(8);
@@ -178,7 +178,7 @@ async fn every_damaged_byte_of_a_snapshot_is_found() {
 }
 
 #[tokio::test]
-async fn rows_of_a_snapshot_are_loaded_before_consensus_hears_of_it() {
+async fn rows_of_a_snapshot_are_loaded_before_it_is_passed_to_consensus() {
     let (_leader_dir, leader, bytes) = leader(20).await;
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -191,7 +191,7 @@ async fn rows_of_a_snapshot_are_loaded_before_consensus_hears_of_it() {
 }
 
 #[tokio::test]
-async fn a_snapshot_that_is_not_installed_takes_its_rows_along() {
+async fn dropping_an_uninstalled_snapshot_deletes_its_rows() {
     let (_leader_dir, _leader, bytes) = leader(20).await;
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -209,7 +209,7 @@ async fn a_snapshot_that_is_not_installed_takes_its_rows_along() {
 async fn a_crash_before_the_switch_leaves_the_old_state() {
     let (directory, store, bytes) = leader(12).await;
     let hash = store.state_hash();
-    // The steps before the switch leave loaded column families, half-made tables and a file.
+    // The steps before the switch leave loaded column families, partial SST files and a snapshot file.
     let _loaded = receive(&store, &bytes).await.unwrap();
     assert!(store.core.database.column(&state_column(Family::Records, 1)).is_ok());
     let snapshots = directory.path().join("snapshots");
@@ -224,7 +224,7 @@ async fn a_crash_before_the_switch_leaves_the_old_state() {
     assert!(has_organization(&reopened, 12));
     assert!(files(crashed.path()).is_empty());
     assert!(reopened.core.database.column(&state_column(Family::Records, 1)).is_err());
-    // And the install can be tried again.
+    // The install can be retried.
     install(&reopened, receive(&reopened, &bytes).await.unwrap()).await;
     assert_eq!(reopened.state_hash(), hash);
 }

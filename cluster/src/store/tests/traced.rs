@@ -1,4 +1,4 @@
-//! The order of the store's system calls, as the kernel saw them.
+//! Checks the order of the store's system calls, as seen by the kernel.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -17,13 +17,13 @@ use crate::wire::stored::log_id;
 #[path = "../../../../tests/it/support/trace.rs"]
 mod trace;
 
-/// Names the data directory to the child.
+/// The environment variable that passes the data directory to the child.
 const CHILD: &str = "PEAT_STORE_TEST_TRACED_DIRECTORY";
 const ENTRIES: usize = 40;
-/// The planted fault that answers before the sync. The sync is delayed, so the trace shows the
-/// answer first.
+/// The injected fault that acknowledges before the sync. The sync is delayed, so the trace shows the ack
+/// first.
 const FAULT_NAME: &str = "AcknowledgesFirst";
-/// Time between two entries of the faulty child: the late sync of one must not cover the next.
+/// Delay between the faulty child's entries, so that the late sync of one entry doesn't cover the next.
 const APART: Duration = Duration::from_millis(60);
 
 #[tokio::test]
@@ -39,7 +39,7 @@ async fn an_append_is_answered_only_after_fdatasync_and_a_planted_fault_is_found
         None => {}
         Some(checked) => {
             assert_eq!(checked, Ok(ENTRIES));
-            let early = traced(Some(FAULT_NAME)).unwrap().expect_err("the planted fault");
+            let early = traced(Some(FAULT_NAME)).unwrap().expect_err("the injected fault");
             assert!(early.len() > ENTRIES / 2, "{} of {ENTRIES}: {early:?}", early.len());
         }
     }
@@ -66,7 +66,7 @@ async fn what_a_killed_node_had_not_synced_is_synced_before_the_next_start_tells
 
 fn entry(number: usize) -> Entry {
     let marker = trace::marker(number);
-    // Twice, so that a block boundary of the log never cuts both.
+    // Include the marker twice, so that a block boundary in the log never splits both copies.
     let envelope = Bytes::from(format!("{marker} and again {marker}"));
     let payload = EntryPayload::Normal(LogCommand { time_ms: 1, envelope });
     Entry { log_id: log_id(1, number as u64), payload }
@@ -77,7 +77,7 @@ fn say(number: usize) {
     std::io::Write::write_all(&mut std::io::stdout().lock(), line.as_bytes()).unwrap();
 }
 
-/// Appends entry by entry, and says so after each.
+/// Appends entries one at a time, and prints an acknowledgment after each.
 async fn acknowledge(data: &Path) {
     let store = open(data);
     for number in 0..ENTRIES {
@@ -89,7 +89,7 @@ async fn acknowledge(data: &Path) {
     }
 }
 
-/// Runs a test's child under a tracer, on `data` in a folder; `None` where that isn't possible on this machine.
+/// Runs a test's child under a tracer, on `data` in `folder`. Returns `None` if tracing is unavailable.
 fn traced(test: &str, folder: &Path, fault: Option<&str>) -> Option<Result<usize, Vec<String>>> {
     let path = folder.join("trace");
     let strace = trace::strace(&path, &[]);
@@ -111,14 +111,14 @@ fn traced(test: &str, folder: &Path, fault: Option<&str>) -> Option<Result<usize
     }
     let output = command.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    // The tracer ends a little after the traced process.
+    // The tracer exits shortly after the traced process.
     let end = Instant::now() + Duration::from_secs(30);
     let text = loop {
         let text = String::from_utf8_lossy(&std::fs::read(&path).unwrap()).into_owned();
         if text.ends_with("+++ exited with 0 +++\n") {
             break text;
         }
-        assert!(Instant::now() < end, "the trace has no end");
+        assert!(Instant::now() < end, "timed out waiting for the trace to finish");
         std::thread::sleep(Duration::from_millis(20));
     };
     let is_acknowledgement = |target: &str, bytes: &str| {

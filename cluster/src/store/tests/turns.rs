@@ -1,4 +1,4 @@
-//! Nodes that apply the same rows write them out at different times.
+//! Nodes that apply the same rows flush them at different times.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::store::Store;
 use crate::store::layout::{MEMTABLE_BYTES, state_column};
 use crate::wire::stored::log_id;
 
-/// Organisations created between two looks: about a megabyte.
+/// Number of organizations created between size checks, which is about a megabyte.
 const STEP: u64 = 700;
 
 fn memtable(store: &Store) -> u64 {
@@ -33,7 +33,7 @@ fn create(index: u64) -> Entry {
     command(index, Command::CreateOrganization(create))
 }
 
-/// The sizes of the first two memtables of a voter in this place of three, when they were written out.
+/// Returns the sizes at which the first two memtables were flushed, for the voter at this position of three.
 async fn written_at(place: u64) -> [f64; 2] {
     let data = tempfile::tempdir().unwrap();
     let store = open(data.path());
@@ -59,7 +59,7 @@ async fn written_at(place: u64) -> [f64; 2] {
 }
 
 #[tokio::test]
-async fn voters_write_their_first_memtables_out_in_turn_and_all_others_when_they_are_full() {
+async fn voters_stagger_their_first_memtable_flush_and_flush_later_ones_when_full() {
     for (place, part) in [1.0 / 3.0, 2.0 / 3.0, 1.0].into_iter().enumerate() {
         let [first, second] = written_at(place as u64).await;
         assert!((first - part).abs() < 0.12, "voter {place}: {first}, not {part}");

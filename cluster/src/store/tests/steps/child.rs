@@ -24,7 +24,7 @@ use crate::wire::stored::log_id;
 
 /// Each kind of work is done twice, because only the second round replaces existing data.
 const TURNS: u64 = 12;
-/// The organisation, formation and epoch of the changes.
+/// The organization, formation and epoch of the changes.
 const ORGANIZATION: u64 = 3;
 const FORMATION: u64 = 4;
 const EPOCH: u64 = 5;
@@ -77,7 +77,7 @@ pub(super) fn entry(index: u64) -> Entry {
     }
 }
 
-/// Prints a promise. The lock is taken per line, because the harness writes to the same pipe.
+/// Prints an acknowledgment. The lock is taken per line, because the harness writes to the same pipe.
 fn say(text: &str) {
     std::io::stdout().lock().write_all(format!("{text} .\n").as_bytes()).unwrap();
 }
@@ -85,14 +85,14 @@ fn say(text: &str) {
 pub(super) async fn work(data: &Path) {
     let snapshots = PathBuf::from(std::env::var(SNAPSHOTS).unwrap());
     let mut random = Random::new(std::env::var(SEED).unwrap().parse().unwrap());
-    // Ends a line that the harness may have begun. Without a full stop, that line is no promise.
+    // Terminate any line that the harness has started. Without a period, that line is not an acknowledgment.
     std::io::stdout().lock().write_all(b"\n").unwrap();
     let store = open(data);
     say(&format!("node {}", store.identity().node_id));
     store.adopt(CLUSTER).unwrap();
     say("adopted");
     drop(store);
-    // Imitates a process that died while building a snapshot.
+    // Simulates a process that died while building a snapshot.
     std::fs::write(data.join("snapshots").join("99.tmp"), b"half").unwrap();
 
     let store = open(data);
@@ -100,7 +100,7 @@ pub(super) async fn work(data: &Path) {
     let (mut log, mut machine) = (store.log(), store.machine());
     let mut reader = log.get_log_reader().await;
     let mut term = reader.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
-    // Imitates openraft's start: a log that ends before the state is purged up to the state, and
+    // Simulates openraft's startup: a log that ends before the state is purged up to the state, and
     // entries that the leader lacks are truncated.
     let applied = store.view().applied_index();
     if last_index(&mut log).await.is_none_or(|last| last < applied) && applied > 0 {
@@ -145,7 +145,7 @@ pub(super) async fn work(data: &Path) {
                 let Some(index) = SNAPSHOT_AT.into_iter().find(|index| *index >= next) else {
                     continue;
                 };
-                // Another leader's log went further, and is cut off for the snapshot.
+                // Another leader's log extended further, and is truncated for the snapshot.
                 append(&mut log, (next..=index + 3).map(|index| filled(index, 90))).await;
                 say(&format!("foreign {next} {}", index + 3));
                 say("truncating");

@@ -1,9 +1,8 @@
-//! Killed right after every single storage step, and started again (see `store::steps`).
+//! Kills the process right after each storage step, and restarts it (see `store::steps`).
 //!
-//! A child process works on a data directory and prints its promises. The child is killed at one
-//! step, and then the directory must hold every promise. The same log was applied here before,
-//! entry by entry, so the state that belongs to any applied index is known without trusting the
-//! child.
+//! A child process works on a data directory and prints each write that it acknowledges. The child is killed
+//! at one step, after which the directory must contain every acknowledged write. The parent first applies the
+//! same log entry by entry, so the expected state at any applied index is known without trusting the child.
 
 mod child;
 mod verify;
@@ -19,19 +18,19 @@ use super::{Random, apply, open};
 use crate::raft::Entry;
 use crate::store::steps::{KILL_AT, Step};
 
-/// Names the data directory to the child.
+/// The environment variable that passes the data directory to the child.
 const CHILD: &str = "PEAT_STORE_TEST_STEPS_DIRECTORY";
-/// Names the directory of the leader's snapshots to the child.
+/// The environment variable that passes the directory of the leader's snapshots to the child.
 const SNAPSHOTS: &str = "PEAT_STORE_TEST_STEPS_SNAPSHOTS";
 /// The child's seed.
 const SEED: &str = "PEAT_STORE_TEST_STEPS_SEED";
-/// How often each step kills; `PEAT_TEST_STEP_ROUNDS` asks for more.
+/// Default number of kills per step. Set `PEAT_TEST_STEP_ROUNDS` to run more.
 const ROUNDS: u64 = 1;
 /// The last entry of the log: three children in a row write at most 60 each beyond the last snapshot.
 const LAST: u64 = 600;
 /// The indexes of the leader's snapshots.
 const SNAPSHOT_AT: [u64; 4] = [100, 200, 300, 400];
-/// SIGKILL, which nothing can catch or tidy up after.
+/// SIGKILL, which can't be caught and allows no cleanup.
 const SIGKILL: i32 = 9;
 
 #[tokio::test]
@@ -50,7 +49,7 @@ async fn killed_after_any_storage_step_a_node_has_what_it_acknowledged() {
     let directory = in_memory();
     let mut ledger = Ledger::default();
     let run = truth.run(directory.path(), random.below(u64::MAX), None, &mut ledger);
-    assert!(run.ended, "the undisturbed child failed:\n{}", run.output);
+    assert!(run.ended, "the child failed without being killed:\n{}", run.output);
     verify::all(directory.path(), &ledger, &truth).await;
     let missed: Vec<_> = Step::ALL.iter().filter(|step| run.hits(**step) == 0).collect();
     assert!(missed.is_empty(), "never reached, so never tested: {missed:?}");
@@ -75,7 +74,7 @@ async fn killed_after_any_storage_step_a_node_has_what_it_acknowledged() {
             eprintln!("{step:?} at hit {hit}: {ledger:?}");
             assert!(killed.killed, "{step:?} at {hit}: not killed there:\n{}", killed.output);
             kills += 1;
-            // Half of the runs are killed again during recovery, before the test has looked at the
+            // Half of the runs are killed again during recovery, before the test has inspected the
             // directory.
             if random.below(2) == 0 {
                 let step = Step::ALL[random.below(Step::ALL.len() as u64) as usize];
@@ -94,13 +93,13 @@ async fn killed_after_any_storage_step_a_node_has_what_it_acknowledged() {
     eprintln!("{kills} kills after {} different steps", Step::ALL.len());
 }
 
-/// A directory in memory where there is one: SIGKILL doesn't lose the page cache, so the disk adds
-/// nothing but time.
+/// Creates a directory in memory if possible. SIGKILL doesn't lose the page cache, so a real disk would
+/// only slow the test down.
 fn in_memory() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
 
-/// The log as it should be, and the state after each of its entries.
+/// The reference log, and the state after each of its entries.
 struct Truth {
     /// The state's hash by applied index; index 0 is the empty state.
     hashes: Vec<Hash32>,
@@ -126,8 +125,8 @@ impl Truth {
         Self { hashes, snapshots }
     }
 
-    /// Runs a child on a directory, to its end or to the hit of a step, and notes the child's
-    /// promises.
+    /// Runs a child on a directory, to completion or to the given hit of a step, and records the child's
+    /// acknowledgments.
     fn run(&self, data: &Path, seed: u64, at: Option<(Step, u64)>, ledger: &mut Ledger) -> Run {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command
@@ -154,7 +153,7 @@ impl Truth {
         };
         for line in BufReader::new(&output.stdout[..]).lines().map_while(Result::ok) {
             let words: Vec<&str> = line.split(' ').collect();
-            // A line without its full stop was cut by the kill, and promises nothing.
+            // A line without its final period was truncated by the kill, and acknowledges nothing.
             match &words[..] {
                 ["end", "."] => run.ended = output.status.success(),
                 ["hits", step, hits, "."] => {
@@ -190,7 +189,7 @@ impl Run {
     }
 }
 
-/// What a child has promised.
+/// What a child has acknowledged.
 #[derive(Debug, Default)]
 struct Ledger {
     node: Option<u64>,
@@ -209,11 +208,11 @@ impl Ledger {
     fn note(&mut self, word: &str, numbers: &[u64]) {
         match (word, numbers) {
             ("node", [id]) => {
-                assert!(self.node.is_none_or(|node| node == *id), "another node id: {id:016x}");
+                assert!(self.node.is_none_or(|node| node == *id), "the node ID changed: {id:016x}");
                 self.node = Some(*id);
             }
             ("opened", [applied]) => {
-                assert!(*applied >= self.opened_at, "applied went back to {applied}: {self:?}");
+                assert!(*applied >= self.opened_at, "applied regressed to {applied}: {self:?}");
                 self.opened_at = *applied;
             }
             ("adopted", []) => self.adopted = true,
@@ -225,7 +224,7 @@ impl Ledger {
                 self.installed = *index;
                 self.entry = self.entry.max(*index);
             }
-            other => panic!("the child said {other:?}"),
+            other => panic!("unexpected output from the child: {other:?}"),
         }
     }
 }

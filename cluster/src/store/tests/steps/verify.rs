@@ -1,4 +1,4 @@
-//! What must hold of a directory, whenever its process was killed.
+//! Checks that must hold for a directory, no matter when its process was killed.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -14,14 +14,14 @@ use crate::store::Store;
 use crate::store::layout::{Db, database_options, generation_of};
 use crate::store::tests::{CLUSTER, open, snapshot};
 
-/// Files and folders of a data directory.
+/// The files and subdirectories of a data directory.
 const NAMES: [&str; 6] = ["FORMAT", "LOCK", "db", "log", "snapshots", "synced"];
 
-/// Checks every promise of the ledger, and that the state matches a prefix of the log.
+/// Checks every acknowledgment in the ledger, and that the state matches a prefix of the log.
 pub(super) async fn all(data: &Path, ledger: &Ledger, truth: &Truth) {
     let store = open(data);
     let identity = store.identity();
-    assert!(ledger.node.is_none_or(|node| node == identity.node_id), "another node id");
+    assert!(ledger.node.is_none_or(|node| node == identity.node_id), "the node ID changed");
     if ledger.adopted {
         assert_eq!(identity.cluster_id, Some(CLUSTER));
     }
@@ -48,21 +48,21 @@ async fn log_and_vote(store: &Store, ledger: &Ledger) {
     for entry in &entries {
         let index = entry.log_id.index;
         let known = ledger.entry.max(applied);
-        assert!(index > known || is_true(entry), "entry {index} is another: {ledger:?}");
+        assert!(index > known || is_true(entry), "entry {index} differs: {ledger:?}");
     }
     if let Some((first, end)) = ledger.foreign {
         let there = |index| entries.iter().any(|e| e.log_id.index == index && !is_true(e));
-        assert!((first..=end).all(there), "entries of the other leader are gone: {ledger:?}");
+        assert!((first..=end).all(there), "the other leader's entries are missing: {ledger:?}");
     }
     let vote = reader.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
-    assert!(vote >= ledger.vote, "vote {vote} is there: {ledger:?}");
+    assert!(vote >= ledger.vote, "found vote {vote}: {ledger:?}");
 }
 
 fn state(store: &Store, ledger: &Ledger, truth: &Truth) {
     let (applied, hash) = store.state_hash();
     assert!(applied >= ledger.opened_at.max(ledger.installed), "applied {applied}: {ledger:?}");
     assert_eq!(hash, truth.hashes[applied as usize], "not the state at {applied}: {ledger:?}");
-    assert_eq!(recomputed(store).digest(), hash, "the rows are others than the hash says");
+    assert_eq!(recomputed(store).digest(), hash, "the rows don't match the hash");
 }
 
 fn recomputed(store: &Store) -> StateHash {
