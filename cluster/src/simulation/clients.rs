@@ -14,9 +14,9 @@ use super::names::{actor, register};
 use crate::error::ProposeError;
 use crate::handle::{Consistency, Handle, View};
 
-/// How long a client waits for one answer.
+/// How long a client waits for one response.
 const TIMEOUT: Duration = Duration::from_millis(2_500);
-/// How often a client tries a request whose outcome is unknown.
+/// Maximum number of attempts for a request whose outcome is unknown.
 const TRIES: u32 = 3;
 
 fn write(register_number: usize, value: &str, retries: bool) -> Envelope {
@@ -40,7 +40,7 @@ pub(super) fn registers(view: &View, count: usize) -> Vec<Option<String>> {
     (0..count).map(name).collect()
 }
 
-/// Begins an operation at a host. The operation fails at once if no node runs there.
+/// Starts an operation on a host. The operation fails immediately if no node is running there.
 pub(super) fn begin(
     host: &Shared,
     registers_count: usize,
@@ -51,7 +51,7 @@ pub(super) fn begin(
     let number = history.borrow_mut().begin(place, ask.clone());
     let host = host.borrow();
     let Some(running) = &host.running else {
-        history.borrow_mut().end(number, Answer::Nothing("no node runs".to_owned()));
+        history.borrow_mut().end(number, Answer::Nothing("no node is running".to_owned()));
         return number;
     };
     let (handle, history) = (running.handle.clone(), history.clone());

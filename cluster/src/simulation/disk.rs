@@ -1,12 +1,12 @@
-//! Simulated disks: the speed of syncs, durability, and the remains of a crash.
+//! Simulated disks: sync latency, durability, and what survives a crash.
 //!
-//! A crash copies a data directory as a power cut could leave it. Synced bytes survive. Each sector
-//! written since survives or not, regardless of the order of writes. That applies to the log, the
-//! synced mark and RocksDB's WAL; buffers are handed to the system first, so that buffered bytes
-//! can survive too. Finished files of RocksDB and the store are synced before being named, and
-//! always survive.
+//! A crash copies a data directory as a power failure could leave it. Synced bytes survive. Each sector
+//! written since may or may not survive, regardless of the order of writes. This applies to the log, the
+//! synced mark and RocksDB's WAL. Buffers are first written to the operating system, so that buffered bytes
+//! can survive too. Completed files of RocksDB and the store are synced before they get their final names,
+//! and always survive.
 //!
-//! Some crashes end only the process. All written bytes survive then, but the next crash can still
+//! Some crashes kill only the process. All written bytes survive then, but the next crash can still
 //! lose the unsynced bytes.
 
 use std::cell::RefCell;
@@ -22,11 +22,11 @@ use crate::raft::LogId;
 use crate::store::tests::inspect::{self, Database};
 
 tokio::task_local! {
-    /// The place of the host that the task runs on.
+    /// The index of the host that the task runs on.
     pub(super) static PLACE: usize;
 }
 
-/// Bytes that a disk writes atomically.
+/// Number of bytes that a disk writes atomically.
 const SECTOR: usize = 4096;
 
 thread_local! {
@@ -40,11 +40,11 @@ thread_local! {
 
 struct Disk {
     random: Random,
-    /// The longest that a sync takes now, ms.
+    /// The current maximum sync latency in milliseconds.
     sync_ms_max: u64,
 }
 
-/// Makes the disks of all hosts.
+/// Creates the disks of all hosts.
 pub(super) fn make(count: usize, random: &mut Random) {
     DISKS.with_borrow_mut(|disks| {
         disks.clear();
@@ -54,7 +54,7 @@ pub(super) fn make(count: usize, random: &mut Random) {
     });
 }
 
-/// From now on a host's syncs take up to `ms_max`.
+/// Sets a host's maximum sync latency to `ms_max`.
 pub(super) fn set_speed(place: usize, ms_max: u64) {
     DISKS.with_borrow_mut(|disks| disks[place].sync_ms_max = ms_max);
 }
@@ -87,7 +87,7 @@ pub(crate) fn synced(database: &Database) {
 pub(crate) fn file_synced(file: &File) {
     if super::active() {
         let path = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()));
-        let path = path.expect("/proc tells the path of an open file");
+        let path = path.expect("/proc provides the path of an open file");
         let content = fs::read(&path).expect("could not read a file");
         CONTENTS.with_borrow_mut(|contents| contents.insert(path, content));
     }
@@ -111,7 +111,7 @@ pub(super) fn durable(data_dir: &Path) -> Option<LogId> {
     DURABLE.with_borrow(|durable| durable.get(&data_dir.join("db")).copied())
 }
 
-/// Copies a host's data directory as a crash would leave it. RocksDB goes on in the old directory,
+/// Copies a host's data directory as a crash would leave it. RocksDB keeps running in the old directory,
 /// which is never read again.
 pub(super) fn copy_after_crash(place: usize, from: &Path, to: &Path) -> io::Result<()> {
     DISKS.with_borrow_mut(|disks| {
@@ -134,7 +134,7 @@ pub(super) fn copy_whole(place: usize, from: &Path, to: &Path) -> io::Result<()>
 
 fn copy(random: &mut Random, has_power: bool, from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
-    // Only the newest WAL file can lose bytes: older files were handed over when it was begun.
+    // Only the newest WAL file can lose bytes, because older files were written out when it was created.
     let current_wal = wal_files(from)?.pop().map(|(path, _)| path);
     let mut entries = fs::read_dir(from)?.collect::<Result<Vec<_>, _>>()?;
     entries.sort_by_key(fs::DirEntry::file_name);
@@ -189,7 +189,7 @@ fn unless_gone(copied: io::Result<()>) -> io::Result<()> {
     })
 }
 
-/// Loses a random part of a file's content after the first `synced` bytes.
+/// Discards a random part of a file's content after the first `synced` bytes.
 fn cut(random: &mut Random, content: &mut Vec<u8>, synced: usize) {
     match random.of(0..4) {
         0 => content.truncate(synced),

@@ -1,9 +1,9 @@
 //! Replaces the system's random numbers and clocks on this thread, so that runs are repeatable.
 //!
-//! The linker resolves `getrandom` and `clock_gettime` to the functions here before it looks at
-//! libc, so *all* code of the test binary comes through: the standard library (the seeds of its
-//! hash maps, and with them tokio's `select!`), openraft's election timeouts, our ids, every
-//! `Instant`. On a thread that doesn't simulate both functions behave as libc's.
+//! The linker resolves `getrandom` and `clock_gettime` to the functions here instead of libc's, so *all*
+//! code in the test binary uses them: the standard library (the seeds of its hash maps, and with them
+//! tokio's `select!`), openraft's election timeouts, our IDs and every `Instant`. On a thread that isn't
+//! running a simulation, both functions behave like libc's.
 
 use std::cell::Cell;
 use std::ffi::{c_int, c_uint, c_void};
@@ -21,7 +21,7 @@ thread_local! {
     static WALL_OFFSET: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
-/// Switches this thread to seeded random numbers and simulated clocks, for good.
+/// Permanently switches this thread to seeded random numbers and simulated clocks.
 pub(super) fn close(seed: u64) {
     RANDOM.set(seed);
     ACTIVE.set(true);
@@ -51,26 +51,26 @@ fn next() -> u64 {
 }
 
 /// Replaces libc's `getrandom`. `buffer` must have room for `length` bytes.
-#[expect(unsafe_code, reason = "stands for a function of libc")]
+#[expect(unsafe_code, reason = "replaces a libc function")]
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint) -> isize {
     if !ACTIVE.get() {
-        // SAFETY: the caller's promises are passed on.
+        // SAFETY: the arguments are forwarded unchanged, so the caller's guarantees apply.
         return unsafe { libc::syscall(libc::SYS_getrandom, buffer, length, flags) as isize };
     }
     for (at, byte) in (0..length).zip(std::iter::repeat_with(next).flat_map(u64::to_ne_bytes)) {
-        // SAFETY: the caller promises room for `length` bytes.
+        // SAFETY: the caller guarantees that `buffer` has room for `length` bytes.
         unsafe { buffer.cast::<u8>().add(at).write(byte) };
     }
     length as isize
 }
 
 /// Replaces libc's `clock_gettime`. `time` must be valid for a write.
-#[expect(unsafe_code, reason = "stands for a function of libc")]
+#[expect(unsafe_code, reason = "replaces a libc function")]
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: c_int, time: *mut libc::timespec) -> c_int {
     if !ACTIVE.get() {
-        // SAFETY: the caller's promises are passed on.
+        // SAFETY: the arguments are forwarded unchanged, so the caller's guarantees apply.
         return unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) as c_int };
     }
     let now = ELAPSED.get()
@@ -82,7 +82,7 @@ unsafe extern "C" fn clock_gettime(clock: c_int, time: *mut libc::timespec) -> c
         tv_sec: now.as_secs() as libc::time_t,
         tv_nsec: libc::c_long::from(now.subsec_nanos()),
     };
-    // SAFETY: the caller promises that `time` may be written.
+    // SAFETY: the caller guarantees that `time` is valid for writes.
     unsafe { time.write(now) };
     0
 }

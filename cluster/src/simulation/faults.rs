@@ -78,7 +78,7 @@ impl Run<'_> {
             }
             Fault::ClockJump => {
                 let offset = Duration::from_secs(self.random.of(0..80_000));
-                self.note(&format!("the wall clocks jump to {offset:?} late"));
+                self.note(&format!("the wall clocks jump to {offset:?} ahead"));
                 entropy::set_wall_offset(offset);
             }
             Fault::Transfer => self.transfer(),
@@ -89,7 +89,7 @@ impl Run<'_> {
                 });
             }
             Fault::Snapshot => {
-                self.note(&format!("node {place} makes a snapshot"));
+                self.note(&format!("node {place} takes a snapshot"));
                 self.on_node(place, |handle| async move {
                     handle.parts.core.raft.trigger().snapshot().await.ok();
                 });
@@ -119,13 +119,13 @@ impl Run<'_> {
         if to_id == 0 {
             return;
         }
-        self.note(&format!("hand leadership from node {leader} to node {to}"));
+        self.note(&format!("transfer leadership from node {leader} to node {to}"));
         self.on_node(leader, move |handle| async move {
             handle.parts.core.raft.trigger().transfer_leader(to_id).await.ok();
         });
     }
 
-    /// Gives a random membership order, or demotes voters directly through openraft.
+    /// Requests a random membership change, or demotes voters directly through openraft.
     fn change_membership(&mut self) {
         let Some(leader) = self.leader() else { return };
         let voters: BTreeSet<u64> =
@@ -146,13 +146,13 @@ impl Run<'_> {
             _ => MembershipOrder::Transfer { to: Some(node) },
         };
         let place = self.any_place();
-        self.note(&format!("order at node {place}: {order:?}"));
+        self.note(&format!("membership request at node {place}: {order:?}"));
         self.on_node(place, move |handle| async move {
             handle.change_members(order, actor(), None, MEMBERSHIP_TIMEOUT).await.ok();
         });
     }
 
-    /// Turns one or two voters into learners, which no operator can order. The leader promotes them again.
+    /// Demotes one or two voters to learners, which operators can't request. The leader promotes them again.
     fn demote(&mut self, leader: usize, voters: &BTreeSet<u64>) {
         let candidates: Vec<u64> = voters.iter().copied().collect();
         let mut wanted = voters.clone();
@@ -167,8 +167,8 @@ impl Run<'_> {
         });
     }
 
-    /// Returns the place of the leader with the highest term. A deposed node may still believe that
-    /// it leads.
+    /// Returns the host index of the leader with the highest term. A deposed node may still believe that it
+    /// is the leader.
     pub(super) fn leader(&self) -> Option<usize> {
         let leaders = self.seen.running().filter(|node| node.state == Some(ServerState::Leader));
         leaders.max_by_key(|node| node.term).map(|node| node.place)

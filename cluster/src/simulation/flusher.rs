@@ -12,14 +12,14 @@ const MARK_INTERVAL: Duration = Duration::from_secs(1);
 
 type Step = Mutex<Box<dyn FnMut() + Send>>;
 
-/// Stands for the flusher's thread on the host that opened the store; ends when that host crashes.
+/// Replaces the flusher thread on the host that opened the store. Stops when that host crashes.
 pub(crate) struct SimulatedThread {
     step: Arc<Step>,
     work: Arc<Notify>,
 }
 
 impl SimulatedThread {
-    /// Begins to call `step`, which syncs for all jobs that wait.
+    /// Starts a task that calls `step`, which syncs all pending jobs.
     pub(crate) fn start(step: impl FnMut() + Send + 'static) -> Self {
         let step: Arc<Step> = Arc::new(Mutex::new(Box::new(step)));
         let work = Arc::new(Notify::new());
@@ -37,12 +37,12 @@ impl SimulatedThread {
         Self { step, work }
     }
 
-    /// Tells the task that a job is waiting.
+    /// Notifies the task that a job is pending.
     pub(crate) fn wake(&self) {
         self.work.notify_one();
     }
 
-    /// Syncs at once, for a caller that blocks its thread.
+    /// Syncs immediately, for a caller that blocks its thread.
     pub(crate) fn step(&self) {
         call(&self.step);
     }

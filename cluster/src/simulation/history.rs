@@ -1,4 +1,4 @@
-//! The clients' requests and answers, with their times.
+//! The clients' requests and responses, with their timing.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,14 @@ use peat_gateway_state::ids::Epoch;
 /// An operation's number.
 pub(super) type Number = u64;
 
-/// What a client asks for.
+/// A client request.
 #[derive(Clone, Debug)]
 pub(super) enum Ask {
-    /// Gives a register a value that no other write gives.
+    /// Sets a register to a value that no other write uses.
     Write {
         register: usize,
         value: String,
-        /// Whether the client tries again, with one idempotency key, while the outcome is unknown.
+        /// Whether the client retries with the same idempotency key while the outcome is unknown.
         retries: bool,
     },
     /// Reads all registers linearizably.
@@ -23,15 +23,15 @@ pub(super) enum Ask {
     ReadStale { min_index: u64 },
 }
 
-/// The answer that a client got. The reasons are only printed in the trace.
+/// The response that a client received. The reasons are only printed in the trace.
 #[expect(dead_code, reason = "the trace prints all of it")]
 #[derive(Clone, Debug)]
 pub(super) enum Answer {
-    /// The write is at an index, and the caller may demand `applied_index` of later reads.
+    /// The write was committed at `index`, and later reads may require `applied_index`.
     Written { index: u64, applied_index: u64 },
-    /// The state refused the write; nothing happened.
+    /// The state machine rejected the write, so it had no effect.
     Refused(String),
-    /// The request failed and certainly had no effect.
+    /// The request failed and definitely had no effect.
     Nothing(String),
     /// The request may have had an effect.
     Unknown(String),
@@ -51,13 +51,13 @@ pub(super) struct Operation {
     pub(super) answer: Option<Answer>,
 }
 
-/// A committed command of leader work, with the answer that its worker got.
+/// A committed leader task command, with the response that its worker received.
 #[derive(Clone, Debug)]
 pub(super) struct LeaderWork {
     pub(super) place: usize,
     pub(super) epoch: Epoch,
     pub(super) index: u64,
-    /// Whether the state accepted the work.
+    /// Whether the state machine accepted the command.
     pub(super) counted: bool,
 }
 
@@ -65,7 +65,7 @@ pub(super) struct LeaderWork {
 #[derive(Default)]
 pub(super) struct History {
     pub(super) operations: BTreeMap<Number, Operation>,
-    /// Operations that were answered since the last look.
+    /// Operations that completed since the last observation.
     pub(super) answered: Vec<Number>,
     pub(super) leader_work: Vec<LeaderWork>,
     /// The highest index that any client has seen.

@@ -18,10 +18,10 @@ use crate::handle::Handle;
 use crate::membership::MembershipConfig;
 use crate::node::Node;
 
-/// Most jobs that wait for a host's runtime; further jobs are dropped.
+/// Maximum number of jobs queued for a host's runtime. Further jobs are dropped.
 const JOBS_MAX: usize = 4_096;
 
-/// Work of a client, run beside the node as the gateway's API would.
+/// A client's work, which runs alongside the node as the gateway's API would.
 pub(super) type Job = Pin<Box<dyn Future<Output = ()>>>;
 
 /// The state of a host, shared between the driver and the host's software.
@@ -29,21 +29,21 @@ pub(super) struct Host {
     pub(super) place: usize,
     pub(super) name: String,
     pub(super) config: ClusterConfig,
-    /// How often the host's node was restarted or replaced.
+    /// Number of times that the host's node was restarted or replaced.
     pub(super) starts: u64,
     pub(super) running: Option<Running>,
-    /// Why the host's node failed to start or ended by itself.
+    /// Why the host's node failed to start or exited on its own.
     pub(super) failed: Option<String>,
-    /// The host's node has stopped because it was asked to.
+    /// The host's node has stopped on request.
     pub(super) stopped: bool,
     /// The host's node was removed from the cluster, and knows it.
     pub(super) left: bool,
-    /// The host's disk was set back in time, so invariants can't rely on what its node holds.
+    /// The host's disk was rolled back, so invariants can't rely on its node's data.
     pub(super) is_set_back: bool,
     pub(super) history: Rc<RefCell<History>>,
 }
 
-/// The means to use and stop a running node.
+/// Handles for using and stopping a running node.
 pub(super) struct Running {
     pub(super) handle: Handle,
     jobs: mpsc::Sender<Job>,
@@ -92,21 +92,21 @@ impl Host {
         Rc::new(RefCell::new(host))
     }
 
-    /// Gives a job to the host's runtime. The job is dropped if no node runs.
+    /// Submits a job to the host's runtime. The job is dropped if no node is running.
     pub(super) fn run(&self, job: impl Future<Output = ()> + 'static) {
         if let Some(running) = &self.running {
             running.jobs.try_send(Box::pin(job)).ok();
         }
     }
 
-    /// Asks the node to stop gracefully; the next start uses the same directory.
+    /// Requests a graceful stop. The next start uses the same directory.
     pub(super) fn stop(&mut self) {
         if let Some(running) = &self.running {
             running.stop.notify_one();
         }
     }
 
-    /// Gives the host an empty disk, for a new node that asks the others to be taken in.
+    /// Gives the host an empty disk, for a new node that requests to join the cluster.
     pub(super) fn replace(&mut self) {
         self.starts += 1;
         self.is_set_back = false;
@@ -133,7 +133,7 @@ impl Host {
         self.config.data_dir.with_file_name("copy")
     }
 
-    /// Replaces the data directory with the remains of a power cut, for the next start.
+    /// Replaces the data directory with what would survive a power failure, for the next start.
     pub(super) fn cut_power(&mut self) {
         let old = self.config.data_dir.clone();
         let mut new = old.clone();
@@ -148,7 +148,7 @@ impl Host {
     }
 }
 
-/// The name of the host at a place.
+/// Returns the name of the host with this index.
 pub(super) fn name(place: usize) -> String {
     format!("node-{place}")
 }
@@ -167,7 +167,7 @@ pub(super) async fn software(host: Shared) -> turmoil::Result {
             return Ok(());
         }
         Err(error) => {
-            host.borrow_mut().failed = Some(format!("it doesn't start: {error}"));
+            host.borrow_mut().failed = Some(format!("failed to start: {error}"));
             return pending().await;
         }
     };

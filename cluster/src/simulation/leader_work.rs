@@ -1,5 +1,5 @@
-//! Imitates the gateway's leader work: journalling, delivering and moving a cursor. Some commands
-//! are late on purpose, like those of a worker whose epoch has ended unnoticed.
+//! Simulates the gateway's leader tasks: journaling, delivering and advancing a cursor. Some commands are
+//! deliberately late, like those of a worker that hasn't noticed that its epoch has ended.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -26,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_millis(2_500);
 /// The pause between two rounds of work.
 const PAUSE: Duration = Duration::from_millis(60);
 
-/// The organisation whose formation the leader observes.
+/// The organization whose formation the leader observes.
 pub(super) fn org() -> OrgId {
     OrgId::from_trusted("observed")
 }
@@ -35,12 +35,12 @@ fn app() -> AppId {
     AppId::from_trusted("formation")
 }
 
-/// The sink whose cursor the leader moves.
+/// The sink whose cursor the leader advances.
 pub(super) fn sink() -> SinkId {
     SinkId::from_trusted("SINK1")
 }
 
-/// Works whenever this node leads, until the host crashes.
+/// Runs the leader tasks whenever this node is the leader, until the host crashes.
 pub(super) async fn run(place: usize, handle: Handle, history: Rc<RefCell<History>>) {
     let mut leadership = handle.leadership();
     let mut worker = Worker { place, handle, history, old: None, events: 0 };
@@ -172,7 +172,7 @@ pub(super) fn initialize(term: u64, cluster_id: [u8; 16]) -> Envelope {
     Envelope::new(actor(), Command::InitializeCluster(InitializeCluster { term, settings }))
 }
 
-/// Returns the requests that create the workload's registers, organisation, formation and sink.
+/// Returns the requests that create the workload's registers, organization, formation and sink.
 pub(super) fn set_up(registers: usize) -> Vec<Envelope> {
     let organization = |org_id: OrgId| {
         Command::CreateOrganization(CreateOrganization {

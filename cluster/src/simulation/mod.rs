@@ -1,5 +1,5 @@
 //! Deterministic simulation: whole nodes on one thread, in simulated time, on a simulated network and
-//! disk. The same seed gives the same run, event by event.
+//! disk. The same seed reproduces the same run, event by event.
 //!
 //! ```text
 //!  seed ─┬─► turmoil: hosts, clocks, links that delay, hold and drop
@@ -8,7 +8,7 @@
 //!        └─► clients, faults, membership changes
 //!                 │ after every step
 //!                 ▼
-//!            invariants ──► violation: seed, trace, command that repeats it
+//!            invariants ──► violation: seed, trace, command that reproduces it
 //! ```
 //!
 //! Everything above the sockets, the flusher's thread and the entropy is the product's own code, on a

@@ -1,9 +1,9 @@
-//! The names that clients, operators and the leader's work share.
+//! Names shared by clients, operators and leader tasks.
 
 use peat_gateway_state::Actor;
 use peat_gateway_state::ids::OrgId;
 
-/// The organisation whose display name is a register.
+/// Returns the organization whose display name serves as a register.
 pub(super) fn register(number: usize) -> OrgId {
     OrgId::from_trusted(format!("register-{number}"))
 }

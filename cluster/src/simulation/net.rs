@@ -56,7 +56,7 @@ pub(crate) async fn lookup_host(address: &str) -> io::Result<std::vec::IntoIter<
         return Ok(found.into_iter());
     }
     let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
-    let port = port.ok_or_else(|| io::Error::other(format!("{address} is no host:port")))?;
+    let port = port.ok_or_else(|| io::Error::other(format!("{address} is not host:port")))?;
     Ok(vec![SocketAddr::from((Ipv4Addr::LOCALHOST, port))].into_iter())
 }
 

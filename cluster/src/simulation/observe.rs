@@ -1,4 +1,4 @@
-//! Observes all nodes at the same moment, and keeps the one log on which the nodes must agree.
+//! Observes all nodes at the same instant, and maintains the reference log that they must agree on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
@@ -28,27 +28,26 @@ pub(super) struct Logged {
 pub(super) struct Committed {
     pub(super) logged: Logged,
     pub(super) meaning: Meaning,
-    /// The place of the node on which the entry was seen as committed first.
+    /// The host index of the node on which the entry was first seen as committed.
     pub(super) seen_at: usize,
 }
 
-/// The part of a command that invariants speak of.
+/// The part of a command that is relevant to invariants.
 #[derive(Clone, Debug)]
 pub(super) enum Meaning {
     /// Creates a register unless the register exists.
     Create { register: String, value: String },
-    /// Sets a register. A repetition of the same value has no effect.
+    /// Sets a register. A duplicate write of the same value has no effect.
     Write { register: String, value: String },
     /// Begins a leader's epoch. The entry's index is the epoch's number.
     Claim,
     /// A command that is fenced by an epoch.
     LeaderWork,
-    /// A command that no invariant looks into.
+    /// A command that no invariant inspects.
     Other,
 }
 
-/// The last observation of a node. For a node that is down, this keeps the possible content of its
-/// disk.
+/// The last observation of a node. For a node that is down, this retains what its disk may contain.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeSeen {
     pub(super) place: usize,
@@ -84,7 +83,7 @@ pub(super) struct NodeSeen {
     compared: u64,
 }
 
-/// Counts the events without which the runs would prove little.
+/// Counts the events that runs must exercise to be meaningful.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Events {
     pub(super) truncated_logs: u64,
@@ -105,9 +104,9 @@ pub(super) struct Seen {
     pub(super) nodes: Vec<NodeSeen>,
     /// The committed log. Each entry comes from the first node that showed it as committed.
     pub(super) committed: BTreeMap<u64, Committed>,
-    /// Committed entries that differ between two nodes: the index, and the second node's place.
+    /// Committed entries that differ between two nodes: the log index and the second node's host index.
     pub(super) conflicts: Vec<(u64, usize)>,
-    /// Entries that appeared in a node's log since the last look: place, index.
+    /// Entries that appeared in a node's log since the last observation: host index and log index.
     pub(super) appeared: Vec<(usize, u64)>,
     pub(super) events: Events,
     /// The meaning of each entry, by index and term.
@@ -122,7 +121,7 @@ impl Seen {
         Self { nodes: (0..hosts).map(node).collect(), ..Self::default() }
     }
 
-    /// Looks at every host.
+    /// Observes every host.
     pub(super) fn look(&mut self, hosts: &[Shared]) {
         self.conflicts.clear();
         self.appeared.clear();
@@ -213,7 +212,7 @@ impl NodeSeen {
             *self = Self { place, durable, ..Self::default() };
         }
         if self.starts != host.starts || !self.runs {
-            // The node begins anew from its disk.
+            // The node restarts from its disk.
             self.log.clear();
             self.compared = 0;
             self.last = None;
@@ -239,8 +238,8 @@ impl NodeSeen {
         self.leadership = *parts.core.leadership.borrow();
         let log = parts.core.store.log_seen();
         self.vote = log.vote;
-        // Metrics may lag a moment. They also call a snapshot committed when its installation
-        // begins, while the old log, whose end may be uncommitted, is still in place.
+        // Metrics may lag briefly. They also report a snapshot as committed as soon as its installation
+        // begins, while the old log, whose tail may be uncommitted, is still in place.
         let end = log.last.map_or(0, |id| id.index);
         let committed = committed.filter(|id| id.index <= end);
         self.committed = [committed, log.committed, log.applied]

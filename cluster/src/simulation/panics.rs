@@ -1,4 +1,4 @@
-//! Panics of tasks, which the runtime would swallow.
+//! Captures task panics, which the runtime would otherwise swallow.
 
 use std::sync::{Mutex, PoisonError};
 

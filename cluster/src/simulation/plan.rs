@@ -2,7 +2,7 @@
 
 use super::random::Random;
 
-/// The parameters that a seed decides before the run begins.
+/// The parameters that are derived from the seed before the run begins.
 #[derive(Clone, Debug)]
 pub(super) struct Plan {
     pub(super) hosts: usize,
@@ -13,9 +13,9 @@ pub(super) struct Plan {
     pub(super) fault_pause_ms_max: u64,
     pub(super) client_pause_ms_max: u64,
     pub(super) trouble_ms: u64,
-    /// Faults begin with the first start, before the cluster is set up.
+    /// Whether faults begin at the first start, before the cluster is set up.
     pub(super) trouble_at_once: bool,
-    /// After the trouble, a member's disk is set back in time.
+    /// Whether a member's disk is rolled back after the fault phase.
     pub(super) sets_disk_back: bool,
 }
 
@@ -36,22 +36,22 @@ impl Plan {
     }
 }
 
-/// A kind of fault or of an operator's action.
+/// A kind of fault or operator action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fault {
     /// One node's power is cut.
     Crash,
-    /// Several or all nodes' power is cut at once.
+    /// Several or all nodes lose power simultaneously.
     CrashMany,
     /// A node stops gracefully and starts again.
     Restart,
-    /// A node is cut off from all others.
+    /// A node is partitioned from all others.
     Isolate,
-    /// Messages of one direction between two nodes are lost.
+    /// Messages between two nodes are lost in one direction.
     OneWay,
-    /// Two nodes don't reach each other, the others do.
+    /// Two nodes can't reach each other, but all other links work.
     CutLink,
-    /// A link delivers nothing for a while, then everything.
+    /// A link holds all messages for a while, then delivers them.
     Hold,
     /// A link is slow.
     SlowLink,
@@ -61,11 +61,11 @@ pub(super) enum Fault {
     SlowDisk,
     /// The wall clocks jump.
     ClockJump,
-    /// An operator hands leadership to another node.
+    /// An operator transfers leadership to another node.
     Transfer,
-    /// A node campaigns without need.
+    /// A node starts an unnecessary election.
     Elect,
-    /// A node makes a snapshot now.
+    /// A node takes a snapshot immediately.
     Snapshot,
     /// An operator adds or removes voters.
     Membership,

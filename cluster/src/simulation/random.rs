@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-/// A generator of numbers (SplitMix64); the same seed gives the same numbers.
+/// A deterministic random number generator (SplitMix64).
 #[derive(Clone, Debug)]
 pub(super) struct Random(u64);
 
@@ -23,7 +23,7 @@ impl Random {
         range.start + self.next() % (range.end - range.start)
     }
 
-    /// True in `percent` of a hundred cases.
+    /// Returns true with a probability of `percent` percent.
     pub(super) fn chance(&mut self, percent: u64) -> bool {
         self.of(0..100) < percent
     }

@@ -1,4 +1,4 @@
-//! One seed's run: set up, trouble, healing, progress.
+//! Runs one seed: setup, fault injection, healing, and a progress check.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ use crate::handle::{Handle, Leadership};
 const STEP: Duration = Duration::from_millis(1);
 /// How long a cluster may take to form, or to recover after the faults.
 pub(super) const PATIENCE_MS: u64 = 40_000;
-/// Registers that clients write and read.
+/// Number of registers that clients write and read.
 const REGISTERS: usize = 3;
 
 /// A scheduled start of a node or repair of a fault.
@@ -39,7 +39,7 @@ pub(super) enum Wake {
     NormalDisk(usize),
 }
 
-/// A run under way.
+/// A run in progress.
 pub(super) struct Run<'s> {
     pub(super) sim: turmoil::Sim<'s>,
     pub(super) hosts: Vec<Shared>,
@@ -89,7 +89,7 @@ pub(super) fn run(seed: u64, bug: Option<Bug>, directory: &Path) -> Report {
         let (name, host) = (host.borrow().name.clone(), host.clone());
         sim.host(name, move || host::software(host.clone()));
     }
-    // The run is never dropped, even in a panic: stopping nodes costs time, and the process ends anyway.
+    // The run is never dropped, even in a panic: stopping nodes takes time, and the process exits anyway.
     let mut run = ManuallyDrop::new(Run {
         sim,
         up: vec![true; plan.hosts],
@@ -189,7 +189,7 @@ impl Run<'_> {
         }
     }
 
-    /// Waits for recovery: leader work advances, all members agree, and every member answers.
+    /// Waits for recovery: leader tasks make progress, all members agree, and every member responds.
     pub(super) fn progress(&mut self) -> Result<(), Violation> {
         let begin = self.now_ms();
         let journal = |seen: &Seen| seen.running().map(|node| node.cursor).max().unwrap_or(0);
@@ -200,7 +200,7 @@ impl Run<'_> {
                 return Err(no_progress(&self.what_is_missing()));
             }
             if self.now_ms().is_multiple_of(200) {
-                // A member that doesn't answer now is asked again.
+                // Resend the requests in case a member didn't respond.
                 asked = self.ask_members();
             }
             self.step()?;
@@ -214,7 +214,7 @@ impl Run<'_> {
                 });
             drop(history);
             if answered && journal(&self.seen) > journal_before && self.members_agree() {
-                self.note("well again");
+                self.note("recovered");
                 return Ok(());
             }
         }
@@ -230,7 +230,7 @@ impl Run<'_> {
         asked
     }
 
-    /// The places of the members, as the leader knows them.
+    /// Returns the host indexes of the members, according to the leader.
     pub(super) fn members(&self) -> Vec<usize> {
         let Some(leader) = self.leader() else { return Vec::new() };
         let host = self.hosts[leader].borrow();
@@ -360,7 +360,7 @@ impl Run<'_> {
             return;
         }
         let down_ms = self.random.of(200..3_000);
-        self.note(&format!("stop node {place} in order for {down_ms} ms"));
+        self.note(&format!("stop node {place} gracefully for {down_ms} ms"));
         self.up[place] = false;
         self.hosts[place].borrow_mut().stop();
         self.schedule(down_ms, Wake::StartStopped(place));
@@ -400,7 +400,7 @@ impl Run<'_> {
 
     fn ask(&mut self, place: usize, ask: Ask) -> u64 {
         let number = clients::begin(&self.hosts[place], REGISTERS, ask, &self.history);
-        self.trace.note(self.now_ms(), &format!("{number} asks node {place}"));
+        self.trace.note(self.now_ms(), &format!("{number} sent to node {place}"));
         number
     }
 
@@ -479,7 +479,7 @@ async fn make(handle: &Handle, term: u64) -> Option<()> {
         if let Outcome::Refused(refusal) = committed.outcome
             && refusal.code != peat_gateway_state::outcome::code::ALREADY_EXISTS
         {
-            panic!("the set-up was refused: {refusal:?}");
+            panic!("a setup request was rejected: {refusal:?}");
         }
     }
     Some(())

@@ -1,7 +1,7 @@
-//! A disk that is set back in time, as by a restored virtual machine: an old copy replaces one
-//! member's data directory, while all other disks are intact.
+//! Disk rollback, as when a virtual machine is restored: an old copy replaces one member's data directory,
+//! while all other disks are intact.
 //!
-//! This fault isn't mixed with the others, because the product's promise needs a majority of intact
+//! This fault isn't combined with the others, because the product's guarantee requires a majority of intact
 //! disks.
 
 use std::time::Duration;
@@ -14,21 +14,21 @@ use super::run::{PATIENCE_MS, Run, Wake, no_progress};
 use crate::health::AlarmCode;
 use crate::membership::MembershipOrder;
 
-/// How long the voters must stay the same beforehand: longer than a membership order lives, and
-/// than a leader needs to finish a removal that was only recorded.
+/// How long the voters must be stable beforehand. This is longer than the lifetime of a membership request,
+/// and longer than a leader needs to complete a removal that has only been recorded.
 const SETTLED_MS: u64 = 5_000;
-/// How long clients write between copying the disk and setting it back.
+/// How long clients write between copying the disk and rolling it back.
 const LATER_MS: u64 = 1_500;
-/// How long an answer may be under way.
+/// How long an ack may be in flight.
 const ACKNOWLEDGED_MS: u64 = 200;
-/// The pause between two tries of an operator to remove the node.
+/// Delay between an operator's attempts to remove the node.
 const ORDER_PAUSE_MS: u64 = 500;
-/// How long to wait for the outcome of a membership order.
+/// How long to wait for the outcome of a membership request.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Run<'_> {
-    /// Sets a disk back in a healthy cluster. The node must take itself out of service, all
-    /// invariants must hold, and a new node must be able to take its place.
+    /// Rolls back a disk in a healthy cluster. The node must take itself out of service, all invariants
+    /// must hold, and a new node must be able to replace it.
     pub(super) fn set_a_disk_back(&mut self) -> Result<(), Violation> {
         let members = self.wait_for_settled_voters()?;
         if members.len() < 3 {
@@ -45,16 +45,16 @@ impl Run<'_> {
         let others: Vec<usize> = members.into_iter().filter(|other| *other != place).collect();
         let away = self.random.chance(50).then(|| self.random.choose(&others));
         if let Some(away) = away {
-            self.note(&format!("node {away} is away"));
+            self.note(&format!("node {away} is offline"));
             self.cut_power(away, false);
         }
         self.write_for(LATER_MS)?;
 
         let node = NodeId(self.seen.nodes[place].node_id);
-        self.note(&format!("set the disk of node {place} back"));
+        self.note(&format!("roll back the disk of node {place}"));
         self.count("disks set back");
         self.cut_power(place, false);
-        // The node's last acknowledgements arrive before its disk is set back.
+        // The node's last acks arrive before its disk is rolled back.
         self.write_for(ACKNOWLEDGED_MS)?;
         self.hosts[place].borrow_mut().set_back();
         self.wake(Wake::Start(place));
@@ -64,7 +64,7 @@ impl Run<'_> {
         let begin = self.now_ms();
         while !self.is_out_of_service(place) {
             if self.now_ms() > begin + PATIENCE_MS {
-                return Err(no_progress("a node whose disk was set back doesn't see it"));
+                return Err(no_progress("a node didn't detect that its disk was rolled back"));
             }
             self.step()?;
         }
@@ -74,8 +74,8 @@ impl Run<'_> {
         self.progress()
     }
 
-    /// Returns the members once all of them vote and no earlier order can still remove one. With
-    /// only two voters, one disk that is set back would already cost the majority.
+    /// Returns the members once all of them are voters and no earlier request can still remove one. With
+    /// only two voters, a single rolled-back disk would already cost the quorum.
     fn wait_for_settled_voters(&mut self) -> Result<Vec<usize>, Violation> {
         let begin = self.now_ms();
         let mut since = begin;
@@ -105,7 +105,7 @@ impl Run<'_> {
         })
     }
 
-    /// Has an operator remove a node, and waits until it is no member any more.
+    /// Removes a node as an operator would, and waits until it is no longer a member.
     fn remove(&mut self, node: NodeId) -> Result<(), Violation> {
         let begin = self.now_ms();
         loop {
@@ -125,7 +125,7 @@ impl Run<'_> {
                 }
             }
             if self.now_ms() > begin + PATIENCE_MS {
-                return Err(no_progress("the node whose disk was set back can't be removed"));
+                return Err(no_progress("the node whose disk was rolled back can't be removed"));
             }
             self.step()?;
         }

@@ -1,5 +1,5 @@
-//! Seeds, each in a process of its own: what one run leaves behind in a process, such as the state of
-//! `select!`'s generator, can't reach the next.
+//! Runs each seed in its own process, so that state left behind by one run, such as `select!`'s random
+//! number generator, can't affect the next.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -16,30 +16,30 @@ use crate::bugs::Bug;
 /// The default number of seeds. `PEAT_TEST_SIM_SEEDS=N` sets another number, and `PEAT_TEST_SEED=N`
 /// runs a single seed.
 const SEEDS: u64 = 300;
-/// Processes at a time.
+/// Number of concurrent processes.
 const PARALLEL: usize = 2;
 /// A seed normally takes seconds, and counts as hung after this time.
 const SEED_TIMEOUT: Duration = Duration::from_secs(180);
 /// The test that children run.
 const CHILD: &str = "simulation::tests::every_invariant_holds_in_every_seed";
-/// What a child is told.
+/// Environment variables that configure a child.
 const CHILD_SEED: &str = "PEAT_SIMULATION_SEED";
 const CHILD_BUG: &str = "PEAT_SIMULATION_BUG";
 const CHILD_TRACE: &str = "PEAT_SIMULATION_TRACE";
-/// What a child's lines begin with.
+/// The prefix of a child's report lines.
 const REPORT: &str = "simulation:";
 
-/// The processors are for one test at a time.
+/// Gives the CPUs to one test at a time.
 static BUSY: Mutex<()> = Mutex::new(());
 
-/// A seed's outcome, as its process told it.
+/// A seed's outcome, as reported by its process.
 #[derive(Clone, Debug, Default)]
 struct Outcome {
     seed: u64,
     trace_hash: String,
     violated: Option<String>,
     counts: BTreeMap<String, u64>,
-    /// Everything that the process said, where it didn't end well.
+    /// The process's complete output, which is printed if it failed.
     said: String,
 }
 
@@ -80,7 +80,7 @@ fn every_invariant_holds_in_every_seed() {
         ]);
         for event in faults.iter().map(String::as_str).chain(events) {
             let count = counts.get(event).copied().unwrap_or(0);
-            assert!(count >= 10, "too few of '{event}' happened: {count}");
+            assert!(count >= 10, "too few '{event}' events: {count}");
         }
     }
 }
@@ -98,18 +98,18 @@ fn same_seed_gives_the_same_run_in_another_process() {
 }
 
 #[test]
-fn every_planted_bug_is_found_by_its_invariant() {
+fn every_injected_bug_is_detected_by_its_invariant() {
     let _busy = BUSY.lock().unwrap_or_else(PoisonError::into_inner);
     for bug in Bug::ALL {
-        // Where several invariants see a bug, the order of events decides which is first.
+        // If several invariants detect a bug, the order of events determines which one fails first.
         let expected: &[&str] = match bug {
             Bug::AcknowledgedBeforeSync => &["committed on quorum", "leader completeness"],
             Bug::VoteNotSaved => &["monotonic positions", "election safety"],
             Bug::StaleReadAsLinearizable | Bug::LeaderUnconfirmed => &["linearizable reads"],
             Bug::OldEpochAccepted => &["one epoch counts"],
             Bug::UnknownTriedAgain => &["exactly once", "acknowledged writes"],
-            // The chaos suite plants these, in whole gateways.
-            other => panic!("{other:?} is none of consensus"),
+            // The chaos suite injects these into complete gateways.
+            other => panic!("{other:?} is not a consensus bug"),
         };
         let found = (1..=SEEDS).step_by(PARALLEL).find_map(|first| {
             let seeds: Vec<u64> = (first..first + PARALLEL as u64).collect();
@@ -122,10 +122,11 @@ fn every_planted_bug_is_found_by_its_invariant() {
     }
 }
 
-/// Work on other threads ends when it likes, and a run could not be repeated.
+/// Work on other threads finishes at unpredictable times, which would make runs impossible to reproduce.
 #[test]
-fn work_beside_the_runtime_goes_through_one_place() {
-    // The flusher has its own seam, and no simulated node makes files ahead; the others are waited for at once.
+fn work_outside_the_runtime_goes_through_the_blocking_module() {
+    // The flusher has its own test seam, and simulated nodes don't preallocate files. The other threads are
+    // awaited immediately.
     let allowed = ["blocking.rs", "flusher.rs", "open.rs", "spare.rs"];
     let crate_root = std::env::var("CARGO_MANIFEST_DIR").unwrap();
     let mut open = vec![Path::new(&crate_root).join("src")];
@@ -172,7 +173,7 @@ fn one_seed(seed: u64) {
     if keep || (report.violation.is_some() && bug.is_none()) {
         let path = std::env::temp_dir().join(format!("peat-simulation-{seed}.trace"));
         std::fs::write(&path, report.trace.join("\n")).unwrap();
-        eprintln!("the whole trace is in {}", path.display());
+        eprintln!("the full trace is in {}", path.display());
     }
     drop(directory);
     eprintln!("{REPORT} ended");
@@ -180,7 +181,7 @@ fn one_seed(seed: u64) {
 
 fn repeat(seed: u64) -> String {
     format!(
-        "again: PEAT_TEST_SEED={seed} cargo test --workspace --lib -- --exact {CHILD} --nocapture"
+        "reproduce: PEAT_TEST_SEED={seed} cargo test --workspace --lib -- --exact {CHILD} --nocapture"
     )
 }
 
@@ -189,7 +190,7 @@ fn number(variable: &str) -> Option<u64> {
     Some(text.parse().unwrap_or_else(|_| panic!("{variable} must be a number, not '{text}'")))
 }
 
-/// Runs seeds, [`PARALLEL`] at a time; outcomes come in the order of the seeds.
+/// Runs seeds, [`PARALLEL`] at a time, and returns the outcomes ordered by seed.
 fn run_all(seeds: &[u64], bug: Option<Bug>, keep_trace: bool) -> Vec<Outcome> {
     let next = AtomicUsize::new(0);
     let outcomes = Mutex::new(Vec::new());
@@ -248,7 +249,7 @@ fn run_child(seed: u64, bug: Option<Bug>, keep_trace: bool) -> Outcome {
         }
     }
     if !ended || status.is_none_or(|status| !status.success()) {
-        outcome.violated.get_or_insert_with(|| format!("the process ended with {status:?}"));
+        outcome.violated.get_or_insert_with(|| format!("the process exited with {status:?}"));
     }
     outcome.said = said;
     outcome

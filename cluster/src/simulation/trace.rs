@@ -4,7 +4,7 @@ use std::hash::{DefaultHasher, Hasher};
 
 use super::observe::{NodeSeen, Seen};
 
-/// Everything that was noted, with the simulated time.
+/// All recorded events, with their simulated times.
 #[derive(Default)]
 pub(super) struct Trace {
     pub(super) lines: Vec<String>,

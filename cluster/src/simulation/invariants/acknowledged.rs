@@ -1,5 +1,5 @@
-//! An acknowledged write is committed at the index that its client was told, after every index that
-//! any client had seen before; a write that "did not happen" is nowhere.
+//! An acknowledged write is committed at the index returned to its client, and after every index that any
+//! client had seen before it was sent. A write reported as having had no effect is never committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use crate::simulation::observe::{Meaning, Seen};
 
 #[derive(Default)]
 pub(super) struct Acknowledged {
-    /// Values whose clients were told that nothing happened.
+    /// Values whose writes were reported as having had no effect.
     denied: BTreeSet<String>,
     /// The first index at which each value was committed.
     committed: BTreeMap<String, u64>,
@@ -46,8 +46,8 @@ impl Invariant for Acknowledged {
                     }
                     if *index <= operation.told_before {
                         return Err(format!(
-                            "{value} was acknowledged at index {index}, but {} had been told to \
-                             somebody before it was asked for",
+                            "{value} was acknowledged at index {index}, but a client had already seen \
+                             index {} before the write was sent",
                             operation.told_before
                         ));
                     }
@@ -67,7 +67,7 @@ impl Acknowledged {
     fn check_denied(&self, value: &str) -> Result<(), String> {
         match self.committed.get(value) {
             Some(index) if self.denied.contains(value) => Err(format!(
-                "the client of {value} was told that nothing happened, but it is committed at {index}"
+                "the write of {value} was reported as having no effect, but is committed at {index}"
             )),
             _ => Ok(()),
         }

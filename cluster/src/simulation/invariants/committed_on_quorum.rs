@@ -1,4 +1,4 @@
-//! An entry that a leader calls committed is on the disks of a quorum. In a joint membership, this
+//! An entry that a leader reports as committed is on the disks of a quorum. In a joint membership, this
 //! holds for both sets of voters.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,9 +11,9 @@ use crate::simulation::observe::{NodeSeen, Seen};
 
 #[derive(Default)]
 pub(super) struct CommittedOnQuorum {
-    /// By place: the term in which the node led at the last look, and its commit index then.
+    /// By host index: the term in which the node was leader at the last observation, and its commit index.
     led: BTreeMap<usize, (u64, u64)>,
-    /// By place: the voters at the last look, which may have decided the commit.
+    /// By host index: the voters at the last observation, which may have decided the commit.
     voters: BTreeMap<usize, Vec<BTreeSet<u64>>>,
 }
 
@@ -46,8 +46,8 @@ impl Invariant for CommittedOnQuorum {
             };
             if !quorum(&node.voters) && !before.as_ref().is_some_and(quorum) {
                 return Err(format!(
-                    "node {} leads in term {term} and calls entry {index} committed, which is on \
-                     the disks of {on_disk:x?} only, of voters {:x?}",
+                    "node {} leads in term {term} and reports entry {index} as committed, but it is \
+                     only on the disks of {on_disk:x?}, out of voters {:x?}",
                     node.place, node.voters
                 ));
             }
@@ -56,9 +56,9 @@ impl Invariant for CommittedOnQuorum {
     }
 }
 
-/// A node that stopped since the last look may have received the entry meanwhile, so its disk
-/// decides. A log that ends with an entry of the same term holds all earlier entries of that term's
-/// leader.
+/// A node that stopped since the last observation may have received the entry in the meantime, so this
+/// checks its disk. A log that ends with an entry of the same term contains all earlier entries from that
+/// term's leader.
 fn has_on_disk(node: &NodeSeen, index: u64, term: u64) -> bool {
     let same_term = node.durable.is_some_and(|durable| durable.leader_id.term == term);
     node.is_durable(index) && (same_term || node.holds(index, term))

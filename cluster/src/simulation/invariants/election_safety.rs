@@ -10,7 +10,7 @@ use crate::simulation::observe::Seen;
 
 #[derive(Default)]
 pub(super) struct ElectionSafety {
-    /// The node id of each term's leader.
+    /// The node ID of each term's leader.
     leaders: BTreeMap<u64, u64>,
     /// The candidate that each node voted for in each term.
     votes: BTreeMap<(u64, u64), u64>,

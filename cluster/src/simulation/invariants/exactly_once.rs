@@ -35,7 +35,7 @@ impl Invariant for ExactlyOnce {
                 && !self.retried.contains(value)
             {
                 return Err(format!(
-                    "{value} was asked for once, and is committed again at {index}"
+                    "{value} was sent once, but is committed again at {index}"
                 ));
             }
         }

@@ -1,8 +1,8 @@
-//! A read shows exactly the state at its index. The index of a linearizable read covers every
-//! answer given before the read began.
+//! A read returns exactly the state at its index. The index of a linearizable read covers every response
+//! returned before the read began.
 //!
-//! Every answer carries its index in the one log, so linearizability needs no search: operations have
-//! an order, and it remains to compare that order with real time and with the values.
+//! Every response carries its log index, so checking linearizability needs no search: operations are already
+//! totally ordered, and that order only has to be checked against real time and the values read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,13 +53,13 @@ impl Invariant for Linearizable {
             };
             if *applied < demanded {
                 return Err(format!(
-                    "a read on node {} shows index {applied}, it had to show {demanded} at least",
+                    "a read on node {} returned index {applied}, expected at least {demanded}",
                     operation.place
                 ));
             }
             if *applied >= known_end {
                 return Err(format!(
-                    "a read on node {} shows index {applied}, which nobody has committed",
+                    "a read on node {} returned index {applied}, which no node has committed",
                     operation.place
                 ));
             }
@@ -70,7 +70,7 @@ impl Invariant for Linearizable {
                 let expected = last.map(|(_, value)| value.as_str());
                 if value.as_deref() != expected {
                     return Err(format!(
-                        "a read on node {} at index {applied} shows {name} as {value:?}, it was \
+                        "a read on node {} at index {applied} returned {name} as {value:?}, expected \
                          {expected:?}",
                         operation.place
                     ));

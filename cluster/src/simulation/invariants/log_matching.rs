@@ -32,7 +32,7 @@ impl Invariant for LogMatching {
             if known != found {
                 return Err(format!(
                     "entry {index} of term {} differs on node {place}: {found:x?}, elsewhere \
-                     {known:x?} (what is in it, the term before it)",
+                     {known:x?} (content digest, previous term)",
                     entry.term
                 ));
             }

@@ -1,4 +1,4 @@
-//! What must be true after every step, one file per invariant.
+//! Invariants that must hold after every step, one per file.
 
 mod acknowledged;
 mod committed_immutable;
@@ -18,7 +18,7 @@ mod synced_survives;
 use super::history::History;
 use super::observe::Seen;
 
-/// A property that must hold after every step, with its memory of earlier steps.
+/// A property that must hold after every step. It may keep state from earlier steps.
 pub(super) trait Invariant {
     /// Returns the invariant's name in reports.
     fn name(&self) -> &'static str;
@@ -37,7 +37,7 @@ pub(super) struct Violation {
     pub(super) what: String,
 }
 
-/// All invariants of safety.
+/// Returns all safety invariants.
 pub(super) fn all() -> Vec<Box<dyn Invariant>> {
     vec![
         Box::<election_safety::ElectionSafety>::default(),

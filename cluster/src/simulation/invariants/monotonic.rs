@@ -1,5 +1,5 @@
-//! Terms and votes never go back, not even by a restart; the applied index, the commit index and a
-//! quorum's grant of the vote never go back while the node runs.
+//! Terms and votes never regress, even across a restart. The applied index, the commit index and a quorum's
+//! grant of the vote never regress while the node is running.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::simulation::observe::{NodeSeen, Seen};
 
 #[derive(Default)]
 pub(super) struct Monotonic {
-    /// Each node's positions at the previous step, by node id.
+    /// Each node's positions at the previous step, by node ID.
     before: BTreeMap<u64, Positions>,
 }
 
@@ -55,7 +55,7 @@ impl Invariant for Monotonic {
                 || vote_changed
                 || same_start && (before.committed > now.committed || before.applied > now.applied)
             {
-                return Err(format!("node {} went back from {before:?} to {now:?}", node.place));
+                return Err(format!("node {} regressed from {before:?} to {now:?}", node.place));
             }
         }
         Ok(())

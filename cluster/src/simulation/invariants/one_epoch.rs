@@ -1,5 +1,5 @@
-//! Leader work counts only in the newest epoch, and a node takes up an epoch only if its claim is
-//! committed.
+//! Leader task commands are accepted only in the newest epoch, and a node starts an epoch only if its claim
+//! is committed.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ pub(super) struct OneEpoch {
     claims: BTreeSet<u64>,
     /// The index of the next committed entry to check.
     end: u64,
-    /// How many items of the history's leader work were already checked.
+    /// Number of leader task commands in the history that were already checked.
     looked_at: usize,
 }
 
@@ -36,7 +36,7 @@ impl Invariant for OneEpoch {
                 && !self.claims.contains(&epoch.0)
             {
                 return Err(format!(
-                    "node {} leads with epoch {}, which nobody claimed",
+                    "node {} leads with epoch {}, which no node claimed",
                     node.place, epoch.0
                 ));
             }
@@ -45,7 +45,7 @@ impl Invariant for OneEpoch {
             let newest = self.claims.range(..work.index).next_back();
             if work.counted && newest != Some(&work.epoch.0) {
                 return Err(format!(
-                    "work of epoch {} by node {} counted at index {}, where the epoch is {newest:?}",
+                    "work of epoch {} by node {} was accepted at index {}, but the epoch is {newest:?}",
                     work.epoch.0, work.place, work.index
                 ));
             }

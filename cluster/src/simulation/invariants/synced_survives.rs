@@ -9,8 +9,8 @@ use crate::simulation::observe::Seen;
 
 #[derive(Default)]
 pub(super) struct SyncedSurvives {
-    /// By node id: the count of starts and the last durable entry, both at the last look. No entry
-    /// is known to be durable in a log that was truncated since its last sync.
+    /// By node ID: the number of starts and the last durable entry, both as of the last observation. No
+    /// entry is known to be durable in a log that was truncated since its last sync.
     before: BTreeMap<u64, (u64, Option<LogId>)>,
 }
 
@@ -25,7 +25,7 @@ impl Invariant for SyncedSurvives {
             let before = self.before.insert(node.node_id, (node.starts, held));
             let Some((starts, Some(durable))) = before else { continue };
             let (index, term) = (durable.index, durable.leader_id.term);
-            // A newer leader may have replaced the entry between the last look and the crash. A
+            // A newer leader may have replaced the entry between the last observation and the crash. A
             // higher term at that index proves this, because a node that has just started has
             // received no entries yet.
             if starts != node.starts && !node.holds(index, term) && !node.replaced(index, term) {
