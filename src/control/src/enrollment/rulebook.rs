@@ -33,9 +33,9 @@ pub struct Rule {
 #[serde(rename_all = "snake_case")]
 #[schema(as = RuleVerdict)]
 pub enum Verdict {
-    /// The claims meet the condition.
+    /// The claims satisfy the condition.
     Matches,
-    /// The claims contradict the condition.
+    /// The claims don't satisfy the condition.
     NoMatch,
     /// The rule doesn't match, because a claim that it tests is missing or can't be compared.
     ClaimMissing,

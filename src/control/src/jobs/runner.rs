@@ -1,4 +1,5 @@
-//! Advances running jobs. Leader work. Each step begins from the replicated state, so a new leader needs no handover.
+//! Leader task that advances running jobs. Each step starts from the replicated state, so a new leader needs no
+//! handover.
 
 use std::time::{Duration, Instant};
 
@@ -12,18 +13,18 @@ use crate::backup::BackupStatus;
 use crate::vitals::Question;
 use crate::{Error, Service};
 
-/// Shortest pause between two rounds. After a long round the pause is as long as the round was.
+/// Minimum delay between rounds. After a longer round, the delay equals that round's duration.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
-/// Audit entries that a verification recomputes between two reports.
+/// Number of audit entries verified between two progress reports.
 const VERIFIED_AT_ONCE: u64 = 100_000;
 
 impl Service {
-    /// Advances jobs for ever. Cancel-safe.
+    /// Advances jobs indefinitely. Cancel-safe.
     pub async fn run_jobs(&self, work: &LeaderWork) {
         loop {
             let began = Instant::now();
             if let Err(error) = self.advance_jobs(work).await {
-                tracing::warn!(?error, "could not advance the running jobs, will try again");
+                tracing::warn!(?error, "failed to advance running jobs; retrying");
             }
             tokio::time::sleep(ROUND_INTERVAL.max(began.elapsed())).await;
         }
@@ -52,7 +53,7 @@ impl Service {
         Ok(())
     }
 
-    /// Orders snapshots until a member has saved one that contains the job's own log entry.
+    /// Requests snapshots until a member has saved one that contains the job's own log entry.
     async fn back_up(&self, job: &Job) -> Result<JobProgress, Error> {
         let (mut is_saving, mut can_save) = (false, false);
         let mut failure = "no node that answers saves backups: set PEAT_BACKUP_DIR".to_owned();
@@ -77,7 +78,7 @@ impl Service {
     }
 }
 
-/// Recomputes the next part of a chain.
+/// Verifies the next part of a chain.
 fn verify(view: &dyn Reader, job: &Job, head: AuditHead) -> Result<JobProgress, ReadError> {
     let (chain, done) = (job.org_id.as_ref(), job.progress.done);
     let hash = query::audit_entry(view, chain, done)?.map(|entry| entry.hash).unwrap_or_default();

@@ -1,5 +1,5 @@
-//! This node's checkers. Each request reads the provider's record, so a change counts at once; the cache saves opening
-//! the secret and fetching keys and revocation lists again.
+//! This node's cache of credential verifiers. Every request reads the provider's record, so changes take effect
+//! immediately. The cache avoids decrypting the secret and fetching keys and revocation lists each time.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,7 +15,7 @@ use super::checker::Checker;
 use super::{Described, ProviderKind, UsedFor};
 use crate::{Error, Kind, Service, Snapshot, seal_domain};
 
-/// Most providers that a node keeps; then an arbitrary one makes room, and is built again when it is needed.
+/// Maximum number of cached providers per node. When full, an arbitrary entry is evicted and rebuilt on demand.
 const CACHED_MAX: usize = 4096;
 
 /// The providers that this node has used.
@@ -39,7 +39,7 @@ impl Cached {
 }
 
 impl Cache {
-    /// Returns the enabled providers of an organisation, or of the platform, that serve this use.
+    /// Returns the enabled providers of an organization or the platform that are configured for this use.
     pub(super) fn serving(
         &self,
         snapshot: &Snapshot,
@@ -52,7 +52,7 @@ impl Cache {
         Ok(all)
     }
 
-    /// Returns the provider `ORG:ID` or `ID`, if people may come in through it.
+    /// Returns the provider `ORG:ID` or `ID`, if people can sign in with it.
     pub(super) fn for_people(
         &self,
         snapshot: &Snapshot,
@@ -63,7 +63,7 @@ impl Cache {
             .filter(|provider| provider.described.serves(UsedFor::People)))
     }
 
-    /// Returns the provider `ORG:ID` or `ID`, enabled or not.
+    /// Returns the provider `ORG:ID` or `ID`, whether or not it is enabled.
     pub(super) fn named(
         &self,
         snapshot: &Snapshot,
@@ -90,7 +90,7 @@ impl Cache {
 }
 
 impl Service {
-    /// Returns a provider's checker, which the first caller builds.
+    /// Returns a provider's verifier, building it on first use.
     pub(super) async fn checker<'p>(&self, provider: &'p Cached) -> Result<&'p Checker, Error> {
         let build = || {
             Box::pin(async {
@@ -101,7 +101,7 @@ impl Service {
         provider.checker.get_or_try_init(build).await
     }
 
-    /// Opens the secret of this revision of a provider.
+    /// Decrypts the secret for this revision of a provider.
     pub(super) async fn provider_secret(
         &self,
         provider: &Described,
@@ -116,7 +116,7 @@ impl Service {
         let Some(sealed) =
             query::provider_secret(snapshot.reader(), &record.name)?.filter(|_| is_current)
         else {
-            let detail = "the identity provider was changed meanwhile; try again";
+            let detail = "the identity provider was modified concurrently; try again";
             return Err(Error::new(Kind::Unavailable, "provider_unavailable", detail));
         };
         let bound = secret_binding(&snapshot, &record.name, record.secret_version)?;
@@ -126,7 +126,7 @@ impl Service {
     }
 }
 
-/// Returns the binding under which one version of a provider's secret is sealed.
+/// Returns the binding used to encrypt one version of a provider's secret.
 pub(super) fn secret_binding<'n>(
     snapshot: &Snapshot,
     name: &'n ScopedId,

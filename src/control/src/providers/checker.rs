@@ -1,5 +1,5 @@
-//! One interface to the checkers of all kinds. No other file of the service knows which kinds this
-//! build has.
+//! A common interface to the verifiers for all provider kinds. This is the only file in the service that depends
+//! on which kinds the build includes.
 #![cfg_attr(
     not(feature = "oidc"),
     allow(
@@ -23,18 +23,18 @@ use zeroize::Zeroizing;
 use super::{Answer, Proof, Protocol};
 use crate::{Error, Kind, Service};
 
-/// Checks the proofs of one provider.
+/// Verifies one provider's credentials.
 pub(super) enum Checker {
     #[cfg(feature = "oidc")]
     Oidc(Box<oidc::Checker>),
-    /// A SAML checker, with the threads on which XML signatures are checked.
+    /// A SAML verifier, and the thread pool that verifies XML signatures.
     #[cfg(feature = "saml")]
     Saml(Arc<saml::Checker>, crate::busy::BusyThreads<crate::enrollment::Opened>),
     Certificate(Box<certificate::Checker>),
 }
 
 impl Checker {
-    /// Builds a checker without asking any server; fails where the settings can't work.
+    /// Builds a verifier without contacting any server. Fails if the settings are invalid.
     pub(super) fn new(
         service: &Service,
         name: &ScopedId,
@@ -58,14 +58,14 @@ impl Checker {
                 .map(|checker| Self::Certificate(checker.into())),
             #[cfg(not(all(feature = "oidc", feature = "saml")))]
             other => {
-                let why = format!("needs a build with the feature `{}`", other.kind().name());
+                let why = format!("requires a build with the feature `{}`", other.kind().name());
                 return Err(super::definition::invalid("kind", &why));
             }
         };
         built.map_err(|error| Error::new(Kind::Invalid, "invalid_provider", error.to_string()))
     }
 
-    /// Checks a proof that was shown without a sign-in before it.
+    /// Verifies a credential that was presented directly, outside a sign-in flow.
     pub(super) async fn verify(&self, proof: &Proof) -> Result<Identity, Error> {
         match (self, proof) {
             #[cfg(feature = "oidc")]
@@ -81,31 +81,31 @@ impl Checker {
             (Self::Certificate(checker), Proof::Certificate(chain)) => {
                 Ok(checker.verify(chain, unix_ms()).await?)
             }
-            _ => Err(unsupported("such proofs")),
+            _ => Err(unsupported("this type of credential")),
         }
     }
 
-    /// Checks a signed token that is parsed already.
+    /// Verifies a signed token that is already parsed.
     pub(super) async fn verify_signed(&self, token: Token) -> Result<Identity, Error> {
         match self {
             #[cfg(feature = "oidc")]
             Self::Oidc(oidc) => Ok(oidc.verify(token, unix_ms()).await?),
-            _ => Err(unsupported("such proofs")),
+            _ => Err(unsupported("this type of credential")),
         }
     }
 
-    /// Returns the provider's page on which a person signs in.
+    /// Returns the URL of the provider's sign-in page.
     pub(super) async fn begin(&self, attempt: &Attempt) -> Result<String, Error> {
         match self {
             #[cfg(feature = "oidc")]
             Self::Oidc(oidc) => Ok(oidc.begin(attempt).await?),
             #[cfg(feature = "saml")]
             Self::Saml(saml, _) => Ok(saml.begin(&attempt.nonce, &attempt.state, unix_ms())?),
-            Self::Certificate(_) => Err(unsupported("page for signing in")),
+            Self::Certificate(_) => Err(unsupported("a sign-in page")),
         }
     }
 
-    /// Checks the answer that the browser brought back from that page.
+    /// Verifies the response that the browser returns from the provider's sign-in page.
     pub(super) async fn finish(
         &self,
         attempt: Attempt,
@@ -121,7 +121,7 @@ impl Checker {
                 let (saml, response) = (saml.clone(), answer.required("SAMLResponse")?.to_owned());
                 threads.run(move |_| Ok(saml.finish(&response, &attempt.nonce, unix_ms())?)).await
             }
-            Self::Certificate(_) => Err(unsupported("page for signing in")),
+            Self::Certificate(_) => Err(unsupported("a sign-in page")),
         }
     }
 
@@ -173,6 +173,6 @@ fn unsupported(what: &str) -> Error {
     Error::new(
         Kind::Invalid,
         "wrong_provider_kind",
-        format!("this kind of identity provider has no {what}"),
+        format!("this kind of identity provider doesn't support {what}"),
     )
 }

@@ -1,5 +1,5 @@
-//! The platform's provider from the configuration. Each new leader stores what its own configuration says, so all nodes
-//! agree even while a changed configuration is rolled out, and the audit log shows the change.
+//! The platform provider defined in the configuration. Each new leader stores the provider from its own
+//! configuration, so all nodes agree even while a change is being rolled out, and the audit log records it.
 
 use std::time::Duration;
 
@@ -13,27 +13,28 @@ use peat_gateway_state::{Actor, Envelope, query};
 use super::{Definition, Described, Protocol, UsedFor};
 use crate::{Error, Service};
 
-/// The configured provider's id.
+/// The configured provider's ID.
 const ID: &str = "sso";
 /// The actor of these changes, which also distinguishes the configured binding from bindings made
 /// by people.
 const ACTOR: &str = "configuration";
-/// Pause before a change that failed is tried again, as during an upgrade that isn't finished.
+/// Delay before retrying a failed change, for example during an unfinished upgrade.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// An OpenID provider as the configuration describes it.
+/// An OpenID provider as defined in the configuration.
 #[derive(Clone, Debug)]
 pub struct Configured {
-    /// The provider's settings, checked.
+    /// The provider's validated settings.
     pub settings: oidc::Settings,
-    /// The client's secret; a public client has none.
+    /// The client secret. A public client has none.
     pub secret: Option<Secret>,
     /// The group that administers the platform.
     pub admin_group: Option<String>,
 }
 
 impl Service {
-    /// Makes the stored provider and its administrators match the configuration; tries until they do. For the leader.
+    /// Reconciles the stored provider and its admin group with the configuration, retrying until it succeeds.
+    /// Runs on the leader.
     pub async fn store_configured_provider(self) {
         let name = ScopedId { org: None, id: ID.to_owned() };
         let mut last_code = None;
@@ -41,7 +42,7 @@ impl Service {
             if self.settings.providers.configured.is_some()
                 && last_code.as_ref() != Some(&error.code)
             {
-                tracing::warn!(%error, "could not store the configured identity provider; trying again");
+                tracing::warn!(%error, "failed to store the configured identity provider; retrying");
             }
             last_code = Some(error.code);
             tokio::time::sleep(RETRY_DELAY).await;
@@ -95,7 +96,7 @@ impl Service {
             let Some(stored) = stored.filter(|stored| stored.definition.from_configuration) else {
                 return Ok(None);
             };
-            // Switched off and not deleted: one node with a forgotten setting must not cost everybody's roles.
+            // Disable instead of deleting, so that a setting missing on one node doesn't remove everyone's roles.
             let released = Definition { from_configuration: false, ..stored.definition.clone() };
             let put = self.prepare_put(name.clone(), Some(&stored), &released, None).await?;
             return Ok(Some(PutProvider { enabled: false, ..put }));

@@ -1,4 +1,4 @@
-//! A provider's stored definition, and an administrator's changes to the definition.
+//! A provider's stored definition, and updates to it.
 
 use std::collections::BTreeMap;
 
@@ -13,17 +13,18 @@ use utoipa::ToSchema;
 
 use crate::{Error, Kind};
 
-/// Most characters of the name on the sign-in page.
+/// Maximum length of the display name on the sign-in page, in characters.
 const DISPLAY_NAME_CHARACTERS_MAX: usize = 100;
 
-/// The content of [`Provider::settings`]. The JSON is stored, so names must stay, and a new field needs a cluster version.
+/// The content of [`Provider::settings`]. This JSON is stored, so field names must not change, and a new field
+/// requires a new cluster version.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 pub struct Definition {
-    /// What the sign-in page calls the provider.
+    /// The provider's name on the sign-in page.
     pub display_name: String,
-    /// Whom the provider vouches for; never empty.
+    /// What the provider authenticates. Never empty.
     pub used_for: Vec<UsedFor>,
-    /// Whether the sealed secret is in use.
+    /// Whether the encrypted secret is in use.
     pub has_secret: bool,
     /// Whether the provider is defined in the nodes' configuration, so that the API can't change
     /// it.
@@ -32,24 +33,24 @@ pub struct Definition {
     pub protocol: Protocol,
 }
 
-/// Whom a provider vouches for.
+/// What a provider authenticates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum UsedFor {
     /// Callers of the API: sign-in and access tokens.
     People,
-    /// Devices that enrol.
+    /// Devices that enroll.
     Devices,
 }
 
-/// The kinds of providers.
+/// The kind of an identity provider.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ProviderKind {
-    /// An OpenID Connect provider, whose proofs are tokens.
+    /// An OpenID Connect provider, which issues tokens.
     #[default]
     Oidc,
-    /// A SAML 2.0 provider, whose proofs are signed assertions.
+    /// A SAML 2.0 provider, which issues signed assertions.
     Saml,
     /// Client certificates, such as those of smart cards.
     Certificate,
@@ -63,16 +64,16 @@ pub enum Protocol {
     Oidc(oidc::Settings),
     /// The settings of a SAML 2.0 provider.
     Saml(saml::Settings),
-    /// The settings by which client certificates are checked.
+    /// The settings for verifying client certificates.
     Certificate(certificate::Settings),
 }
 
-/// A stored provider with its definition read.
+/// A stored provider with its parsed definition.
 #[derive(Clone, Debug)]
 pub struct Described {
     /// The record in the replicated state.
     pub record: Provider,
-    /// What the record's JSON says.
+    /// The definition parsed from the record's JSON.
     pub definition: Definition,
 }
 
@@ -80,20 +81,20 @@ pub struct Described {
 /// default in a new provider.
 #[derive(Debug)]
 pub struct Changes {
-    /// What the sign-in page calls the provider.
+    /// The provider's name on the sign-in page.
     pub display_name: Option<String>,
-    /// Whether the provider's proofs are accepted.
+    /// Whether the provider's credentials are accepted.
     pub enabled: Option<bool>,
-    /// Whom the provider vouches for.
+    /// What the provider authenticates.
     pub used_for: Option<Vec<UsedFor>>,
-    /// The OpenID client's secret.
+    /// The OpenID client secret.
     pub client_secret: Option<Secret>,
-    /// Settings of the provider's kind by name; `null` resets one.
+    /// Kind-specific settings by name. `null` resets a setting to its default.
     pub settings: BTreeMap<String, Value>,
 }
 
 impl ProviderKind {
-    /// Returns the name in the API and in the audit log.
+    /// Returns the name used in the API and the audit log.
     pub fn name(self) -> &'static str {
         match self {
             Self::Oidc => "oidc",
@@ -130,19 +131,19 @@ impl Definition {
         let mut used_for = vec![UsedFor::People, UsedFor::Devices];
         used_for.retain(|one| changes.used_for.as_ref().unwrap_or(&self.used_for).contains(one));
         if used_for.is_empty() {
-            return Err(invalid("used_for", "must name people, devices or both"));
+            return Err(invalid("used_for", "must include people, devices or both"));
         }
         let gives_secret = changes.client_secret.is_some();
         if gives_secret && protocol.oidc().is_none() {
-            return Err(invalid("client_secret", "is for providers of the kind oidc only"));
+            return Err(invalid("client_secret", "applies only to providers of kind oidc"));
         }
-        // Else an administrator who doesn't know the secret could have it sent to a server of their own.
+        // Otherwise an administrator who doesn't know the secret could have it sent to their own server.
         let [before, after] = [&self.protocol, &protocol]
             .map(|one| one.oidc().map(|oidc| (&oidc.issuer_url, &oidc.ca_pem)));
         if self.has_secret && !gives_secret && before != after {
             return Err(invalid(
                 "client_secret",
-                "must be given again when issuer_url or ca_pem changes",
+                "must be provided again when issuer_url or ca_pem changes",
             ));
         }
         let has_secret = self.has_secret || gives_secret;
@@ -157,7 +158,7 @@ impl Definition {
 }
 
 impl Protocol {
-    /// Reads the settings of a kind; those that are `null` have their defaults.
+    /// Parses the settings for a provider kind. Settings that are `null` take their defaults.
     pub(super) fn read(
         kind: ProviderKind,
         settings: BTreeMap<String, Value>,
@@ -206,7 +207,7 @@ fn typed<T: DeserializeOwned>(settings: Value) -> Result<T, Error> {
     })
 }
 
-/// Refuses one field; `why` continues a sentence that begins with the field's name.
+/// Builds the error for an invalid field. `why` completes a sentence that starts with the field's name.
 pub(super) fn invalid(field: &str, why: &str) -> Error {
     Error::field("invalid_provider", &format!("/{field}"), format!("{field} {why}"))
 }

@@ -1,4 +1,4 @@
-//! Adding, reading, changing, checking and deleting providers. An `org` of `None` is the platform.
+//! Creates, reads, updates, checks and deletes providers. An `org` of `None` means the platform.
 
 use peat_gateway_config::Secret;
 use peat_gateway_identity::Finding;
@@ -15,7 +15,7 @@ use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Kind, Reply, Service, existing_organization, org_id, unexpected};
 
 impl Service {
-    /// Adds a provider, without asking its servers. Without an `id` one is made.
+    /// Creates a provider without contacting its servers. Generates an `id` if none is given.
     ///
     /// # Errors
     /// `invalid_provider`, `already_exists`, `quota_exceeded`.
@@ -30,7 +30,7 @@ impl Service {
         let owner = owner(call, Operation::ChangeProvider, org)?;
         let id = id.unwrap_or_else(|| ulid::Ulid::generate().to_string().to_lowercase());
         let name = ScopedId::new(owner, &id)
-            .map_err(|why| invalid("idp_id", &format!("is wrong: {why}")))?;
+            .map_err(|why| invalid("idp_id", &format!("is invalid: {why}")))?;
         let protocol = Protocol::read(kind, given.settings.clone())?;
         let defaults = Definition {
             display_name: id,
@@ -47,8 +47,8 @@ impl Service {
         self.put_provider(call, put).await
     }
 
-    /// Updates the given fields of a provider. Sessions end if the provider no longer vouches for
-    /// people, or has another issuer.
+    /// Updates the given fields of a provider. Revokes its sessions if it no longer authenticates people, or if
+    /// its issuer changes.
     ///
     /// # Errors
     /// `not_found`, `invalid_provider`, `precondition_failed`, `from_configuration`.
@@ -62,7 +62,8 @@ impl Service {
     ) -> Result<Reply<Described>, Error> {
         let name = provider_name(call, Operation::ChangeProvider, org, id)?;
         let before = self.changeable_provider(call, &name).await?.ok_or_else(|| no_provider(id))?;
-        // `apply` refuses an older revision, unless the request is a retry. A newer one might exist by then.
+        // `apply` rejects an older revision, unless the request is a retry. A newer one must be rejected here,
+        // because it might exist by the time the command is applied.
         if expected_revision > Some(before.record.stamp.revision) {
             let detail = "the provider has no such revision; read it again";
             return Err(Error::new(Kind::PreconditionFailed, "precondition_failed", detail));
@@ -71,7 +72,7 @@ impl Service {
         let settings = old.settings().into_iter().chain(changes.settings.clone()).collect();
         let definition =
             before.definition.changed(Protocol::read(old.kind(), settings)?, &changes)?;
-        // A provider whose settings have stopped working can still be switched off.
+        // Validate only changed settings, so that a provider whose settings no longer work can be disabled.
         if definition.protocol != *old {
             Checker::new(self, &name, &definition.protocol, None)?;
         }
@@ -83,7 +84,7 @@ impl Service {
         self.put_provider(call, put).await
     }
 
-    /// Deletes a provider, with the roles and sessions of its people.
+    /// Deletes a provider, along with its users' roles and sessions.
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`, `from_configuration`.
@@ -100,10 +101,10 @@ impl Service {
         Ok(self.propose(call, change.into()).await?.map(drop))
     }
 
-    /// Returns all providers of an owner, by id.
+    /// Lists all of an owner's providers, ordered by ID.
     ///
     /// # Errors
-    /// `not_found` for an unknown organisation.
+    /// `not_found` for an unknown organization.
     pub async fn providers(
         &self,
         call: &Call,
@@ -135,10 +136,10 @@ impl Service {
         Ok(Reply { value: Described::read(record)?, index: snapshot.index() })
     }
 
-    /// Tries a provider from this node, and says what works and what doesn't.
+    /// Tests a provider from this node, and reports which checks pass and which fail.
     ///
     /// # Errors
-    /// `not_found`. The provider's own faults are findings.
+    /// `not_found`. Problems with the provider itself are returned as findings.
     pub async fn check_provider(
         &self,
         call: &Call,
@@ -158,13 +159,13 @@ impl Service {
             && !self.settings.providers.client_certificates
         {
             findings.push(Finding::bad(
-                "this node asks no browser for a certificate: set PEAT_TLS_CLIENT_CERTIFICATES, or use the provider for devices only",
+                "this node doesn't request client certificates from browsers: set PEAT_TLS_CLIENT_CERTIFICATES, or use the provider for devices only",
             ));
         }
         Ok(Reply { value: findings, index })
     }
 
-    /// Returns the command that stores an enabled provider, with a new secret sealed.
+    /// Builds the command that stores an enabled provider, encrypting the new secret if there is one.
     pub(super) async fn prepare_put(
         &self,
         name: ScopedId,
@@ -200,7 +201,7 @@ impl Service {
         }
     }
 
-    /// Reads a provider for a change; refuses the one that the configuration decides about.
+    /// Reads a provider in order to change it. Rejects the provider that is defined in the configuration.
     async fn changeable_provider(
         &self,
         call: &Call,
@@ -209,14 +210,14 @@ impl Service {
         let snapshot = self.read_newest(call.consistency.min_index).await?;
         let found = query::scoped(snapshot.reader(), name)?.map(Described::read).transpose()?;
         if found.as_ref().is_some_and(|found| found.definition.from_configuration) {
-            let detail = "this provider comes from the nodes' configuration: change the PEAT_OIDC_ settings there";
+            let detail = "this provider is defined in the nodes' configuration: change the PEAT_OIDC_ settings there";
             return Err(Error::new(Kind::Conflict, "from_configuration", detail));
         }
         Ok(found)
     }
 }
 
-/// Authorises an operation on an owner's providers, and returns the owner.
+/// Authorizes an operation on an owner's providers, and returns the owner.
 fn owner(call: &Call, operation: Operation, org: Option<&str>) -> Result<Option<OrgId>, Error> {
     authorize(&call.caller, operation, org.map_or(Resource::Platform, Resource::Organization))?;
     org.map(org_id).transpose()

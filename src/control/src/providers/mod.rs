@@ -1,14 +1,14 @@
-//! Identity providers of organisations and of the platform, and what they vouch for.
+//! Identity providers of organizations and the platform, and verification of their credentials.
 //!
 //! ```text
-//!   manage, configured ──► the stored provider: a definition as JSON, and a sealed secret
+//!   manage, configured ──► the stored provider: a JSON definition and an encrypted secret
 //!                                   │
-//!                  cache ◄──────────┘ one checker for each revision, with the provider's keys
+//!                  cache ◄──────────┘ one verifier per revision, with the provider's keys
 //!                    │
 //!   sign_in: browser, command line ──► a session        proofs: token, assertion, certificate ──► an identity
 //! ```
 //!
-//! A node remembers nothing about a sign-in that is under way (see `ticket`), so any node can finish one.
+//! Nodes keep no state for a sign-in in progress (see `ticket`), so any node can complete one.
 
 mod cache;
 mod checker;
@@ -35,13 +35,13 @@ use super::{Error, Kind, Service};
 /// The part of the node's configuration that concerns identity providers.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
-    /// Where browsers reach the gateway, without a slash at the end.
+    /// The URL at which browsers reach the gateway, without a trailing slash.
     pub public_url: String,
-    /// Whether the providers of organisations may be at private addresses.
+    /// Whether organizations' providers may use private addresses.
     pub allow_private: bool,
-    /// Whether the API's listener asks clients for certificates.
+    /// Whether the API listener requests client certificates.
     pub client_certificates: bool,
-    /// The platform's provider from the configuration.
+    /// The platform provider defined in the configuration.
     pub configured: Option<Configured>,
 }
 

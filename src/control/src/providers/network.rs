@@ -1,4 +1,5 @@
-//! How a provider's servers are reached. An organisation's provider must not lead into the gateway's own network.
+//! The HTTP client for a provider's servers. An organization's provider must not give access to the gateway's
+//! internal network.
 
 use peat_gateway_cluster::pem;
 use peat_gateway_identity::{Fetcher, Guard};
@@ -13,7 +14,7 @@ use crate::Error;
 const ALLOW_PRIVATE: &str = "PEAT_IDP_ALLOW_PRIVATE";
 
 impl Settings {
-    /// Builds the client of one provider.
+    /// Builds the HTTP client for one provider.
     pub(super) fn fetcher(&self, name: &ScopedId, protocol: &Protocol) -> Result<Fetcher, Error> {
         let authorities = protocol.oidc().and_then(|oidc| oidc.ca_pem.as_ref());
         let authorities = authorities.map(|text| pem::certificates(text.as_bytes())).transpose();
@@ -30,7 +31,7 @@ impl Settings {
                 proxy: None,
                 setting: ALLOW_PRIVATE,
             };
-            // A proxy would resolve the names itself, past the guard.
+            // A proxy would resolve names itself, bypassing the guard.
             client = client.no_proxy().dns_resolver(resolver);
             check = |url| guard::check_host(url, ALLOW_PRIVATE);
         }
@@ -43,7 +44,7 @@ impl Settings {
     }
 }
 
-/// Returns the URLs in the settings with their fields, so that a forbidden one is refused when it is entered.
+/// Returns the URLs in the settings with their field names, so that a forbidden URL is rejected on input.
 fn entered_urls(protocol: &Protocol) -> Vec<(&'static str, &String)> {
     match protocol {
         Protocol::Oidc(settings) => vec![("issuer_url", &settings.issuer_url)],

@@ -1,5 +1,4 @@
-//! Finds the provider of a proof and has it checked, for enrolling devices and for bearers of
-//! access tokens.
+//! Finds a credential's provider and verifies the credential, for device enrollment and bearer tokens.
 
 use std::sync::Arc;
 
@@ -15,37 +14,37 @@ use super::{ProviderKind, UsedFor, refused};
 use crate::access::Credential;
 use crate::{Caller, Error, Kind, READ_TIMEOUT, Service};
 
-/// A proof of identity that a provider issued.
+/// A credential issued by an identity provider.
 #[derive(Clone)]
 pub enum Proof {
-    /// A signed or opaque token of an OpenID provider.
+    /// A signed or opaque token from an OpenID provider.
     Token(String),
     /// A SAML response or assertion, in base64.
     Assertion(String),
-    /// A certificate chain, the holder's first. The caller makes sure that the sender has the key.
+    /// A certificate chain, leaf first. The caller must verify that the sender holds the private key.
     Certificate(Vec<CertificateDer<'static>>),
 }
 
-/// The providers that may vouch for a device.
+/// The providers that may authenticate a device.
 #[derive(Clone, Copy, Debug)]
 pub struct DeviceProviders<'a> {
-    /// The organisation that owns the providers.
+    /// The organization that owns the providers.
     pub org: &'a OrgId,
-    /// The one provider to ask, where the request names one.
+    /// The provider to use, if the request specifies one.
     pub idp_id: Option<&'a str>,
-    /// The index of the request's own read. The providers are read from a view at least as new,
-    /// which saves a second round to the leader.
+    /// The index of the request's own read. Providers are read from a view that is at least as recent, which
+    /// avoids a second round trip to the leader.
     pub min_index: u64,
 }
 
-/// A proof that was checked.
+/// A verified credential.
 #[derive(Clone, Debug)]
 pub struct Vouched {
-    /// The provider that vouches.
+    /// The provider that verified the credential.
     pub provider: ScopedId,
     /// The provider's kind: `oidc`, `saml` or `certificate`.
     pub method: &'static str,
-    /// The identity that the provider vouches for.
+    /// The authenticated identity.
     pub identity: Identity,
 }
 
@@ -61,18 +60,18 @@ impl Vouched {
 }
 
 impl Service {
-    /// Checks a device's proof with an organisation's providers. The proof is not used up.
+    /// Verifies a device's credential with an organization's providers, without consuming it.
     ///
     /// # Errors
-    /// `proof_refused`, `provider_unavailable`, `provider_misconfigured`; `provider_needed` for an opaque token where
-    /// several providers might have issued it.
+    /// `proof_refused`, `provider_unavailable`, `provider_misconfigured`; `provider_needed` for an opaque token
+    /// that more than one provider could have issued.
     pub async fn vouch(&self, among: DeviceProviders<'_>, proof: &Proof) -> Result<Vouched, Error> {
         let candidates = match proof {
             Proof::Token(text) => {
                 let all = self.device_providers(among, ProviderKind::Oidc).await?;
                 match Token::read(text) {
                     Some(token) => return self.verified_by_issuer(token, all).await,
-                    // Asking each in turn would hand one provider's token to another.
+                    // Trying each in turn would leak one provider's token to another.
                     None => vec![only(all)?],
                 }
             }
@@ -88,7 +87,7 @@ impl Service {
                 Err(error) => failures.push(error),
             }
         }
-        // A provider that gave no answer may take the proof later, so that failure comes first.
+        // An unavailable provider may accept the credential later, so report that failure first.
         failures.sort_by_key(|error| error.kind != Kind::Unavailable);
         let all = failures.into_iter().reduce(|first, next| Error {
             detail: format!("{first}; another provider: {next}"),
@@ -97,32 +96,32 @@ impl Service {
         Err(all.expect("there is at least one candidate"))
     }
 
-    /// Checks a signed token with the provider that issued it, without parsing the token again.
+    /// Verifies a signed token with the provider that issued it, without parsing the token again.
     async fn verified_by_issuer(
         &self,
         token: Token,
         providers: Vec<Arc<Cached>>,
     ) -> Result<Vouched, Error> {
         let provider = issuer_of(&token, providers).ok_or_else(|| {
-            refused("the token's issuer is none of the organization's identity providers")
+            refused("the token's issuer doesn't match any of the organization's identity providers")
         })?;
         let checker = self.checker(&provider).await?;
         Ok(Vouched::by(&provider, Box::pin(checker.verify_signed(token)).await?))
     }
 
-    /// Asks an organisation's OpenID provider for a code with which a person vouches for a device.
+    /// Requests a device code from an organization's OpenID provider, which a person uses to approve a device.
     ///
     /// # Errors
-    /// As [`Service::vouch`].
+    /// Same as [`Service::vouch`].
     pub async fn begin_device_code(&self, among: DeviceProviders<'_>) -> Result<DeviceCode, Error> {
         let provider = only(self.device_providers(among, ProviderKind::Oidc).await?)?;
         self.checker(&provider).await?.begin_device_code().await
     }
 
-    /// Asks once whether a person has approved that code.
+    /// Polls once for whether a person has approved a device code.
     ///
     /// # Errors
-    /// As [`Service::vouch`].
+    /// Same as [`Service::vouch`].
     pub async fn poll_device_code(
         &self,
         among: DeviceProviders<'_>,
@@ -133,10 +132,10 @@ impl Service {
         Ok(polled.map(|identity| Vouched::by(&provider, identity)))
     }
 
-    /// Returns the caller that an access token stands for; `None` where no provider is the token's issuer.
+    /// Resolves an access token to a caller. Returns `None` if no provider matches the token's issuer.
     ///
-    /// The provider is the `named` one, or else one of the platform or of the `org` that the request is about. Other
-    /// organisations are not searched: any of them could enter the same issuer, and draw the token to itself.
+    /// Uses the `named` provider, or else a provider of the platform or of the request's `org`. Other
+    /// organizations are not searched, because any of them could configure the same issuer and capture the token.
     ///
     /// # Errors
     /// `proof_refused`, `provider_unavailable`, `provider_misconfigured`.
@@ -182,7 +181,7 @@ impl Service {
         Ok(Vouched::by(provider, Box::pin(checker.verify(proof)).await?))
     }
 
-    /// Returns the providers that may vouch for a device; never an empty list.
+    /// Returns the providers that may authenticate a device. The list is never empty.
     async fn device_providers(
         &self,
         among: DeviceProviders<'_>,
@@ -206,8 +205,8 @@ impl Service {
     }
 }
 
-/// Returns the first provider with the token's issuer and audience. A provider with only the issuer
-/// is the fallback, for a precise refusal.
+/// Returns the first provider that matches the token's issuer and audience. Falls back to one that matches only
+/// the issuer, which produces a more specific error.
 fn issuer_of(token: &Token, providers: Vec<Arc<Cached>>) -> Option<Arc<Cached>> {
     let ranked = providers.into_iter().filter_map(|provider| {
         let settings = provider
@@ -226,7 +225,7 @@ fn only(providers: Vec<Arc<Cached>>) -> Result<Arc<Cached>, Error> {
         Error::field(
             "provider_needed",
             "/idp_id",
-            "the organization has several OpenID providers: name one in idp_id",
+            "the organization has several OpenID providers: specify one in idp_id",
         )
     })
 }

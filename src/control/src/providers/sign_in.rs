@@ -1,7 +1,8 @@
-//! The ways in which a person gets a session through a provider, and the provider's way of ending one.
+//! Sign-in flows through an identity provider, and provider-initiated logout.
 //!
-//! Anybody may ask. `provider` is `ORG:ID`, or `ID` for the platform's. Each step fails with `not_found` where no such
-//! provider serves people, and else with `proof_refused`, `provider_unavailable` or `provider_misconfigured`.
+//! These operations require no authentication. `provider` is `ORG:ID`, or `ID` for a platform provider. Each
+//! step fails with `not_found` if no such provider is enabled for people. Other failures are `proof_refused`,
+//! `provider_unavailable` and `provider_misconfigured`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,36 +21,36 @@ use super::{Described, Destination, Proof, ProviderKind, UsedFor, Vouched, no_pr
 use crate::access::Secret;
 use crate::{Call, Error, Kind, Reply, Service};
 
-/// A started sign-in, which the person continues at the provider.
+/// A sign-in in progress, which the person continues at the provider.
 pub struct Begun {
-    /// The address of the provider's sign-in page.
+    /// The URL of the provider's sign-in page.
     pub url: String,
-    /// The value that the provider echoes in its answer.
+    /// The value that the provider echoes in its response.
     pub state: String,
-    /// The client's secret, which is needed with the provider's answer to open a session.
+    /// A secret held by the client. Opening a session requires both this and the provider's response.
     pub ticket: String,
 }
 
 /// A new session.
 pub struct Opened {
-    /// The cookie's value, or a bearer token.
+    /// The cookie value or bearer token.
     pub secret: Secret,
     /// The person's name.
     pub name: String,
-    /// Unix time in ms at which the session ends at the latest.
+    /// Unix time in ms at which the session expires, regardless of activity.
     pub expires_at: u64,
 }
 
-/// The fields that a provider sends, in a query or a form.
+/// The fields of a provider's response, from a query string or form.
 pub struct Answer(BTreeMap<String, String>);
 
 impl Answer {
-    /// Reads URL-encoded fields.
+    /// Parses URL-encoded fields.
     pub fn read(encoded: &[u8]) -> Self {
         Self(form_urlencoded::parse(encoded).into_owned().collect())
     }
 
-    /// Returns the state of the sign-in that is answered; empty where there is none.
+    /// Returns the state value of the sign-in that this response belongs to. Empty if there is none.
     pub fn state(&self) -> &str {
         self.get("state").or_else(|| self.get("RelayState")).unwrap_or_default()
     }
@@ -61,17 +62,17 @@ impl Answer {
     pub(super) fn required(&self, name: &str) -> Result<&str, Error> {
         self.get(name).ok_or_else(|| {
             match self.get("error_description").or_else(|| self.get("error")) {
-                Some(said) => refused(format!("the provider refused the sign-in: {said:?}")),
-                None => refused(format!("the provider's answer lacks the field {name}")),
+                Some(said) => refused(format!("the provider rejected the sign-in: {said:?}")),
+                None => refused(format!("the provider's response is missing the field {name}")),
             }
         })
     }
 }
 
 impl Service {
-    /// Returns the platform's providers for people, and those of `org`. An unknown organisation just has none.
+    /// Returns the sign-in providers of the platform and of `org`. An unknown organization has none.
     ///
-    /// Reads the local state, because the sign-in page must appear even without a majority.
+    /// Reads the local state, because the sign-in page must load even without a quorum.
     pub async fn sign_in_methods(
         &self,
         call: &Call,
@@ -86,12 +87,12 @@ impl Service {
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Returns a provider's kind, which decides the way of signing in.
+    /// Returns a provider's kind, which determines the sign-in flow.
     pub async fn sign_in_kind(&self, provider: &str) -> Result<ProviderKind, Error> {
         Ok(self.people_provider(provider).await?.kind())
     }
 
-    /// Begins a sign-in on the provider's own page. Nothing is stored.
+    /// Starts a sign-in on the provider's own page. Nothing is stored.
     pub async fn begin_sign_in(
         &self,
         provider: &str,
@@ -104,7 +105,7 @@ impl Service {
         Ok(Begun { url, state: attempt.state, ticket: ticket.text })
     }
 
-    /// Opens a session for the provider's answer and the ticket of the same sign-in.
+    /// Opens a session, given the provider's response and the ticket from the same sign-in.
     pub async fn finish_sign_in(
         &self,
         call: &Call,
@@ -115,7 +116,7 @@ impl Service {
         let provider = self.people_provider(provider).await?;
         let foreign = || {
             refused(
-                "this sign-in was begun in another browser, at another address, or more than ten minutes ago; sign in again",
+                "this sign-in was started in another browser, at another address, or more than ten minutes ago; sign in again",
             )
         };
         let ticket = Ticket::read(ticket, unix_ms()).ok_or_else(foreign)?;
@@ -129,7 +130,7 @@ impl Service {
         Ok((opened, ticket.destination))
     }
 
-    /// Opens a session for the certificate chain of a TLS connection, whose handshake has proved the key.
+    /// Opens a session for a TLS connection's certificate chain. The handshake has proved possession of the key.
     pub async fn sign_in_with_certificate(
         &self,
         call: &Call,
@@ -140,10 +141,10 @@ impl Service {
         if chain.is_empty() {
             return Err(refused(match self.settings.providers.client_certificates {
                 true => {
-                    "the connection has no client certificate: insert the card, and start the browser again"
+                    "the connection has no client certificate: insert your smart card and restart the browser"
                 }
                 false => {
-                    "this node asks for no client certificate: an administrator must set PEAT_TLS_CLIENT_CERTIFICATES"
+                    "this node doesn't request client certificates: an administrator must set PEAT_TLS_CLIENT_CERTIFICATES"
                 }
             }));
         }
@@ -151,13 +152,13 @@ impl Service {
         self.open_for(call, vouched, None).await
     }
 
-    /// Asks the provider for a code that the person approves in a browser elsewhere.
+    /// Requests a device code from the provider, for the person to approve in a browser elsewhere.
     pub async fn begin_sign_in_by_code(&self, provider: &str) -> Result<DeviceCode, Error> {
         let provider = self.people_provider(provider).await?;
         self.checker(&provider).await?.begin_device_code().await
     }
 
-    /// Opens a session if the person has approved that code by now.
+    /// Opens a session if the person has approved the device code.
     pub async fn poll_sign_in(
         &self,
         call: &Call,
@@ -174,7 +175,7 @@ impl Service {
         })
     }
 
-    /// Ends the sessions that a provider's logout token names.
+    /// Revokes the sessions identified by a provider's logout token.
     pub async fn back_channel_logout(
         &self,
         call: &Call,
@@ -196,7 +197,7 @@ impl Service {
         self.end_provider_sessions(call, which).await
     }
 
-    /// Returns the gateway's SAML metadata. Also works for a disabled provider, which can so be set up before use.
+    /// Returns the gateway's SAML metadata. Also works for a disabled provider, so it can be set up before use.
     pub async fn service_provider_metadata(&self, name: &str) -> Result<String, Error> {
         let provider = self.providers.named(&self.read_newest(0).await?, name)?;
         let provider = provider

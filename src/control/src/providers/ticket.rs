@@ -1,11 +1,13 @@
-//! A sign-in that is under way. Only its client keeps the ticket: a browser in a cookie, `login` in memory.
+//! The ticket for a sign-in in progress. Only the client stores it: a browser in a cookie, `login` in memory.
 //!
 //! ```text
-//!   ticket = 256 random bits . end . destination        SHA-256(purpose, callback URL, ticket) = state, nonce, verifier
+//!   ticket = 256 random bits . expiry . destination
+//!   state, nonce, verifier = SHA-256(purpose, callback URL, ticket)
 //! ```
 //!
-//! The provider's answer is tied to those hashes, so it fits no altered ticket, no other provider, and no ticket that a
-//! thief of the answer makes up. That needs no key: strangers can't fill the state or keep a key provider busy.
+//! The provider's response is bound to those hashes, so it doesn't match a modified ticket, another provider, or
+//! a ticket forged by someone who stole the response. This needs no key, so unauthenticated clients can't fill
+//! the state or put load on a key provider.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -14,27 +16,27 @@ use sha2::{Digest, Sha256};
 
 use crate::{Error, Kind};
 
-/// How long a person may take at the provider.
+/// How long a person has to complete the sign-in at the provider.
 pub const TICKET_LIFE_S: u64 = 600;
-/// Most bytes of the address to return to, which must fit into a cookie.
+/// Maximum size of the return address in bytes. It must fit in a cookie.
 const PAGE_BYTES_MAX: usize = 1024;
 
-/// Where a person goes on after signing in.
+/// Where a person is redirected after signing in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Destination {
-    /// The path of a page of the UI.
+    /// The path of a UI page.
     Page(String),
-    /// The loopback port on which `peat-gateway login` waits.
+    /// The loopback port on which `peat-gateway login` listens.
     Terminal(u16),
 }
 
 impl Destination {
-    /// Accepts only pages of the gateway's own UI, so that a link to the sign-in can't lead to another site.
+    /// Accepts only pages of the gateway's own UI, so that a sign-in link can't redirect to another site.
     ///
     /// # Errors
     /// `invalid_query`.
     pub fn page(address: &str) -> Result<Self, Error> {
-        // Resolves `..` and `\` as a browser would, and encodes what no header can carry.
+        // Resolves `..` and `\` as a browser would, and encodes characters that are invalid in a header.
         const BASE: &str = "http://gateway";
         let resolved = reqwest::Url::parse(&format!("{BASE}{address}")).ok();
         let page = resolved.as_ref().and_then(|url| url.as_str().strip_prefix(BASE));
@@ -46,7 +48,7 @@ impl Destination {
         })
     }
 
-    /// Returns the address to which the browser is sent.
+    /// Returns the address to which the browser is redirected.
     pub fn location(&self) -> String {
         match self {
             Self::Page(page) => page.clone(),
@@ -54,7 +56,7 @@ impl Destination {
         }
     }
 
-    /// Returns the terminal that a `state` names. The browser of such a sign-in has no ticket to tell it by.
+    /// Returns the terminal encoded in a `state`. In a terminal sign-in, the browser has no ticket to read it from.
     pub fn in_state(state: &str) -> Option<Self> {
         state.split_once('-')?.1.parse().ok().map(Self::Terminal)
     }
@@ -77,7 +79,7 @@ impl Ticket {
         Ok(Self { text, destination })
     }
 
-    /// Reads a ticket; `None` where it is malformed or has ended.
+    /// Parses a ticket. Returns `None` if it is malformed or expired.
     pub(super) fn read(text: &str, now_ms: u64) -> Option<Self> {
         let (end_ms, place) = text.split_once('.')?.1.split_once('.')?;
         let destination = match place.parse() {
@@ -93,7 +95,8 @@ impl Ticket {
             ["state", "nonce", "verifier"].map(|purpose| {
                 Sha256::digest(format!("{purpose} {redirect_uri} {}", self.text)).into()
             });
-        // SAML allows 80 bytes of state, and takes the nonce as a request's id, which must not begin with a digit.
+        // SAML limits the state to 80 bytes, and uses the nonce as the request ID, which must not start with a
+        // digit.
         let state = match self.destination {
             Destination::Page(_) => hex::encode(state),
             Destination::Terminal(port) => format!("{}-{port}", hex::encode(state)),

@@ -1,4 +1,4 @@
-//! Checks the names in a sink's filter.
+//! Validates the names in a sink's filter.
 
 use peat_gateway_state::ids::{OrgId, SinkId};
 use peat_gateway_state::query;
@@ -7,7 +7,7 @@ use peat_gateway_state::record::SinkFilter;
 use crate::{Call, Error, Service};
 
 impl Service {
-    /// Refuses a filter with a name that can never match. A formation already in the sink's filter
+    /// Rejects a filter with a name that can never match. A formation already in the sink's filter
     /// is accepted even if it has been deleted since.
     pub(super) async fn check_filter(
         &self,
@@ -20,7 +20,7 @@ impl Service {
             Err(Error::field("invalid_filter", &format!("/filter/{list}/{at}"), why))
         };
         if let Some(at) = filter.collections.iter().position(|name| name.contains(':')) {
-            let why = "a collection is what stands before the first ':' of a document's key";
+            let why = "a collection can't contain ':'; it is the part of a document's key before the first ':'";
             return invalid("collections", at, why.to_owned());
         }
         if filter.app_ids.is_empty() {
@@ -29,7 +29,7 @@ impl Service {
         let snapshot = self.read_newest(call.consistency.min_index).await?;
         let reader = snapshot.reader();
         if query::organization(reader, org)?.is_none() {
-            // `apply` refuses the request, or repeats its earlier answer to a retry.
+            // `apply` rejects the request or, for a retry, returns the earlier result.
             return Ok(());
         }
         let stored = sink.map(|sink| query::sink(reader, org, sink)).transpose()?.flatten();

@@ -1,4 +1,4 @@
-//! Use cases that list, redrive and discard dead letters: events that a sink's destination refused.
+//! Lists, redrives and discards dead letters, which are events that a sink's destination rejected.
 
 use peat_gateway_state::command::{DiscardLetters, RedriveLetters};
 use peat_gateway_state::record::{AuditAction, DeadLetter, LetterChoice, LetterState};
@@ -12,15 +12,14 @@ use crate::{Call, Error, Page, Reply, Service, org_id, unexpected};
 /// A dead letter together with its event.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OpenedLetter {
-    /// The letter's record, with its state and attempts.
+    /// The dead letter's record, with its state and attempts.
     pub letter: DeadLetter,
     /// The event that a redrive would deliver.
     pub event: Event,
 }
 
 impl Service {
-    /// Returns the dead letters of a sink that match `choice`, by sequence, starting behind
-    /// `after`.
+    /// Lists a sink's dead letters that match `choice`, ordered by sequence number, starting after `after`.
     ///
     /// # Errors
     /// `not_found`.
@@ -36,7 +35,7 @@ impl Service {
         let (org, sink) = (org_id(org)?, sink_id(sink)?);
         let snapshot = self.read(call).await?;
         existing_sink(&snapshot, &org, &sink)?;
-        // Reading all letters is safe, because their number per sink is bounded.
+        // Reading all dead letters is safe, because their number per sink is bounded.
         let mut letters = query::letters(snapshot.reader(), &org, &sink, after, usize::MAX)?;
         letters.retain(|letter| choice.matches(letter));
         Ok(Reply { value: Page::cut(letters, limit), index: snapshot.index() })
@@ -53,8 +52,7 @@ impl Service {
         sequence: u64,
     ) -> Result<Reply<OpenedLetter>, Error> {
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
-        // A letter shows a document's content, so the caller must also be allowed to read the
-        // journal.
+        // A dead letter exposes a document's content, so the caller must also be allowed to read the journal.
         authorize(&call.caller, Operation::ReadJournal, Resource::Organization(org))?;
         let (org, sink) = (org_id(org)?, sink_id(sink)?);
         let snapshot = self.read(call).await?;
@@ -70,7 +68,7 @@ impl Service {
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Redrives refused letters and returns their number. `dry_run` only counts.
+    /// Redrives rejected dead letters and returns their number. With `dry_run`, only counts them.
     ///
     /// # Errors
     /// `not_found`, `version_not_enabled`.
@@ -92,7 +90,7 @@ impl Service {
         counted(self.propose(call, Command::RedriveLetters(command)).await?)
     }
 
-    /// Discards letters for good and returns their number. `dry_run` only counts.
+    /// Permanently discards dead letters and returns their number. With `dry_run`, only counts them.
     ///
     /// # Errors
     /// `not_found`, `invalid_reason`, `version_not_enabled`.

@@ -1,4 +1,4 @@
-//! Sinks: destinations whose credentials are sealed before they are proposed and never shown again.
+//! Sink management. A sink's credentials are encrypted before they are proposed, and are never shown again.
 
 mod filter;
 pub mod letters;
@@ -25,19 +25,20 @@ use sealing::complete;
 pub struct NewSink {
     /// The kind of destination, with its settings.
     pub sink_type: SinkKind,
-    /// Selects the events that the sink gets.
+    /// Selects the events that the sink receives.
     pub filter: SinkFilter,
-    /// Decides which event the sink gets first.
+    /// The position at which delivery starts.
     pub start: SinkStart,
-    /// The secrets with which the sink authenticates and signs.
+    /// The secrets that the sink uses to authenticate and sign.
     pub credentials: Option<SinkCredentials>,
-    /// Whether a document's later events wait behind a refused event; `None` is strict.
+    /// Whether a rejected event blocks later events for the same document. `None` means strict ordering.
     pub order: Option<DeliveryOrder>,
-    /// After how many failed tries an event becomes a dead letter.
+    /// Number of failed attempts after which an event is dead-lettered.
     pub attempts_max: Option<u32>,
     /// The sink's display name.
     pub name: Option<String>,
-    /// Whether events show the JSON inside peat-node's wrapper; `None` is yes, if the cluster version allows it.
+    /// Whether events contain the JSON inside peat-node's wrapper. `None` means yes, if the cluster version
+    /// supports it.
     pub unwrap_value: Option<bool>,
 }
 
@@ -46,19 +47,19 @@ pub struct NewSink {
 pub struct SinkChanges {
     /// Starts or stops delivery.
     pub enabled: Option<bool>,
-    /// Another destination of the same kind.
+    /// A new destination of the same kind.
     pub sink_type: Option<SinkKind>,
-    /// The filter for events from now on.
+    /// The filter for subsequent events.
     pub filter: Option<SinkFilter>,
     /// Replaces all credentials, except that an omitted signing secret is kept.
     pub credentials: Option<SinkCredentials>,
-    /// Whether a document's later events wait behind a refused event.
+    /// Whether a rejected event blocks later events for the same document.
     pub order: Option<DeliveryOrder>,
-    /// After how many failed tries an event becomes a dead letter; 0 takes the limit away.
+    /// Number of failed attempts after which an event is dead-lettered. 0 removes the limit.
     pub attempts_max: Option<u32>,
-    /// A new name; an empty one removes the name.
+    /// A new name. An empty string removes the name.
     pub name: Option<String>,
-    /// Whether events show the JSON inside peat-node's wrapper.
+    /// Whether events contain the JSON inside peat-node's wrapper.
     pub unwrap_value: Option<bool>,
 }
 
@@ -71,18 +72,18 @@ pub enum Seek {
     Time(u64),
 }
 
-/// A written sink. A signing secret that the gateway generated is shown only here.
+/// The result of creating or updating a sink. A generated signing secret is shown only here.
 #[derive(Clone, Debug)]
 pub struct WrittenSink {
     /// The sink's record as it was committed.
     pub sink: Sink,
-    /// The secret that a webhook's receiver verifies with.
+    /// The secret that a webhook receiver uses to verify signatures.
     pub signing_secret: Option<SecretText>,
 }
 
 impl Service {
-    /// Creates a sink; a webhook without a signing secret gets one, shown in this answer only. A
-    /// retry with the same idempotency key shows it again.
+    /// Creates a sink. For a webhook without a signing secret, generates one and returns it only in this
+    /// response. A retry with the same idempotency key returns it again.
     ///
     /// # Errors
     /// `invalid_sink_type`, `invalid_filter`, `invalid_credentials`, `organization_not_found`,
@@ -120,17 +121,17 @@ impl Service {
         });
         let Reply { value: sink, index } = sink(self.propose(call, command).await?)?;
         let signing_secret = match made {
-            // The answer to a retry: the sink, and so the secret, are those of the first attempt.
+            // This is a retry, so the sink and its secret come from the first attempt.
             Some(_) if sink.sink_id != sink_id => self.first_secret(&sink, index).await?,
             made => made,
         };
         Ok(Reply { value: WrittenSink { sink, signing_secret }, index })
     }
 
-    /// Returns an organisation's sinks by id, starting behind `after`.
+    /// Lists an organization's sinks, ordered by ID, starting after `after`.
     ///
     /// # Errors
-    /// `not_found` where there is no such organisation.
+    /// `not_found` if the organization doesn't exist.
     pub async fn sinks(
         &self,
         call: &Call,
@@ -155,12 +156,12 @@ impl Service {
         Ok(Reply { value, index: snapshot.index() })
     }
 
-    /// Changes, pauses or resumes a sink.
+    /// Updates, pauses or resumes a sink.
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`, `invalid_sink_type`, `invalid_filter`,
-    /// `invalid_credentials`; `record_version_conflict` where another request changed the credentials
-    /// at the same time; `credentials_required` where it moves to another server.
+    /// `invalid_credentials`; `record_version_conflict` if another request changed the credentials
+    /// concurrently; `credentials_required` if the sink moves to another server.
     pub async fn update_sink(
         &self,
         call: &Call,
@@ -193,8 +194,8 @@ impl Service {
             self.check_filter(call, &org_id, Some(&sink_id), filter).await?;
         }
         if command.sink_type.is_some() || changes.credentials.is_some() {
-            // If the sink is gone, `apply` refuses the request or repeats its earlier answer to a
-            // retry.
+            // If the sink no longer exists, `apply` rejects the request or, for a retry, returns the earlier
+            // result.
             let stored = self.stored(call, &org_id, &sink_id).await?;
             if let Some(stored) = stored {
                 let (sealed, secret) = self
@@ -251,12 +252,12 @@ impl Service {
     }
 }
 
-/// Returns a sink's name without the spaces around it.
+/// Validates a sink's name and trims surrounding whitespace.
 fn checked_name(given: Option<String>) -> Result<Option<String>, Error> {
     let Some(name) = given.as_deref().map(str::trim) else { return Ok(None) };
     if name.len() > NAME_BYTES_MAX || name.chars().any(|one| one.is_control() || is_hidden(one)) {
         let detail =
-            format!("a sink's name may have {NAME_BYTES_MAX} bytes and no invisible characters");
+            format!("a sink's name must have at most {NAME_BYTES_MAX} bytes and no invisible characters");
         return Err(Error::field("invalid_name", "/name", detail));
     }
     Ok(Some(name.to_owned()))

@@ -1,4 +1,4 @@
-//! Checks a sink's settings and seals its credentials before a proposal.
+//! Validates a sink's settings and encrypts its credentials before a proposal.
 
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{Invalid, SinkType, checked_credentials, fresh_signing_secret};
@@ -14,10 +14,10 @@ use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Kind, Reply, Service, binding, org_id, seal_domain};
 
 impl Service {
-    /// Returns the names of a sink's credentials, and when they were written (Unix ms) where that is known.
+    /// Returns the names of a sink's credentials and, if known, when they were set (Unix ms).
     ///
     /// # Errors
-    /// `not_found`; `key_provider_unavailable`, because the names are sealed with the values.
+    /// `not_found`; `key_provider_unavailable`, because the names are encrypted along with the values.
     pub async fn sink_credential_names(
         &self,
         call: &Call,
@@ -34,7 +34,7 @@ impl Service {
         Ok(Reply { value: (names, stored.sink.credentials_set_at), index })
     }
 
-    /// Tidies and checks a sink's settings. A password among them moves to the credentials.
+    /// Normalizes and validates a sink's settings. Any password in them is moved to the credentials.
     pub(crate) fn checked_type(
         &self,
         call: &Call,
@@ -42,7 +42,8 @@ impl Service {
         given: &SinkKind,
         credentials: &mut Option<SinkCredentials>,
     ) -> Result<SinkType, Error> {
-        // Only webhooks are kept from private addresses: a broker may name any other server, and files fill the node's disk.
+        // Only webhooks are blocked from private addresses. A broker can redirect clients to any other server,
+        // and files fill the node's disk.
         if given.name() != "Webhook" {
             authorize(&call.caller, Operation::ReachInside, Resource::Organization(org))?;
         }
@@ -55,7 +56,7 @@ impl Service {
         Ok(settings)
     }
 
-    /// Reads a sink and its sealed credentials.
+    /// Reads a sink and its encrypted credentials.
     pub(super) async fn stored(
         &self,
         call: &Call,
@@ -70,8 +71,7 @@ impl Service {
         Ok(Some(Stored { sink, sealed, seal_domain: seal_domain(&snapshot)? }))
     }
 
-    /// Seals the credentials that result from an update; `None` if the stored credentials are
-    /// unchanged.
+    /// Encrypts the credentials that result from an update. Returns `None` if they are unchanged.
     pub(super) async fn new_credentials(
         &self,
         call: &Call,
@@ -86,12 +86,12 @@ impl Service {
             if !kind.stays_with_servers_of(&before)
                 && old.as_ref().is_some_and(SinkCredentials::are_sent)
             {
-                // Otherwise an editor of the sink who doesn't know its token could have the token
-                // sent to a server of their own.
+                // Otherwise someone who can edit the sink but doesn't know its token could have the token
+                // sent to their own server.
                 return Err(Error::field(
                     "credentials_required",
                     "/credentials",
-                    "the sink moves to another server, or reaches it in another way: give its credentials again",
+                    "the update changes the sink's server or how it connects: provide its credentials again",
                 ));
             }
             if old.is_none() {
@@ -105,11 +105,11 @@ impl Service {
         let (credentials, made) = complete(Some(given), old_secrets, kind)?;
         let Some(credentials) = credentials else {
             if had_some {
-                // A command can replace a sealed row, not delete it.
+                // A command can replace an encrypted row, but can't delete it.
                 return Err(Error::field(
                     "invalid_credentials",
                     "/credentials",
-                    "credentials can be replaced but not taken away; create a new sink",
+                    "credentials can be replaced but not removed; create a new sink",
                 ));
             }
             return Ok((None, None));
@@ -120,7 +120,7 @@ impl Service {
         Ok((Some(sealed), made))
     }
 
-    /// Seals credentials for one version of a sink's record.
+    /// Encrypts credentials for one version of a sink's record.
     pub(super) async fn seal(
         &self,
         call: &Call,
@@ -131,11 +131,11 @@ impl Service {
     ) -> Result<SealedSecret, Error> {
         let snapshot = self.read_newest(call.consistency.min_index).await?;
         let seal_domain = seal_domain(&snapshot)?;
-        // `apply` can't look into what is sealed, so the version is checked here.
+        // `apply` can't inspect encrypted data, so the version is checked here.
         let version = query::settings(snapshot.reader())?.map(|settings| settings.version);
         if credentials.have_certificates() && version < Some(DELIVERY_FROM) {
             let detail = format!(
-                "a sink's certificates need cluster version {DELIVERY_FROM}: finish the upgrade"
+                "sink certificates require cluster version {DELIVERY_FROM}: finish the upgrade"
             );
             return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
         }
@@ -146,7 +146,7 @@ impl Service {
         Ok(SealedSecret { envelope, record_version })
     }
 
-    /// Opens a sink's credentials; `None` where it has none.
+    /// Decrypts a sink's credentials. Returns `None` if it has none.
     pub(super) async fn open(&self, stored: &Stored) -> Result<Option<SinkCredentials>, Error> {
         let Some(sealed) = &stored.sealed else {
             return Ok(None);
@@ -159,7 +159,7 @@ impl Service {
         SinkCredentials::decode(&opened).map(Some).map_err(Error::internal)
     }
 
-    /// The signing secret that a sink was created with; `None` once it was changed or deleted.
+    /// Returns the signing secret that a sink was created with, or `None` once it has been changed or deleted.
     pub(super) async fn first_secret(
         &self,
         sink: &Sink,
@@ -178,15 +178,15 @@ impl Service {
     }
 }
 
-/// A stored sink with its sealed credentials.
+/// A stored sink with its encrypted credentials.
 pub(super) struct Stored {
     pub(super) sink: Sink,
     sealed: Option<SealedSecret>,
     seal_domain: [u8; 16],
 }
 
-/// Checks credentials for a sink. A sink that signs gets its secret: the given one, else the old one, else a new one, which is
-/// returned too.
+/// Validates a sink's credentials. A sink that signs uses the given secret, or else the previous one. If there
+/// is neither, a new secret is generated and also returned.
 pub(crate) fn complete(
     given: Option<SinkCredentials>,
     old_secrets: Vec<SecretText>,

@@ -1,4 +1,4 @@
-//! How far a sink has got, and why no further. Any node answers, from the replicated state.
+//! A sink's delivery progress and the reason for any stall. Any node can serve this from the replicated state.
 
 use std::collections::BTreeSet;
 
@@ -14,54 +14,54 @@ use super::{existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Reply, Service, org_id};
 
-/// How far a sink has got.
+/// A sink's delivery progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// What is acknowledged.
+    /// The acknowledged position.
     pub cursor: Cursor,
-    /// Sequence of the newest event in the organisation's journal.
+    /// The sequence number of the newest event in the organization's journal.
     pub head: u64,
-    /// Events up to the head that aren't acknowledged; not all of them need match the filter.
+    /// The number of unacknowledged events up to the head, including any that don't match the filter.
     pub lag: u64,
 }
 
-/// A sink's delivery state and backlog. The leader reports every two seconds.
+/// A sink's delivery state and backlog, as reported by the leader every two seconds.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct SinkStatus {
-    /// The id of the sink that this status describes.
+    /// The sink's ID.
     pub sink_id: String,
     /// Whether the sink is delivering, or why it isn't.
     pub state: SinkState,
-    /// Unix time in ms since which the sink is in this state; null for a pause from before cluster version 6.
+    /// Unix time in ms at which the sink entered this state; null for a pause from before cluster version 6.
     pub since: Option<u64>,
-    /// The last answer of a failing or refusing destination.
+    /// The last response from a destination that is failing or rejecting events.
     pub reason: Option<String>,
-    /// The HTTP status of the last failure, where there was one.
+    /// The HTTP status of the last failure, if there was one.
     pub status: Option<u16>,
-    /// Why the gateway stopped the sink or keeps events aside, and what to do.
+    /// Why the gateway stopped the sink or dead-lettered events, and what to do.
     pub advice: Option<&'static str>,
-    /// Unix time in ms of the next attempt, while the sink is waiting.
+    /// Unix time in ms of the next attempt, while the sink is waiting to retry.
     pub next_try_at: Option<u64>,
-    /// Unix time in ms at which a waiting sink is switched off.
+    /// Unix time in ms at which the sink will be disabled if retries keep failing.
     pub off_at: Option<u64>,
-    /// Whether the sink is getting current documents before returning to the journal.
+    /// Whether the sink is receiving current documents before it resumes from the journal.
     pub catching_up: bool,
     /// The number of events that the sink hasn't acknowledged, which may include events outside its
     /// filter.
     pub behind_events: u64,
-    /// The age in seconds of the oldest unacknowledged event that the journal holds.
+    /// The age in seconds of the oldest unacknowledged event in the journal.
     pub behind_seconds: u64,
-    /// The number of refused events and events that wait behind them. A successful redrive brings
-    /// the number to 0, even if the leader changes.
+    /// The number of rejected events, plus the events queued after them. A successful redrive brings this
+    /// to 0, even if the leader changes.
     pub dead_letters: u64,
-    /// The number of dead letters that wait for an operator's decision.
+    /// The number of dead letters that need an operator's decision.
     pub refused_letters: u64,
     /// The number of documents that have dead letters.
     pub documents_waiting: u64,
 }
 
 impl Service {
-    /// Returns how far a sink has got.
+    /// Returns a sink's delivery progress.
     ///
     /// # Errors
     /// `not_found`.
@@ -74,7 +74,7 @@ impl Service {
         self.read_of_sink(call, (org, sink), progress).await
     }
 
-    /// Returns how delivery to a sink goes.
+    /// Returns a sink's delivery status.
     ///
     /// # Errors
     /// `not_found`.
@@ -86,7 +86,7 @@ impl Service {
         self.read_of_sink(call, of, status).await
     }
 
-    /// Returns a sink's last attempts, the oldest first.
+    /// Returns a sink's most recent delivery attempts, oldest first.
     ///
     /// # Errors
     /// `not_found`.
@@ -125,7 +125,7 @@ fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {
     let Sink { org_id, sink_id, .. } = sink;
     let Progress { cursor, lag, .. } = progress(reader, sink)?;
     let state = SinkState::of(sink, &cursor);
-    // A sink has a limited number of letters.
+    // The number of dead letters per sink is bounded.
     let letters = query::letters(reader, org_id, sink_id, None, usize::MAX)?;
     let refused = letters.iter().filter(|letter| letter.state == LetterState::Refused);
     let last_refusal =
@@ -146,7 +146,7 @@ fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {
     };
     let oldest = query::observed_after(reader, org_id, cursor.acknowledged)?;
     let mend =
-        last_refusal.map(|_| "mend the destination and redrive the dead letters, or discard them");
+        last_refusal.map(|_| "fix the destination and redrive the dead letters, or discard them");
     Ok(SinkStatus {
         sink_id: sink_id.to_string(),
         state,
@@ -168,18 +168,18 @@ fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {
 
 fn advice(cause: HaltCause) -> &'static str {
     match cause {
-        HaltCause::Paused => "an operator paused the sink; resume it to go on",
+        HaltCause::Paused => "an operator paused the sink; resume it to continue delivery",
         HaltCause::Behind => {
-            "the sink was about to fill its organisation's journal; mend the destination or make it faster, then resume the sink"
+            "the sink's backlog was about to fill its organization's journal; fix or speed up the destination, then resume the sink"
         }
         HaltCause::LettersFull => {
-            "the sink has no room for more dead letters; it goes on when some are redriven or discarded"
+            "the sink reached its dead-letter limit; delivery continues when some dead letters are redriven or discarded"
         }
         HaltCause::Gone => {
-            "the endpoint said that it is gone; give the sink another URL and resume it, or delete it"
+            "the endpoint reported that it is gone; change the sink's URL and resume it, or delete it"
         }
         HaltCause::Failing => {
-            "the destination took nothing for five days; mend it, then resume the sink"
+            "the destination accepted no events for five days; fix it, then resume the sink"
         }
     }
 }

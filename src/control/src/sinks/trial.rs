@@ -1,4 +1,4 @@
-//! Trying a sink out: one test event through the real client, from the node that is asked.
+//! Tests a sink by sending one event through the real client, from the node that received the request.
 
 use std::time::Instant;
 
@@ -16,7 +16,7 @@ use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Reply, Service, existing_organization, org_id};
 
 impl Service {
-    /// Sends a test event to a sink, enabled or not. A destination that fails is an answer, not an error.
+    /// Sends a test event to a sink, even if it is disabled. A failed delivery is a result, not an error.
     ///
     /// # Errors
     /// `not_found`, `key_provider_unavailable`.
@@ -34,7 +34,7 @@ impl Service {
         self.send_test(call, (&org, sink), &settings, credentials, &stored.sink.filter).await
     }
 
-    /// Checks a sink as its creation would and sends it a test event; saves nothing.
+    /// Validates a sink as if creating it and sends it a test event, without storing it.
     ///
     /// # Errors
     /// `not_found`, `invalid_sink_type`, `invalid_filter`, `invalid_credentials`.
@@ -65,7 +65,7 @@ impl Service {
         existing_organization(&snapshot, org)?;
         let target = format!("sink/{org}/{sink}: {}", destination(&settings.stored()));
         self.note_access(call, snapshot.reader(), Some(org), AuditAction::TestSink, target)?;
-        // A real formation, so that the event goes to a topic or subject that real events use.
+        // Use a real formation, so that the event goes to a topic or subject that real events use.
         let first = query::formations(snapshot.reader(), org, None, 1)?
             .pop()
             .map(|formation| formation.app_id);

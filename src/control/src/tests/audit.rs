@@ -9,7 +9,7 @@ use super::super::enrollment::tokens::NewToken;
 use super::super::formations::NewFormation;
 use super::*;
 
-/// What [`live_through`] leaves in the log, the newest first.
+/// The actions that [`live_through`] writes to the log, newest first.
 const ACTIONS: [AuditAction; 5] = [
     AuditAction::DeleteToken,
     AuditAction::RevokeToken,
@@ -18,7 +18,7 @@ const ACTIONS: [AuditAction; 5] = [
     AuditAction::CreateFormation,
 ];
 
-/// Creates a formation, and has a key certified and a token come and go in it.
+/// Creates a formation, issues a certificate in it, and creates, revokes and deletes a token.
 async fn live_through(service: &Service, app: &str) {
     let formation = NewFormation {
         app_id: app.to_owned(),
@@ -49,7 +49,7 @@ async fn live_through(service: &Service, app: &str) {
     service.delete_token(&call(), "acme", token.token_id.as_str()).await.unwrap();
 }
 
-/// Follows the log of a formation to its beginning.
+/// Pages through a formation's log back to its first entry.
 async fn follow(service: &Service, app: &str, limit: usize) -> Vec<AuditEntry> {
     let mut entries = Vec::new();
     let mut before = None;
@@ -74,7 +74,7 @@ async fn follow(service: &Service, app: &str, limit: usize) -> Vec<AuditEntry> {
 }
 
 #[tokio::test]
-async fn the_log_of_a_formation_has_its_certificates_and_tokens_and_nobody_elses() {
+async fn formation_log_includes_only_its_own_certificates_and_tokens() {
     let (service, _) = service().await;
     for app in ["alpha", "alphabet", "beta"] {
         live_through(&service, app).await;
@@ -92,7 +92,7 @@ async fn the_log_of_a_formation_has_its_certificates_and_tokens_and_nobody_elses
 }
 
 #[tokio::test]
-async fn a_count_reads_a_bounded_part_of_the_chain_and_says_where_to_go_on() {
+async fn count_scans_a_bounded_part_of_the_chain_and_reports_where_to_continue() {
     let (service, _) = service().await;
     for app in ["alpha", "beta"] {
         live_through(&service, app).await;

@@ -1,4 +1,4 @@
-//! Enrolment by every way in, over a cluster in memory.
+//! Every enrollment path, on an in-memory cluster.
 
 mod deciding;
 mod renewing;
@@ -56,8 +56,8 @@ fn applicant(number: u8, node: &str, token: Option<&str>) -> Applicant {
 fn enrolled(admission: Admission) -> Enrolled {
     match admission {
         Admission::Enrolled(enrolled) => *enrolled,
-        Admission::Waiting(request) => panic!("it waits: {request:?}"),
-        Admission::Unapproved { .. } => panic!("no device code was shown"),
+        Admission::Waiting(request) => panic!("the request is pending: {request:?}"),
+        Admission::Unapproved { .. } => panic!("no device code was presented"),
     }
 }
 
@@ -97,7 +97,7 @@ async fn token_of(service: &Service, new: NewToken) -> (String, String) {
     (made.token.token_id.as_str().to_owned(), made.secret.unwrap().as_str().to_owned())
 }
 
-/// Checks that a mesh node that trusts only the authority accepts the certificate.
+/// Checks that a device that trusts only the mesh's authority accepts the certificate.
 fn accepted_by_the_mesh(enrolled: &Enrolled) {
     let certificate = MeshCertificate::decode(&enrolled.certificate.encoded).unwrap();
     assert_eq!(certificate.claims().mesh_id, enrolled.mesh_id);
@@ -121,7 +121,7 @@ async fn a_device_with_a_token_gets_what_it_needs_to_join_the_mesh() {
     let grounds = &first.certificate.grounds;
     assert!(matches!(grounds, Grounds::Token(id) if id.as_str() == token_id), "{grounds:?}");
     assert!(first.renew_after.unwrap() > now_ms());
-    // If the answer was lost, the same key gets the same certificate again. Another key is refused.
+    // If the response was lost, the same key gets the same certificate again. Another key is rejected.
     let again = service.enroll(applicant(1, "drone-1", Some(&secret))).await.unwrap();
     assert_eq!(enrolled(again.value).certificate, first.certificate);
     let other = service.enroll(applicant(2, "drone-2", Some(&secret))).await;
@@ -131,7 +131,7 @@ async fn a_device_with_a_token_gets_what_it_needs_to_join_the_mesh() {
 }
 
 #[tokio::test]
-async fn forty_devices_at_once_with_a_token_for_one_are_one_enrolment() {
+async fn single_use_token_enrolls_one_of_forty_concurrent_devices() {
     let (service, _) = formation(EnrollmentPolicy::Controlled).await;
     let (_, secret) = token(&service, Some(1)).await;
     let attempts = (1..=40).map(|number| {
@@ -145,7 +145,7 @@ async fn forty_devices_at_once_with_a_token_for_one_are_one_enrolment() {
 }
 
 #[tokio::test]
-async fn nobody_is_enrolled_without_what_the_policy_asks_for() {
+async fn enrollment_fails_unless_the_policy_is_satisfied() {
     let (service, _) = formation(EnrollmentPolicy::Controlled).await;
     let (_, secret) = token(&service, None).await;
     let (_, other) = token(&service, None).await;
@@ -176,7 +176,7 @@ async fn nobody_is_enrolled_without_what_the_policy_asks_for() {
 }
 
 #[tokio::test]
-async fn who_guesses_tokens_is_soon_not_heard_and_shuts_no_neighbour_out() {
+async fn token_guessing_is_rate_limited_without_locking_out_neighbors() {
     let (service, _) = formation(EnrollmentPolicy::Controlled).await;
     let (_, secret) = token(&service, None).await;
     let mut codes = Vec::new();
@@ -184,7 +184,7 @@ async fn who_guesses_tokens_is_soon_not_heard_and_shuts_no_neighbour_out() {
         codes.push(code_of(service.enroll(applicant(1, "drone", Some("peat_A_b"))).await));
     }
     assert_eq!(codes.last().map(String::as_str), Some("too_many_attempts"));
-    // A neighbour shares the guessing device's address.
+    // A neighbor shares the guessing device's address.
     let neighbour =
         || Applicant { source: "192.0.2.1".to_owned(), ..applicant(2, "neighbour", Some(&secret)) };
     let first = enrolled(service.enroll(neighbour()).await.unwrap().value);
@@ -205,7 +205,7 @@ async fn who_guesses_tokens_is_soon_not_heard_and_shuts_no_neighbour_out() {
 }
 
 #[tokio::test]
-async fn who_sends_what_cannot_be_read_is_soon_not_heard() {
+async fn malformed_requests_are_rate_limited() {
     let (service, _) = formation(EnrollmentPolicy::Open).await;
     for _ in 0..30 {
         service.device_refused("192.0.2.1", "acme");
@@ -216,7 +216,7 @@ async fn who_sends_what_cannot_be_read_is_soon_not_heard() {
 }
 
 #[tokio::test]
-async fn a_device_that_is_refused_again_and_again_leaves_one_entry_in_the_audit_log() {
+async fn repeatedly_rejected_device_leaves_one_audit_entry() {
     let (service, _) = formation(EnrollmentPolicy::Open).await;
     service.enroll(applicant(1, "hq", None)).await.unwrap();
     for _ in 0..10 {
@@ -228,7 +228,7 @@ async fn a_device_that_is_refused_again_and_again_leaves_one_entry_in_the_audit_
 }
 
 #[tokio::test]
-async fn the_genesis_of_a_deleted_formation_does_not_open_in_its_successor() {
+async fn genesis_of_a_deleted_formation_is_rejected_in_its_successor() {
     let (service, cluster) = formation(EnrollmentPolicy::Open).await;
     let (org, app) = (org_id("acme").unwrap(), app_id("alpha").unwrap());
     let key = peat_gateway_state::keys::formation(&org, &app);
@@ -244,13 +244,13 @@ async fn the_genesis_of_a_deleted_formation_does_not_open_in_its_successor() {
     let exported = service.mesh_credentials(&call(), "acme", "alpha").await.map(drop).unwrap_err();
     for refused in [enrolled, exported] {
         assert_eq!(refused.kind, Kind::Internal);
-        let cause = refused.source.expect("the log is told why").to_string();
+        let cause = refused.source.expect("the error has a cause for the log").to_string();
         assert!(cause.contains("the stored data was changed from outside"), "{cause}");
     }
 }
 
 #[tokio::test]
-async fn the_gateways_own_trouble_is_not_held_against_a_device() {
+async fn gateway_failures_do_not_count_against_a_device() {
     let (service, cluster) = formation(EnrollmentPolicy::Open).await;
     cluster.has_no_leader.store(true, Ordering::Relaxed);
     for _ in 0..40 {
@@ -261,7 +261,7 @@ async fn the_gateways_own_trouble_is_not_held_against_a_device() {
 }
 
 #[tokio::test]
-async fn an_enrolment_that_cannot_be_signed_is_an_error_and_burns_no_token() {
+async fn enrollment_that_cannot_be_signed_fails_without_consuming_the_token() {
     let (service, cluster) = formation(EnrollmentPolicy::Controlled).await;
     let (token_id, secret) = token(&service, Some(1)).await;
     let wrong_key = Keyring::local(Kek::from_bytes(&[8; 32]));
@@ -272,7 +272,7 @@ async fn an_enrolment_that_cannot_be_signed_is_an_error_and_burns_no_token() {
 }
 
 #[tokio::test]
-async fn an_open_formation_enrols_anyone_and_gives_its_secret_only_if_told_to() {
+async fn open_formation_enrolls_anyone_and_shares_its_secret_only_if_configured() {
     let (service, _) = formation(EnrollmentPolicy::Open).await;
     let first = enrolled(service.enroll(applicant(1, "a", None)).await.unwrap().value);
     assert!(first.formation_secret.is_some());
@@ -291,7 +291,7 @@ async fn an_open_formation_enrols_anyone_and_gives_its_secret_only_if_told_to() 
 }
 
 #[tokio::test]
-async fn a_certificate_signed_in_the_field_is_registered_and_goes_with_its_issuer() {
+async fn field_signed_certificate_is_registered_and_revoked_with_its_issuer() {
     let (service, _) = formation(EnrollmentPolicy::Controlled).await;
     let new = |number, node_id: &str, permissions| NewCertificate {
         node_id: node_id.to_owned(),

@@ -16,7 +16,7 @@ use super::*;
 
 const KEY: &str = "tracks:a/b:c";
 
-/// Journals one more change of the document, as an observer would.
+/// Appends one more change of the document to the journal, as an observer would.
 fn change(cluster: &Memory, document: &mut AutoCommit, value: i64) {
     let before = document.get_heads();
     document.put(ROOT, "value", value).unwrap();
@@ -66,7 +66,7 @@ async fn with_formation() -> (Service, Arc<Memory>) {
 }
 
 #[tokio::test]
-async fn documents_are_made_from_their_changes_when_they_are_read() {
+async fn documents_are_built_from_their_changes_on_read() {
     let (service, cluster) = with_formation().await;
     let mut document = AutoCommit::new();
     for value in 1..=3 {
@@ -123,7 +123,7 @@ async fn the_journal_is_read_in_pages_and_lag_is_counted() {
 }
 
 #[tokio::test]
-async fn a_follower_sees_what_is_journalled_after_it_began() {
+async fn journal_follower_sees_events_appended_after_it_started() {
     let (service, cluster) = with_formation().await;
     let mut document = AutoCommit::new();
     change(&cluster, &mut document, 1);
@@ -146,7 +146,7 @@ async fn a_follower_sees_what_is_journalled_after_it_began() {
 }
 
 #[tokio::test]
-async fn audit_is_filtered_by_formation_and_refusals_are_written_once() {
+async fn audit_is_filtered_by_formation_and_rejections_are_written_once() {
     let (service, _) = with_formation().await;
     let of_alpha = service
         .audit(&call(), Some("acme"), Search { app: Some("alpha".into()), ..Search::default() }, 10)

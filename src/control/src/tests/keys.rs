@@ -8,7 +8,7 @@ fn kek(byte: u8) -> KeySource {
     KeySource::Local(Kek::from_bytes(&[byte; 32]))
 }
 
-/// A cluster whose only node has these keys, and that seals with the last of them.
+/// Starts a cluster whose only node has these keys, with the last one active.
 async fn cluster(keys: Vec<KeySource>) -> (Service, Arc<Memory>) {
     let ring = Keyring::new(keys);
     let names = ring.key_names();
@@ -23,7 +23,7 @@ async fn cluster(keys: Vec<KeySource>) -> (Service, Arc<Memory>) {
 }
 
 #[tokio::test]
-async fn rotating_moves_to_the_configured_key_and_says_so() {
+async fn rotation_activates_the_configured_key_and_reports_it() {
     let (service, _) = cluster(vec![kek(2), kek(1)]).await;
     let before = service.keys(&call()).await.unwrap().value;
     assert_ne!(before.sealing, before.configured);
@@ -32,12 +32,12 @@ async fn rotating_moves_to_the_configured_key_and_says_so() {
     let after = service.keys(&call()).await.unwrap().value;
     assert_eq!(after.sealing, before.configured);
     assert!(after.rewrap.is_some_and(|rewrap| rewrap.finished_at.is_none()));
-    // A second request returns the running rotation, and begins no other.
+    // A second request returns the rotation in progress instead of starting another.
     assert_eq!(service.rotate_keys(&call(), 70).await.unwrap().value, begun);
 }
 
 #[tokio::test]
-async fn a_key_that_seals_already_and_has_one_version_is_not_rotated() {
+async fn active_key_without_versions_is_not_rotated() {
     let (service, _) = cluster(vec![kek(1)]).await;
     let refused = service.rotate_keys(&call(), 50).await.unwrap_err();
     assert_eq!((refused.kind, refused.code.as_ref()), (Kind::Conflict, "key_has_no_versions"));
@@ -46,7 +46,7 @@ async fn a_key_that_seals_already_and_has_one_version_is_not_rotated() {
 }
 
 #[tokio::test]
-async fn nobody_begins_to_seal_with_a_key_that_a_member_lacks() {
+async fn key_that_a_member_lacks_is_not_activated() {
     let (service, cluster) = cluster(vec![kek(2), kek(1)]).await;
     let old = service.keys(&call()).await.unwrap().value.sealing;
     let report = ReportKeys { node: cluster.node_id(), keys: vec![old.clone()] };

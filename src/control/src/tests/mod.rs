@@ -1,4 +1,4 @@
-//! Use cases over the real `apply`, without consensus.
+//! Service tests that run the real `apply`, without consensus.
 
 mod audit;
 mod enrollment;
@@ -20,7 +20,7 @@ use super::documents::listing::{Position, Selection};
 use super::memory::Memory;
 use super::*;
 
-/// A service over a fresh cluster that holds the organisation `acme`.
+/// Returns a service on a new cluster that contains the organization `acme`.
 async fn service() -> (Service, Arc<Memory>) {
     let cluster = Arc::new(Memory::start());
     let keyring = Keyring::local(Kek::from_bytes(&[9; 32]));
@@ -52,7 +52,7 @@ fn code_of<T>(result: Result<T, Error>) -> String {
 }
 
 #[tokio::test]
-async fn an_organisation_is_created_read_changed_and_deleted() {
+async fn organization_is_created_read_updated_and_deleted() {
     let (service, _) = service().await;
     let created = service.organization(&call(), "acme").await.unwrap();
     assert_eq!(created.value.display_name, "Acme");
@@ -68,14 +68,14 @@ async fn an_organisation_is_created_read_changed_and_deleted() {
     assert_eq!(code_of(stale), "precondition_failed");
     service.delete_organization(&call(), "acme", None).await.unwrap();
     assert_eq!(code_of(service.organization(&call(), "acme").await), "not_found");
-    // The audit chain outlives the organisation; an organisation that never existed has none.
+    // The audit chain outlives the organization. An organization that never existed has no chain.
     let report = service.verify_audit(&call(), Some("acme")).await.unwrap().value;
     assert!(matches!(report, query::AuditVerdict::Intact(head) if head.number >= 4), "{report:?}");
     assert_eq!(code_of(service.verify_audit(&call(), Some("other")).await), "not_found");
 }
 
 #[tokio::test]
-async fn listings_come_in_pages() {
+async fn listings_are_paginated() {
     let (service, _) = service().await;
     for id in ["b", "c", "d"] {
         let quotas = QuotaChanges::default();
@@ -90,7 +90,7 @@ async fn listings_come_in_pages() {
 }
 
 #[tokio::test]
-async fn every_use_case_refuses_who_is_unknown() {
+async fn every_operation_denies_anonymous_callers() {
     let (service, _) = service().await;
     let nobody = Call { caller: Caller::Anonymous, ..call() };
     let codes = [
@@ -129,7 +129,7 @@ async fn every_use_case_refuses_who_is_unknown() {
 }
 
 #[tokio::test]
-async fn a_read_is_as_new_as_demanded_or_refused() {
+async fn read_meets_the_requested_consistency_or_fails() {
     let (service, cluster) = service().await;
     let index = service.applied_index();
     let demanding = |min_index| Call {

@@ -8,7 +8,7 @@ use super::super::sinks::{NewSink, SinkChanges};
 use super::*;
 
 const URL: &str = "https://example.com/hook";
-/// The text of a `.creds` file, as JSON has it.
+/// The contents of a `.creds` file, JSON-escaped.
 const CREDS: &str = "-----BEGIN NATS USER JWT-----\\neyJ0\\n------END NATS USER JWT------\\n\\n-----BEGIN USER NKEY \
                      SEED-----\\nSUAAAB\\n------END USER NKEY SEED------\\n";
 
@@ -133,7 +133,7 @@ async fn a_sink_is_paused_resumed_watched_and_deleted() {
 }
 
 #[tokio::test]
-async fn credentials_that_do_not_fit_are_refused_with_the_field() {
+async fn invalid_credentials_are_rejected_with_a_field_pointer() {
     let (service, _) = service().await;
     let given = |json: &str| serde_json::from_str::<SinkCredentials>(json).unwrap();
     let web = SinkKind::Webhook { url: URL.to_owned() };
@@ -184,7 +184,7 @@ async fn credentials_that_do_not_fit_are_refused_with_the_field() {
 }
 
 #[test]
-fn what_is_sealed_is_what_delivery_reads() {
+fn credentials_are_encoded_in_the_format_that_delivery_reads() {
     let credentials = SinkCredentials {
         signing_secrets: vec![SecretText::new("whsec_x")],
         headers: [("X-Team".to_owned(), SecretText::new("blue"))].into(),
@@ -196,7 +196,7 @@ fn what_is_sealed_is_what_delivery_reads() {
 }
 
 #[tokio::test]
-async fn credentials_can_not_be_taken_away() {
+async fn credentials_cannot_be_removed() {
     let (service, _) = service().await;
     let token = SecretText::new("t");
     let new = NewSink {
@@ -218,7 +218,7 @@ async fn credentials_can_not_be_taken_away() {
 }
 
 #[tokio::test]
-async fn what_editors_and_shells_leave_around_credentials_is_not_sealed() {
+async fn editor_and_shell_artifacts_in_credentials_are_normalized_before_encryption() {
     let (service, _) = service().await;
     let given = |token: &str| webhook(URL, Some(bearer(token)));
     let made =
@@ -239,7 +239,7 @@ async fn what_editors_and_shells_leave_around_credentials_is_not_sealed() {
 }
 
 #[tokio::test]
-async fn a_filter_that_would_let_nothing_through_is_refused_with_the_reason() {
+async fn filter_that_can_never_match_is_rejected_with_the_reason() {
     let (service, _) = service().await;
     let filter = |app: &str, collection: &str| SinkFilter {
         app_ids: vec![app_id(app).unwrap()],
@@ -263,7 +263,7 @@ async fn a_filter_that_would_let_nothing_through_is_refused_with_the_reason() {
     assert_eq!(refused.pointer.as_deref(), Some("/filter/collections/0"));
     let made = create(filter("alpha", "units")).await.unwrap().value;
 
-    // The formation may go; the sink that names it can still be changed.
+    // A sink can still be updated after a formation in its filter is deleted.
     service.delete_formation(&call(), "acme", "alpha", None).await.unwrap();
     let id = made.sink.sink_id.as_str();
     let changes = |filter| SinkChanges { filter: Some(filter), ..SinkChanges::default() };

@@ -1,4 +1,4 @@
-//! The recent changes of a node, worked out once for all its watchers.
+//! A node's recent changes, computed once and shared by all of its watchers.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,26 +10,27 @@ use super::CHANGES_INTERVAL;
 use super::paths::{Notice, notices};
 use crate::Error;
 
-/// Most notices that are kept. A watcher that needs older ones is told to read everything anew.
+/// Maximum number of retained notifications. A watcher that needs older ones gets a reset and must reload
+/// everything.
 const NOTICES_KEPT: usize = 16_384;
 
-/// The notices of all changes between two views of the state.
+/// The notifications for all changes between two views of the state.
 pub(super) type Round = Arc<Vec<Notice>>;
 
 /// A node's recent changes. The feed exists only while there are watchers.
 pub(super) struct Feed {
     tap: Tap,
-    /// The state at the last look, to which the next one is compared.
+    /// The state at the last poll, which the next poll is compared against.
     view: View,
     looked_at: Instant,
-    /// Rounds with the index at which each ends, the oldest first.
+    /// Rounds with the index at which each ends, oldest first.
     rounds: VecDeque<(u64, Round)>,
-    /// Every change above this index is in `rounds`.
+    /// Every change after this index is in `rounds`.
     complete_after: u64,
 }
 
 impl Feed {
-    /// Begins at the newest state. Blocks.
+    /// Starts at the latest state. Blocking.
     pub(super) fn new(tap: Tap) -> Self {
         let (view, _) = tap.look();
         Self {
@@ -41,7 +42,7 @@ impl Feed {
         }
     }
 
-    /// Returns the index reached and the rounds above `after`; `None` where some of them aren't known. Blocks.
+    /// Returns the current index and the rounds after `after`, or `None` if some are missing. Blocking.
     pub(super) fn since(&mut self, after: u64) -> Result<(u64, Option<Vec<Round>>), Error> {
         if self.looked_at.elapsed() >= CHANGES_INTERVAL / 2 {
             self.look()?;
@@ -54,7 +55,7 @@ impl Feed {
         ))
     }
 
-    /// Collects the changes since the last call, and returns the index reached. Blocks.
+    /// Collects the changes since the last call, and returns the current index. Blocking.
     pub(super) fn look(&mut self) -> Result<u64, Error> {
         let (view, touched) = self.tap.look();
         let (index, before) = (view.applied_index(), std::mem::replace(&mut self.view, view));

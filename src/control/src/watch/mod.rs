@@ -1,4 +1,4 @@
-//! Tells watchers what changed, from this node's own state.
+//! Notifies watchers of changes, based on this node's local state.
 //!
 //! ```text
 //!   apply ─► tap: which rows? ─► feed: which paths? ─┐
@@ -6,7 +6,7 @@
 //!   the members' status ─────────────────────────────┘
 //! ```
 //!
-//! The left side is worked out once per node, when a watcher asks. Without watchers nothing here runs.
+//! The left side is computed once per node, on demand. Nothing here runs if there are no watchers.
 
 mod changed;
 mod feed;
@@ -29,16 +29,16 @@ pub use changed::ChangedPath;
 use feed::Feed;
 pub use watcher::Watcher;
 
-/// Changes within this time are sent in one message.
+/// Changes within this interval are batched into one message.
 const CHANGES_INTERVAL: Duration = Duration::from_millis(200);
-/// How long a reading of the flow or of the cluster serves all watchers.
+/// How long a reading of the flow or the cluster status is cached for all watchers.
 const SHARED_AGE_MAX: Duration = Duration::from_millis(450);
 
 /// A topic that a client can subscribe to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Topic {
-    /// The paths whose answers changed.
+    /// The paths whose responses changed.
     Changed,
     /// Journal heads and cursors.
     Flow,
@@ -48,13 +48,13 @@ pub enum Topic {
 
 /// A message to a watcher.
 pub enum News {
-    /// These paths are to be read again.
+    /// The client should reload these paths.
     Changed(Vec<ChangedPath>),
-    /// The flow of each organisation, by its path.
+    /// The flow of each organization, keyed by its path.
     Flow(BTreeMap<String, Flow>),
     /// The cluster's status, and the origin of a restored cluster.
     Cluster(Arc<(ClusterStatus, Option<Restored>)>),
-    /// Everything is to be read again, for this reason.
+    /// The client should reload everything, for the given reason.
     Reset(&'static str),
 }
 
@@ -91,10 +91,11 @@ impl<T> Recent<T> {
 }
 
 impl Service {
-    /// Begins to watch, above the log index `after` or from now. Needs no majority.
+    /// Starts a watch after the log index `after`, or at the current index. Doesn't require a quorum.
     ///
     /// # Errors
-    /// The reach names an organisation that the caller may not read, or this node doesn't reach the demanded index.
+    /// The scope specifies an organization that the caller may not read, or this node doesn't reach the required
+    /// index.
     pub async fn watch(
         &self,
         call: Call,
@@ -122,12 +123,12 @@ impl Service {
         Ok(Reply { value, index })
     }
 
-    /// Returns the cluster's id, once this node belongs to one.
+    /// Returns the cluster ID, once this node belongs to a cluster.
     pub fn own_cluster_id(&self) -> Option<[u8; 16]> {
         self.cluster.cluster_id()
     }
 
-    /// Returns the node's feed, which the first watcher starts, and the index that it has reached. Blocks.
+    /// Returns the node's feed and its current index. The first watcher starts the feed. Blocking.
     fn join_feed(&self) -> Result<(Arc<Mutex<Feed>>, u64), Error> {
         let mut shared = self.watchers.feed.lock().unwrap_or_else(PoisonError::into_inner);
         let start =
@@ -137,7 +138,7 @@ impl Service {
             Error::new(
                 Kind::Unavailable,
                 "unavailable",
-                "this node can't be watched; try another one",
+                "this node can't serve watches; try another node",
             )
         })?;
         *shared = Arc::downgrade(&feed);

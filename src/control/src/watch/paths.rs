@@ -1,4 +1,4 @@
-//! Maps written rows to the API paths that show them, and to the permission that each path needs.
+//! Maps written rows to the API paths that expose them, and to the permission that each path requires.
 
 use peat_gateway_cluster::Touched;
 use peat_gateway_state::codec::take_text;
@@ -14,7 +14,7 @@ pub(super) struct Notice {
     pub(super) operation: Operation,
     owner: Owner,
     org: String,
-    /// The formation's or the sink's id.
+    /// The formation or sink ID.
     id: String,
 }
 
@@ -30,20 +30,21 @@ impl Notice {
     }
 }
 
-/// The kind of object whose id begins the keys of a space.
+/// The kind of object whose ID prefixes the keys of a key space.
 #[derive(Clone, Copy)]
 enum Owner {
     Cluster,
-    /// An empty id stands for the cluster.
+    /// An empty ID means the cluster.
     Organization,
     Formation,
     Sink,
 }
 
-/// A path and the right to read it. `~` is the owner's path, `^` its organisation's, and a last `*` includes all below.
+/// A path pattern and the permission required to read it. `~` is the owner's path, `^` is its organization's
+/// path, and a trailing `*` includes all subpaths.
 type Shown = (&'static str, Operation);
 
-/// Returns the API paths that show the rows of a space.
+/// Returns the API paths that expose the rows of a key space.
 fn shown_at(space: Space) -> Option<(Owner, &'static [Shown])> {
     use Operation::*;
     const USAGE: Shown = ("^/usage", ReadFormation);
@@ -99,8 +100,8 @@ fn shown_at(space: Space) -> Option<(Owner, &'static [Shown])> {
     })
 }
 
-/// The paths that may have changed when the cluster's audit chain grows. The cluster's own rows are
-/// no signal, because they include the clock.
+/// The paths that may have changed when the cluster's audit chain grows. The cluster's own rows can't serve as
+/// the signal, because they include the clock.
 const OF_CLUSTER_AUDIT: &[Shown] = &[
     ("/cluster/audit*", Operation::ReadClusterAudit),
     ("/jobs*", Operation::ReadCluster),
@@ -108,10 +109,10 @@ const OF_CLUSTER_AUDIT: &[Shown] = &[
     ("/cluster/keys*", Operation::ReadKeys),
 ];
 
-/// Returns how many components of a space's keys name the owner.
+/// Returns how many components of a key space's keys identify the owner.
 pub(super) fn key_depth(space: Space) -> Option<usize> {
     shown_at(space).map(|(owner, _)| match owner {
-        // A token's key doesn't name its formation, so the token itself is looked up.
+        // A token's key doesn't include its formation, so the token itself is looked up.
         _ if space == Space::EnrollmentToken => 2,
         Owner::Cluster => 0,
         Owner::Organization => 1,
@@ -119,7 +120,7 @@ pub(super) fn key_depth(space: Space) -> Option<usize> {
     })
 }
 
-/// Turns the rows written between two views into notices for clients.
+/// Converts the rows written between two views into client notifications.
 pub(super) fn notices(
     touched: &Touched,
     before: &dyn Reader,
@@ -145,8 +146,7 @@ fn add(notices: &mut Vec<Notice>, space: Space, (org, id): (&str, &str), details
     if matches!(space, Space::Audit | Space::Forwarding | Space::Job) && org.is_empty() {
         shown = OF_CLUSTER_AUDIT;
     }
-    // The platform's counterparts of an organisation's paths, such as providers, lie below
-    // `/access`.
+    // The platform's counterparts of an organization's paths, such as providers, are under `/access`.
     let organization = if org.is_empty() { "/access".to_owned() } else { format!("/orgs/{org}") };
     let own = match owner {
         Owner::Cluster | Owner::Organization => organization.clone(),

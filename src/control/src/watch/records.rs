@@ -1,4 +1,4 @@
-//! How an organisation, a formation or a sink differs between two views.
+//! Diffs an organization, formation or sink between two views.
 
 use peat_gateway_state::ids::AppId;
 use peat_gateway_state::query::record;
@@ -39,7 +39,7 @@ pub(super) fn compare(
     })
 }
 
-/// Returns the formation of a row that is an enrolment token.
+/// Returns the token's formation if the row is an enrollment token.
 pub(super) fn formation_of_token(
     space: Space,
     key: &[u8],
@@ -52,7 +52,7 @@ pub(super) fn formation_of_token(
 }
 
 fn change<T: Edited>(old: Option<T>, new: Option<T>) -> Option<ChangedPath> {
-    // A client may have read an object that came and went between the two views.
+    // A client may have read an object that was created and deleted between the two views.
     let Some(new) = new else {
         return Some(ChangedPath { deleted: true, below: true, ..ChangedPath::default() });
     };
@@ -60,7 +60,7 @@ fn change<T: Edited>(old: Option<T>, new: Option<T>) -> Option<ChangedPath> {
         return None;
     }
     let (revision, changed) = new.version();
-    // Counters move without a new revision, and without an author.
+    // Counters change without a new revision or an author.
     let is_edit = old.as_ref().is_none_or(|old| old.version().0 != revision);
     let differences = old.iter().flat_map(|old| new.differences(old));
     Some(ChangedPath {

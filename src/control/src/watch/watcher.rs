@@ -1,4 +1,4 @@
-//! One client's watch: its topics at their pace, filtered by the rights that the client has now.
+//! One client's watch. Sends each topic at its own interval, filtered by the client's current permissions.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,18 +16,17 @@ use crate::flow::Flow;
 use crate::reach::Reach;
 use crate::{Call, Error, Kind, Service};
 
-/// Time between two messages about the flow.
+/// Interval between flow messages.
 const FLOW_INTERVAL: Duration = Duration::from_secs(1);
-/// Time between two looks at the members.
+/// Interval between polls of the members' status.
 const CLUSTER_INTERVAL: Duration = Duration::from_millis(500);
-/// Time between two messages about a cluster whose members, roles and alarms stay the same.
+/// Interval between cluster messages while members, roles and alarms are unchanged.
 const QUIET_CLUSTER_INTERVAL: Duration = Duration::from_secs(2);
-/// How often a watcher's rights are read again, which bounds how long a withdrawn role still
-/// counts.
+/// How often a watcher's permissions are reloaded, which bounds how long a revoked role remains in effect.
 const RIGHTS_INTERVAL: Duration = Duration::from_secs(1);
-/// A client that reads nothing for this long loses its stream: the feed's view holds old rows on the disk.
+/// A client that reads nothing for this long is disconnected, because the feed's view pins old rows on disk.
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the feed outlives a watcher, so that a client that comes back misses nothing.
+/// How long the feed outlives a watcher, so that a reconnecting client misses nothing.
 const LINGER: Duration = Duration::from_secs(10);
 
 /// The channel to a client. Each message carries the log index up to which all changes have been
@@ -50,7 +49,7 @@ impl Watcher {
         self.position.load(Ordering::Relaxed)
     }
 
-    /// Sends news until the client leaves, stops reading, or is signed in no more.
+    /// Sends updates until the client disconnects, stops reading, or is no longer authenticated.
     pub async fn run(self, outlet: Outlet) {
         let ended = tokio::select! {
             () = outlet.closed() => Ok(()),
@@ -78,7 +77,7 @@ impl Watcher {
             let differs = now.grants().ne(before.grants());
             self.call.lock().unwrap_or_else(PoisonError::into_inner).caller = now;
             if differs {
-                send(outlet, self.position(), News::Reset("your rights have changed")).await?;
+                send(outlet, self.position(), News::Reset("your permissions changed")).await?;
             }
         }
     }
@@ -97,7 +96,7 @@ impl Watcher {
                     Some(rounds) => Some(self.visible(&rounds))
                         .filter(|paths| !paths.is_empty())
                         .map(News::Changed),
-                    None => Some(News::Reset("this node doesn't remember so far back")),
+                    None => Some(News::Reset("this node no longer has those changes")),
                 };
                 if let Some(news) = news {
                     send(outlet, index, news).await?;
@@ -108,7 +107,7 @@ impl Watcher {
         }
     }
 
-    /// Returns the changes that the caller may see, in order. A path without details is named once.
+    /// Returns the changes that the caller may see, in order. A path without details appears only once.
     fn visible(&self, rounds: &[Round]) -> Vec<ChangedPath> {
         let caller = self.call().caller;
         let mut named = HashSet::new();
@@ -164,7 +163,7 @@ impl Watcher {
     }
 }
 
-/// Returns the part of a member's status whose change is told at once.
+/// Returns the parts of a member's status whose changes are sent immediately.
 fn outline(node: &NodeStatus) -> impl PartialEq + use<> {
     let alarms: Vec<_> = node.alarms.iter().map(|alarm| alarm.code.clone()).collect();
     (node.node_id, node.role, node.voter, alarms)
@@ -172,5 +171,5 @@ fn outline(node: &NodeStatus) -> impl PartialEq + use<> {
 
 async fn send(outlet: &Outlet, index: u64, news: News) -> Result<(), Error> {
     let sent = outlet.send_timeout((index, news), SEND_TIMEOUT).await;
-    sent.map_err(|_| Error::new(Kind::Unavailable, "timeout", "the client doesn't read"))
+    sent.map_err(|_| Error::new(Kind::Unavailable, "timeout", "the client stopped reading"))
 }

@@ -1,4 +1,4 @@
-//! Devices that wait for an operator.
+//! Devices that are pending operator approval.
 
 use peat_gateway_state::record::{EnrollmentRequest, REQUESTS_PER_SOURCE_MAX};
 
@@ -8,7 +8,7 @@ use crate::enrollment::requests::Approval;
 fn waits(admission: Admission) -> EnrollmentRequest {
     match admission {
         Admission::Waiting(request) => *request,
-        _ => panic!("the device waits for no operator"),
+        _ => panic!("the device is not pending approval"),
     }
 }
 
@@ -17,7 +17,7 @@ fn approval(node_id: &str) -> Approval {
 }
 
 #[tokio::test]
-async fn in_a_strict_formation_an_operator_decides_and_the_device_asks_again() {
+async fn strict_formation_requires_an_operator_decision_and_the_device_polls_for_it() {
     let (service, _) = formation(EnrollmentPolicy::Strict).await;
     let first = waits(service.enroll(applicant(1, "a", None)).await.unwrap().value);
     assert_eq!((first.denied.as_ref(), first.tier), (None, Tier::Edge));
@@ -42,7 +42,7 @@ async fn in_a_strict_formation_an_operator_decides_and_the_device_asks_again() {
 }
 
 #[tokio::test]
-async fn an_approval_certifies_what_the_operator_saw_and_no_tier_that_the_device_chose() {
+async fn approval_certifies_the_reviewed_node_id_and_ignores_the_requested_tier() {
     let (service, _) = formation(EnrollmentPolicy::Strict).await;
     let wishes = Applicant { tier: Some(Tier::Enterprise), ..applicant(1, "hq", None) };
     waits(service.enroll(wishes).await.unwrap().value);
@@ -54,7 +54,7 @@ async fn an_approval_certifies_what_the_operator_saw_and_no_tier_that_the_device
 }
 
 #[tokio::test]
-async fn a_waiting_device_writes_once_however_often_and_for_whatever_it_asks() {
+async fn repeated_requests_from_a_pending_device_cause_no_further_writes() {
     let (service, _) = formation(EnrollmentPolicy::Strict).await;
     waits(service.enroll(applicant(1, "drone-2", None)).await.unwrap().value);
     let written = service.applied_index();
@@ -66,7 +66,7 @@ async fn a_waiting_device_writes_once_however_often_and_for_whatever_it_asks() {
 }
 
 #[tokio::test]
-async fn one_source_leaves_places_for_others_and_its_further_requests_leave_no_trace() {
+async fn pending_requests_are_limited_per_source_and_excess_ones_write_nothing() {
     let (service, _) = formation(EnrollmentPolicy::Strict).await;
     let ask = |number: u8, source: &str| {
         let source = source.to_owned();

@@ -1,12 +1,11 @@
-//! Certificates that are renewed for their holders.
+//! Certificate renewal by the holder.
 
 use peat_gateway_state::record::Certificate;
 
 use super::*;
 use crate::enrollment::certificates::Renewal;
 
-/// Certificates are valid from a minute before their issue, so two thirds of this validity are over
-/// at once.
+/// Certificates are backdated by a minute, so one with this lifetime is due for renewal immediately.
 const DUE_AT_ONCE_MS: u64 = 20_000;
 
 async fn renew(
@@ -46,7 +45,7 @@ async fn set_formations_validity(service: &Service, validity_ms: u64) {
     service.update_formation(&call(), "acme", "alpha", None, changes).await.unwrap();
 }
 
-/// Enrols a device whose certificate is due at once, and whose next one will last for a day.
+/// Enrolls a device whose certificate is due immediately, and whose next one will be valid for a day.
 async fn due_once(service: &Service, token: Option<&str>) -> Certificate {
     set_formations_validity(service, DUE_AT_ONCE_MS).await;
     let first = enrolled(service.enroll(applicant(1, "a", token)).await.unwrap().value);
@@ -83,7 +82,7 @@ async fn a_renewal_keeps_a_tokens_short_validity_even_after_the_token_is_deleted
 }
 
 #[tokio::test]
-async fn a_certificate_is_renewed_once_in_its_time_and_a_lost_answer_is_given_again() {
+async fn certificate_is_renewed_once_when_due_and_retries_return_the_same_one() {
     let (service, _) = formation(EnrollmentPolicy::Open).await;
     let first = due_once(&service, None).await;
     let second = renew(&service, &first, 1).await.unwrap();
@@ -101,7 +100,7 @@ async fn a_certificate_is_renewed_once_in_its_time_and_a_lost_answer_is_given_ag
 }
 
 #[tokio::test]
-async fn a_device_renews_by_asking_again_with_a_token_that_is_used_up() {
+async fn device_renews_by_enrolling_again_with_an_exhausted_token() {
     let (service, _) = formation(EnrollmentPolicy::Controlled).await;
     let (token_id, secret) = token(&service, Some(1)).await;
     let ask = || async {
