@@ -1,14 +1,13 @@
-//! Runs work that waits for the disk outside the runtime's worker threads.
+//! Runs blocking disk I/O off the runtime's worker threads.
 
 use tokio::task::JoinError;
 
-/// Runs work on a blocking thread and awaits the result. Cancelling the caller doesn't stop the
-/// work.
+/// Runs `work` on a blocking thread and awaits the result. Canceling the caller doesn't stop the work.
 ///
-/// The simulation has one thread, so that its runs can be repeated: there the work runs at once.
+/// The simulation is single-threaded to keep its runs reproducible, so there the work runs inline.
 ///
 /// # Errors
-/// The work panicked, or the runtime ended before it began.
+/// The work panicked, or the runtime shut down before it started.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, JoinError> {

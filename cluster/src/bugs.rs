@@ -1,4 +1,4 @@
-//! Bugs that can be planted to show that the simulation and the chaos suite in `jepsen/` find them.
+//! Bugs that can be injected to show that the simulation and the chaos suite in `jepsen/` detect them.
 //! This module is compiled only for tests and with the feature `mutants`.
 
 #[cfg(test)]
@@ -26,42 +26,42 @@ use crate::raft::{LogId, TypeConfig};
 pub enum Bug {
     /// An append counts as durable before it is synced.
     AcknowledgedBeforeSync,
-    /// A vote is given, and never written down.
+    /// A vote is granted but never persisted.
     VoteNotSaved,
-    /// A linearizable read is answered from what this node has.
+    /// A linearizable read is served from this node's local state.
     StaleReadAsLinearizable,
-    /// A leader answers reads without a quorum's confirmation.
+    /// A leader serves reads without confirming its leadership with a quorum.
     LeaderUnconfirmed,
-    /// Work of an older epoch is taken.
+    /// Leader work from an older epoch is accepted.
     OldEpochAccepted,
-    /// A proposal whose outcome is unknown is made again without the client's asking.
+    /// A proposal with an unknown outcome is retried without the client requesting it.
     UnknownTriedAgain,
-    /// A cursor moves when a delivery begins.
+    /// A cursor advances when a delivery starts.
     CursorBeforeDelivery,
-    /// An event that a sink refuses is taken for delivered.
+    /// An event that a sink rejects is treated as delivered.
     RefusalAsDelivery,
-    /// A failed delivery is queued behind later events, which breaks their order.
+    /// A failed delivery is queued after later events, which reorders them.
     RetryBehindOthers,
-    /// The key that seals secrets is logged.
+    /// The key that encrypts secrets is logged.
     KeyLogged,
-    /// Now and then an entry of the audit log isn't written.
+    /// An audit log entry is occasionally dropped.
     AuditEntryLeftOut,
     /// An entry counts as replicated once sent, so the leader commits alone.
     ReplicatedWhenSent,
-    /// The cursors of sinks are never proposed.
+    /// Sink cursors are never proposed.
     CursorNotReplicated,
-    /// Snapshots leave out a family of rows.
+    /// Snapshots omit a family of rows.
     SnapshotIncomplete,
-    /// The use of an enrolment token isn't stored.
+    /// The use of an enrollment token isn't stored.
     TokenUseForgotten,
-    /// Nodes talk in clear, whatever certificates they have.
+    /// Nodes communicate in plaintext even if they have certificates.
     LinksInClear,
     /// A node starts although its disk has lost synced records.
     LossIgnored,
 }
 
 impl Bug {
-    /// The bugs in consensus, which the simulation plants.
+    /// The consensus bugs, which the simulation injects.
     #[cfg(test)]
     pub(crate) const ALL: [Self; 6] = [
         Self::AcknowledgedBeforeSync,
@@ -78,19 +78,19 @@ thread_local! {
     static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) };
 }
 
-/// Plants a bug on this thread.
+/// Injects a bug on this thread.
 #[cfg(test)]
 pub(crate) fn plant(bug: Option<Bug>) {
     PLANTED.set(bug);
 }
 
-/// Whether this thread has the bug.
+/// Whether the bug is injected on this thread.
 #[cfg(test)]
 pub fn planted(bug: Bug) -> bool {
     PLANTED.get() == Some(bug)
 }
 
-/// Whether this process has the bug: `PG_JEPSEN_MUTANT` names it.
+/// Whether the bug is injected in this process, which is the case if `PG_JEPSEN_MUTANT` names it.
 #[cfg(not(test))]
 pub fn planted(bug: Bug) -> bool {
     static PLANTED: OnceLock<String> = OnceLock::new();
@@ -98,8 +98,8 @@ pub fn planted(bug: Bug) -> bool {
     !name.is_empty() && *name == format!("{bug:?}")
 }
 
-/// Applies an entry. With [`Bug::OldEpochAccepted`] leader work finds the term and the epoch that its proposer
-/// believed in.
+/// Applies an entry. With [`Bug::OldEpochAccepted`], leader work is applied as if the term and epoch in its
+/// fence were still current.
 pub(crate) fn apply(
     rows: &mut Overlay<'_>,
     at: &EntryPosition,
@@ -126,8 +126,8 @@ fn believed(envelope: &[u8]) -> Option<Fence> {
     }
 }
 
-/// Whether [`Bug::AuditEntryLeftOut`] or [`Bug::TokenUseForgotten`] drops this row. The row's
-/// content decides, so that all nodes agree.
+/// Whether [`Bug::AuditEntryLeftOut`] or [`Bug::TokenUseForgotten`] drops this row. The decision depends on
+/// the row's content, so that all nodes agree.
 pub(crate) fn leaves_out(space: Space, row: &Option<Vec<u8>>) -> bool {
     const ONE_OF: u8 = 64;
     let Some(row) = row else { return false };
@@ -157,17 +157,17 @@ pub(crate) fn unhash(
     before.iter().for_each(|row| hash.add(space, key, row));
 }
 
-/// Returns the families of rows that a snapshot holds. [`Bug::SnapshotIncomplete`] omits the last.
+/// Returns the row families that a snapshot contains. [`Bug::SnapshotIncomplete`] omits the last one.
 pub(crate) fn snapshot_families() -> &'static [Family] {
     let all = Family::ALL.len();
     &Family::ALL[..all - usize::from(planted(Bug::SnapshotIncomplete))]
 }
 
-/// Appends that [`answers_when_sent`] may have to answer; further appends get no answer.
+/// Maximum number of appends queued for [`answers_when_sent`]. Further appends are not acknowledged.
 pub(crate) const SENT_MAX: usize = 65_536;
 
 /// With [`Bug::ReplicatedWhenSent`]: acknowledges every append on the follower's behalf. The real
-/// answers are read and discarded, so that the stream keeps flowing.
+/// responses are read and discarded, so that the stream keeps flowing.
 pub(crate) fn answers_when_sent<T: Send + 'static>(
     sent: Receiver<Option<LogId>>,
     answers: impl Stream<Item = T> + Send + 'static,

@@ -1,4 +1,4 @@
-//! The configuration of a node: addresses, certificates, timing and limits.
+//! Node configuration: addresses, certificates, timing and limits.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,36 +8,36 @@ use crate::membership::MembershipConfig;
 /// The settings that [`Node::start`](crate::Node::start) needs to run one node of a cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterConfig {
-    /// The data directory. One process at a time; a second one is refused.
+    /// The data directory. Only one process can use it at a time; a second process fails to start.
     pub data_dir: PathBuf,
-    /// The operator's name for this node, as `cluster status` shows it.
+    /// The operator-assigned name of this node, as shown by `cluster status`.
     pub name: String,
-    /// Where the peer listener binds, `host:port`; `None` where this node is the only one.
+    /// The `host:port` that the peer listener binds to; `None` if this is the only node.
     pub peer_bind: Option<String>,
-    /// `host:port` at which the other nodes reach it; a name is resolved at each connect.
+    /// The `host:port` at which other nodes reach this node. A host name is resolved on every connect.
     pub peer_address: String,
     /// URL at which clients reach this node's HTTP API.
     pub http_address: String,
-    /// Peer addresses of all first members, this node's included. Empty: a cluster of one.
+    /// Peer addresses of all initial members, including this node. If empty, the cluster has a single node.
     ///
-    /// Used only while the data directory belongs to no cluster.
+    /// Used only while the data directory doesn't belong to a cluster.
     pub initial_peers: Vec<String>,
-    /// Secret that the nodes of one cluster share; keeps strangers from being adopted at bootstrap.
+    /// Secret shared by all nodes of a cluster. Prevents unrelated nodes from being adopted at bootstrap.
     pub cluster_token: String,
-    /// Certificates of the peer listener; `None` only on loopback.
+    /// Certificates for the peer listener; may be `None` only on loopback.
     pub peer_tls: Option<PeerTls>,
     /// Raft timing and limits.
     pub timing: Timing,
     /// How a new node finds its cluster, and when learners are promoted.
     pub membership: MembershipConfig,
-    /// Bounds of clients' writes.
+    /// Limits on client writes.
     pub writes: WriteLimits,
 }
 
-/// Files of the mutual TLS between nodes, PEM.
+/// PEM files for mutual TLS between nodes.
 #[derive(Clone, Debug)]
 pub struct PeerTls {
-    /// The authority that signs all nodes' certificates.
+    /// The CA that signs every node's certificate.
     pub ca: PathBuf,
     /// This node's certificate chain.
     pub cert: PathBuf,
@@ -48,48 +48,48 @@ pub struct PeerTls {
 /// Raft timing and limits. The defaults elect a new leader in about half a second.
 #[derive(Clone, Debug)]
 pub struct Timing {
-    /// The time between two heartbeats of a leader.
+    /// Interval between leader heartbeats.
     pub heartbeat_interval: Duration,
-    /// Shortest election timeout.
+    /// Minimum election timeout.
     pub election_timeout_min: Duration,
-    /// Longest election timeout; also the leader's lease.
+    /// Maximum election timeout, which is also the duration of the leader's lease.
     pub election_timeout_max: Duration,
-    /// A snapshot is made after this many entries, and the log behind it purged.
+    /// Number of log entries after which a snapshot is taken and the log that it covers is purged.
     pub snapshot_entries: u64,
-    /// Entries kept behind a snapshot, so that a slow follower needs no snapshot.
+    /// Number of log entries retained before a snapshot, so that a slow follower can catch up without one.
     pub entries_kept: u64,
-    /// How long this node must have run before it agrees to an automatic raise of the cluster's
-    /// version. Until the raise, an operator can go back to the previous build.
+    /// How long this node must have been running before it agrees to an automatic cluster version upgrade.
+    /// Until the version is raised, an operator can roll back to the previous build.
     pub upgrade_delay: Duration,
-    /// Limits of the disk's latency and free space, and the pace of integrity checks.
+    /// Limits on disk latency and free space, and the pacing of integrity checks.
     pub storage: StorageLimits,
 }
 
-/// Limits of the disk's latency and free space, and the pace of integrity checks.
+/// Limits on disk latency and free space, and the pacing of integrity checks.
 #[derive(Clone, Debug)]
 pub struct StorageLimits {
-    /// A sync that takes this long takes the node out of leadership until the disk moves again.
+    /// If a sync takes this long, the node is ineligible for leadership until the disk recovers.
     pub stall: Duration,
-    /// A sync that takes this long makes the process count as dead, so that its supervisor restarts it; 0
-    /// for never.
+    /// If a sync takes this long, the liveness check fails so that the supervisor restarts the process. 0
+    /// disables this.
     pub stall_restart: Duration,
-    /// Free bytes below which no client's write is taken, on a large file system.
+    /// Minimum free space in bytes, which applies on large file systems. Below it, client writes are rejected.
     pub free_bytes_min: u64,
-    /// The least free space in percent of the file system; the lower of the two counts. 0 in either
-    /// switches both and the ballast off.
+    /// Minimum free space as a percentage of the file system. The lower of the two thresholds applies.
+    /// Setting either to 0 disables both thresholds and the ballast.
     pub free_percent_min: u64,
-    /// The largest size of the ballast, a file that reserves space and is deleted before the disk
+    /// Maximum size of the ballast, a file that reserves space and is deleted before the disk
     /// is full.
     pub ballast_bytes_max: u64,
-    /// Bytes of log entries; beyond, a snapshot is made and the log behind it purged, whatever
-    /// `snapshot_entries` and `entries_kept` say.
+    /// Maximum size of the log in bytes. Above it, a snapshot is taken and the log that it covers is purged,
+    /// regardless of `snapshot_entries` and `entries_kept`.
     pub log_bytes_max: u64,
-    /// The pause between two comparisons of the nodes' state hashes; 0 for none.
+    /// Interval between comparisons of the nodes' state hashes. 0 disables them.
     pub comparison_interval: Duration,
-    /// The pause between two scrub passes, which read all stored bytes to find damage; 0 schedules
-    /// no passes.
+    /// Interval between scrub passes, which read all stored data to detect corruption. 0 disables scheduled
+    /// passes.
     pub scrub_interval: Duration,
-    /// The highest rate at which a scrub pass reads.
+    /// Maximum read rate of a scrub pass.
     pub scrub_bytes_per_second: u64,
 }
 
@@ -123,18 +123,18 @@ impl Default for Timing {
     }
 }
 
-/// Bounds of clients' writes on one node. A write that would exceed a queue or the lag limit is
-/// refused without effect.
+/// Limits on client writes for one node. A write that would exceed a queue limit or the lag limit is
+/// rejected and has no effect.
 #[derive(Clone, Copy, Debug)]
 pub struct WriteLimits {
-    /// Most writes from this node that may be in consensus at once; further writes wait for a
-    /// place. While several organisations write, each gets at most three quarters of the places.
+    /// Maximum number of in-flight writes from this node. Further writes wait for a permit. While several
+    /// organizations are writing, each gets at most three quarters of the permits.
     pub under_way_max: usize,
-    /// Most writes of one organisation that may wait for a place.
+    /// Maximum number of writes per organization that may wait for a permit.
     pub waiting_per_organization_max: usize,
-    /// Most writes that may wait for a place, over all organisations.
+    /// Maximum number of writes that may wait for a permit, across all organizations.
     pub waiting_max: usize,
-    /// Most unapplied log entries with which this node still accepts writes.
+    /// Maximum number of unapplied log entries at which this node still accepts writes.
     pub apply_lag_max: u64,
 }
 

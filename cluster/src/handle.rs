@@ -37,9 +37,9 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// Proposes a client's command: here if this node leads, else at the leader, one hop at most.
+    /// Proposes a client command, locally if this node is the leader, or else by forwarding it at most one hop.
     ///
-    /// Dropping the future leaves the outcome unknown: a queued command is not withdrawn.
+    /// Dropping the future leaves the outcome unknown, because a queued command is not canceled.
     ///
     /// # Errors
     /// See [`ProposeError`]: after `Unknown` only a retry with the same idempotency key is safe.
@@ -54,10 +54,10 @@ impl Handle {
     /// Proposes a command that only the leader may issue, such as a cursor commit. The command is
     /// never forwarded.
     ///
-    /// Dropping the future leaves the outcome unknown: a queued command is not withdrawn.
+    /// Dropping the future leaves the outcome unknown, because a queued command is not canceled.
     ///
     /// # Errors
-    /// `NotLeader` where this node leads no more; else as [`Handle::propose`].
+    /// `NotLeader` if this node is no longer the leader; otherwise the same as [`Handle::propose`].
     pub async fn propose_leader_work(
         &self,
         envelope: &Envelope,
@@ -66,15 +66,15 @@ impl Handle {
         self.parts.proposals().propose_leader_work(envelope, timeout).await
     }
 
-    /// Returns a view of the state that is as new as `consistency` asks.
+    /// Returns a view of the state that is as fresh as `consistency` requires.
     ///
-    /// A linearizable read asks the leader for its commit index in a round that began after this
-    /// call, shared by all reads that wait, and waits until that index is applied here. (Raft §6.4)
+    /// A linearizable read requests the leader's commit index in a round that starts after this call and is
+    /// shared by all waiting reads. It then waits until that index is applied locally. (Raft §6.4)
     ///
-    /// Cancel-safe: the round goes on for the other reads.
+    /// Cancel-safe: the round continues for the other reads.
     ///
     /// # Errors
-    /// See [`ReadIndexError`]; the caller answers 503.
+    /// See [`ReadIndexError`]; the caller responds with 503.
     pub async fn read(
         &self,
         consistency: Consistency,
@@ -83,22 +83,22 @@ impl Handle {
         read(&self.parts.core, &self.parts.reads, consistency, timeout).await
     }
 
-    /// Returns a view of what this node has applied, without any check of its age.
+    /// Returns a view of this node's applied state, without any staleness check.
     pub fn local_view(&self) -> View {
         self.parts.core.store.view()
     }
 
-    /// Writes a snapshot of a view of this node into a stream: the bytes of a snapshot file, never
-    /// held as a whole. Blocks for as long as the reader takes.
+    /// Streams a snapshot of a local view in the snapshot file format, without buffering the whole snapshot.
+    /// Blocks until the reader has consumed it.
     ///
     /// # Errors
     /// The disk or `to` failed. The bytes written so far are a truncated snapshot, which a reader
-    /// refuses.
+    /// rejects.
     pub fn write_snapshot(&self, view: &View, to: &mut dyn Write) -> Result<(), SnapshotError> {
         self.parts.core.store.stream_snapshot(view, to).map_err(|error| SnapshotError::of(&error))
     }
 
-    /// Returns the counts of syncs, appends and applied entries since the start, for metrics.
+    /// Returns the number of syncs, appends and applied entries since startup, for metrics.
     pub fn storage_counts(&self) -> StorageCounts {
         self.parts.core.store.counts()
     }
@@ -107,7 +107,7 @@ impl Handle {
     /// stuck for so long that only a restart could help.
     ///
     /// # Errors
-    /// A sentence that says for how long the sync has been stuck.
+    /// A message that reports how long the sync has been stuck.
     pub fn alive(&self) -> Result<(), String> {
         watchdog::alive(&self.parts.core)
     }
@@ -118,30 +118,29 @@ impl Handle {
         self.parts.checks.health(&self.parts.core)
     }
 
-    /// Returns how many writes of clients are under way, are waiting, or were refused on this node,
-    /// for metrics.
+    /// Returns the number of in-flight, queued and rejected client writes on this node, for metrics.
     pub fn write_counts(&self) -> WriteCounts {
         self.parts.writes.counts()
     }
 
-    /// Reads the peer certificates again; `false` where none are configured or nothing changed.
+    /// Reloads the peer certificates. Returns `false` if none are configured or nothing changed.
     /// Only new connections use the new certificates.
     ///
-    /// A reload that has begun finishes even if the future is dropped.
+    /// Once started, a reload completes even if the future is dropped.
     ///
     /// # Errors
-    /// The new certificates can't be used, or other nodes would refuse them. The old certificates
+    /// The new certificates are unusable, or other nodes would reject them. The old certificates
     /// stay in use.
     pub async fn reload_peer_certificates(&self) -> Result<bool, String> {
         self.parts.credentials.reload_peer_certificates().await
     }
 
-    /// When this node's peer certificate expires; `None` where it has none.
+    /// When this node's peer certificate expires; `None` if it has no certificate.
     pub fn peer_certificate_expires(&self) -> Option<SystemTime> {
         self.parts.credentials.peer_certificate_expires()
     }
 
-    /// Uses another cluster token for all later calls; `false` where the token is unchanged.
+    /// Replaces the cluster token for all subsequent calls. Returns `false` if the token is unchanged.
     pub fn replace_cluster_token(&self, token: &str) -> bool {
         self.parts.credentials.replace_cluster_token(token)
     }
@@ -157,27 +156,27 @@ impl Handle {
         self.parts.core.store.changes()
     }
 
-    /// Returns a tap that tells which rows are written on this node.
+    /// Returns a tap that reports which rows are written on this node.
     pub fn tap(&self, depth: KeyDepth) -> Tap {
         Tap::new(self.parts.core.store.clone(), depth)
     }
 
-    /// This node's id.
+    /// This node's ID.
     pub fn node_id(&self) -> NodeId {
         self.parts.core.node_id()
     }
 
-    /// The cluster's id; `None` until this node belongs to one.
+    /// The cluster ID; `None` until this node belongs to a cluster.
     pub fn cluster_id(&self) -> Option<[u8; 16]> {
         self.parts.core.cluster_id()
     }
 
-    /// This node's own status; never blocks on others.
+    /// This node's own status. Never waits for other nodes.
     pub fn local_status(&self) -> NodeStatus {
         status::local_status(&self.parts.core)
     }
 
-    /// Asks all members for their status in parallel. A member that doesn't answer within `timeout`
+    /// Queries all members for their status in parallel. A member that doesn't respond within `timeout`
     /// is reported as `Down`. Cancel-safe.
     pub async fn members(&self, timeout: Duration) -> Vec<NodeStatus> {
         status::members(&self.parts.core, timeout).await
@@ -186,37 +185,37 @@ impl Handle {
     /// Returns the cluster's version as applied on this node. Commands up to that version may be
     /// proposed.
     ///
-    /// The version only grows. Leader work that needs more waits; see
+    /// The version never decreases. Leader work that requires a newer version waits; see
     /// `peat_gateway_state::command::version`.
     pub fn cluster_version(&self) -> u16 {
         self.parts.versions().cluster_version()
     }
 
-    /// Returns the newest version that all members support, for a new cluster's first settings.
+    /// Returns the highest version that all members support, for a new cluster's initial settings.
     /// Cancel-safe.
     ///
     /// # Errors
-    /// A sentence that names a member that didn't answer in time.
+    /// A message that names a member that didn't respond in time.
     pub async fn common_version(&self, timeout: Duration) -> Result<u16, String> {
         self.parts.versions().common_version(timeout).await
     }
 
-    /// Describes the unfinished upgrade that a result of [`Handle::members`] shows; `None` where no
+    /// Describes the pending upgrade, given the result of [`Handle::members`]. Returns `None` if no
     /// build is newer than the cluster.
     pub fn upgrade(&self, members: &[NodeStatus]) -> Option<Upgrade> {
         self.parts.versions().upgrade(members)
     }
 
-    /// Raises the cluster's version to the newest that every member supports: here if this node
-    /// leads, else at the leader. There is no way back to an older build afterwards.
+    /// Raises the cluster version to the highest that every member supports, forwarding the request to the
+    /// leader if necessary. Rolling back to an older build is impossible afterward.
     ///
-    /// A member that is down blocks the raise, unless it is listed in `without` as lost for good or
-    /// sure to come back with a newer build.
+    /// A member that is down blocks the upgrade unless it is listed in `without`, which declares that it is
+    /// permanently lost or certain to return with a newer build.
     ///
     /// Dropping the future leaves the outcome unknown.
     ///
     /// # Errors
-    /// See [`RaiseError`]. Asking again is always safe.
+    /// See [`RaiseError`]. Retrying is always safe.
     pub async fn raise_version(
         &self,
         actor: Actor,
@@ -226,11 +225,11 @@ impl Handle {
         self.parts.raiser().raise_version(actor, without, timeout).await
     }
 
-    /// Changes the cluster's members, or hands leadership on: here if this node leads, else at the
-    /// leader. `expected` is the membership's log index that the order was decided on.
+    /// Changes the cluster membership or transfers leadership, forwarding the request to the leader if
+    /// necessary. `expected` is the log index of the membership that the request is based on.
     ///
-    /// Dropping the future leaves the outcome unknown: the leader goes on with an order that it has
-    /// received.
+    /// Dropping the future leaves the outcome unknown, because the leader keeps processing a request that it
+    /// has received.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -245,42 +244,42 @@ impl Handle {
         self.parts.orders().change_members(request, timeout).await
     }
 
-    /// Returns the membership's log index, whether a change is under way, and the removed nodes,
+    /// Returns the membership's log index, whether a change is in progress, and the removed nodes,
     /// from local state.
     pub fn membership(&self) -> MembershipView {
         membership_view(&self.parts.core)
     }
 
-    /// Returns the members' names from local state, without a call to another node.
+    /// Returns the member names from local state, without calling another node.
     pub fn member_names(&self) -> Vec<String> {
         self.parts.core.membership().nodes().map(|(_, member)| member.name.clone()).collect()
     }
 
-    /// Returns the actor that the audit log shows for orders that this node gives by itself.
+    /// Returns the actor that the audit log records for requests that this node initiates itself.
     pub fn own_actor(&self) -> Actor {
         self.parts.core.own_actor()
     }
 
-    /// Makes the cluster that a waiting node's configuration describes: of its first members, or of
-    /// this node alone.
+    /// Bootstraps the cluster that a waiting node's configuration describes, from either its initial members
+    /// or this node alone.
     ///
-    /// Dropping the future stops the attempt, but doesn't undo finished steps: nodes that have
-    /// stored the cluster's id keep it.
+    /// Dropping the future stops the attempt but doesn't undo completed steps: nodes that have
+    /// stored the cluster ID keep it.
     ///
     /// # Errors
-    /// Refused where this node belongs to a cluster; unavailable where others are missing still.
+    /// Rejected if this node already belongs to a cluster; unavailable if other nodes are still missing.
     pub async fn found(&self, timeout: Duration) -> Result<(), MembershipError> {
         self.parts.founder().found_cluster(timeout).await
     }
 
-    /// Asks the members at these addresses to add this waiting node, and waits until the log begins
-    /// to arrive.
+    /// Sends a join request for this waiting node to the members at these addresses, and waits until log
+    /// replication starts.
     ///
-    /// Dropping the future stops the asking. This node may already be bound to that cluster, and
+    /// Dropping the future stops the requests. This node may already be bound to that cluster, and
     /// the leader may still add it.
     ///
     /// # Errors
-    /// Refused where this node belongs to a cluster; unavailable where no member takes it in.
+    /// Rejected if this node already belongs to a cluster; unavailable if no member admits it.
     pub async fn join(
         &self,
         addresses: &[String],
@@ -289,23 +288,23 @@ impl Handle {
         self.parts.founder().join_on_order(addresses, timeout).await
     }
 
-    /// Returns the leader's id from local state, which may be outdated; `None` where no leader is
+    /// Returns the leader's ID from local state, which may be stale; `None` if no leader is
     /// known.
     pub fn leader(&self) -> Option<NodeId> {
         self.parts.core.leader()
     }
 
-    /// Checks that this node is ready to serve: its disk and data are sound, it has recovered, it
-    /// has heard of a leader within three election timeouts, and applying keeps up. An orchestrated
+    /// Checks that this node is ready to serve: its disk and data are healthy, it has recovered, it has heard
+    /// from a leader within three election timeouts, and its apply lag is within the limit. An orchestrated
     /// node must also be a voter.
     ///
     /// # Errors
-    /// A sentence that says what the node still waits for.
+    /// A message that describes what the node is still waiting for.
     pub fn ready(&self) -> Result<(), String> {
         self.parts.ready()
     }
 
-    /// Returns the members' ids and names as this node knows them.
+    /// Returns the member IDs and names known to this node.
     pub fn named_members(&self) -> Vec<(NodeId, String)> {
         self.parts
             .core
@@ -315,16 +314,16 @@ impl Handle {
             .collect()
     }
 
-    /// Registers the source of this node's answers to [`Handle::survey`]. The node holds a weak
-    /// reference, so the caller must keep `respondent` alive. Only the first call counts.
+    /// Registers this node's handler for [`Handle::survey`] queries. The node holds a weak reference, so the
+    /// caller must keep `respondent` alive. Only the first call has an effect.
     pub fn respond_with(&self, respondent: &Arc<dyn Respondent>) {
         self.parts.surveys.respond_with(respondent);
     }
 
-    /// Puts a question to the [`Respondent`] of every member in parallel, this node included. Needs
-    /// neither a leader nor a majority.
+    /// Sends a query to the [`Respondent`] of every member in parallel, including this node. Requires neither
+    /// a leader nor a quorum.
     ///
-    /// Dropping the future discards the answers; a respondent that has begun runs to its end.
+    /// Dropping the future discards the responses; a handler that has already started runs to completion.
     pub async fn survey(&self, question: &str, timeout: Duration) -> Vec<MemberAnswer> {
         self.parts.surveys.ask_all(&self.parts.core, question, timeout).await
     }

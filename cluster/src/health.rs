@@ -1,5 +1,5 @@
-//! A node's alarms, in one place. The task that finds a problem raises the alarm, and clears it
-//! when the problem is gone.
+//! The registry of a node's alarms. The task that detects a problem raises the alarm, and clears it
+//! when the problem is resolved.
 //!
 //! ```text
 //!  watchdog ──disk_stalled──┐
@@ -18,15 +18,15 @@ use tokio::sync::watch;
 /// The kinds of problem that a node reports. Their names are stable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AlarmCode {
-    /// A sync of the data directory doesn't end: this node neither leads nor campaigns.
+    /// A sync of the data directory is stuck. This node neither leads nor campaigns.
     DiskStalled,
     /// This node's disk is nearly full.
     NoSpace,
-    /// So many voters' disks are nearly full that a quorum could fill up: the leader takes no writes.
+    /// So many voters are low on disk space that a quorum could run out. The leader rejects writes.
     QuorumNoSpace,
-    /// Nodes have different states, and no majority says which one is right.
+    /// The nodes' states have diverged, and there is no majority to determine the correct one.
     StateDiffers,
-    /// This node's data is damaged or differs from the majority's: it is out of service for good.
+    /// This node's data is corrupt or has diverged from the majority. It is permanently out of service.
     Damaged,
     /// This node's clock is far from the voters' median: it neither leads nor campaigns.
     ClockWrong,
@@ -43,7 +43,7 @@ impl AlarmCode {
         AlarmCode::ClockWrong,
     ];
 
-    /// The stable name: what scripts, metrics and other nodes see.
+    /// Returns the stable name that scripts, metrics and other nodes see.
     pub const fn name(self) -> &'static str {
         match self {
             AlarmCode::DiskStalled => "disk_stalled",
@@ -60,13 +60,13 @@ impl AlarmCode {
     }
 }
 
-/// An alarm as reported to operators and other nodes. The code is text, because another build may
-/// know more codes.
+/// An alarm as reported to operators and other nodes. The code is a string, because another build may
+/// define more codes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alarm {
-    /// The kind of alarm, as [`AlarmCode::name`] spells it.
+    /// The kind of alarm, as returned by [`AlarmCode::name`].
     pub code: String,
-    /// What is wrong and what to do, for people.
+    /// A human-readable description of the problem and what to do.
     pub detail: String,
 }
 
@@ -88,20 +88,20 @@ impl Health {
         Self { raised: AtomicU32::new(0), details: watch::Sender::new(BTreeMap::new()) }
     }
 
-    /// Raises an alarm, or changes its detail.
+    /// Raises an alarm, or updates its detail.
     pub(crate) fn raise(&self, code: AlarmCode, detail: impl Into<String>) {
         let detail = detail.into();
         self.details.send_if_modified(|alarms| {
             self.raised.fetch_or(code.bit(), Ordering::Release);
             let before = alarms.insert(code, detail.clone());
             if before.is_none() {
-                tracing::error!(code = code.name(), detail, "an alarm is raised");
+                tracing::error!(code = code.name(), detail, "alarm raised");
             }
             before.as_deref() != Some(detail.as_str())
         });
     }
 
-    /// Clears an alarm, if raised. `Damaged` is never cleared, because damage doesn't heal.
+    /// Clears an alarm, if raised. `Damaged` is never cleared, because corruption is permanent.
     pub(crate) fn clear(&self, code: AlarmCode) {
         if code == AlarmCode::Damaged || !self.has(code) {
             return;
@@ -110,7 +110,7 @@ impl Health {
             self.raised.fetch_and(!code.bit(), Ordering::Release);
             let cleared = alarms.remove(&code).is_some();
             if cleared {
-                tracing::info!(code = code.name(), "an alarm is cleared");
+                tracing::info!(code = code.name(), "alarm cleared");
             }
             cleared
         });
@@ -136,14 +136,14 @@ impl Health {
         self.unfit().is_none() && !self.has(AlarmCode::ClockWrong)
     }
 
-    /// Returns the detail of an alarm about disk space that stops clients' writes, if any.
+    /// Returns the detail of a disk space alarm that blocks client writes, if any.
     pub(crate) fn no_space(&self) -> Option<String> {
         [AlarmCode::NoSpace, AlarmCode::QuorumNoSpace]
             .into_iter()
             .find_map(|code| self.detail(code))
     }
 
-    /// All alarms, in the order of their codes.
+    /// All alarms, ordered by code.
     pub(crate) fn alarms(&self) -> Vec<Alarm> {
         let alarms = self.details.borrow();
         let alarm = |(code, detail): (&AlarmCode, &String)| Alarm {
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_alarm_is_seen_until_it_is_cleared_and_damage_stays() {
+    fn alarm_is_reported_until_cleared_and_corruption_is_never_cleared() {
         let health = Health::new();
         assert_eq!(health.unfit(), None);
         health.raise(AlarmCode::DiskStalled, "stuck");
@@ -176,7 +176,7 @@ mod tests {
         assert!(health.may_lead());
         health.raise(AlarmCode::ClockWrong, "an hour late");
         assert!(!health.may_lead());
-        assert_eq!(health.unfit(), None, "it follows and serves");
+        assert_eq!(health.unfit(), None, "the node still follows and serves");
         health.clear(AlarmCode::ClockWrong);
         health.raise(AlarmCode::Damaged, "flipped");
         health.clear(AlarmCode::Damaged);
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn every_code_has_a_name_and_a_bit_of_its_own() {
+    fn every_code_has_a_unique_name_and_bit() {
         let names: std::collections::BTreeSet<_> = AlarmCode::ALL.map(AlarmCode::name).into();
         let bits: u32 = AlarmCode::ALL.iter().map(|code| code.bit()).sum();
         assert_eq!((names.len(), bits.count_ones()), (AlarmCode::ALL.len(), 6));

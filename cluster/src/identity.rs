@@ -1,14 +1,14 @@
-//! The ids of this node and of its cluster.
+//! The node ID and the cluster ID.
 
 use std::sync::{Mutex, OnceLock};
 
 use crate::store::Store;
 
-/// This node's id, and its cluster's once it belongs to one.
+/// This node's ID, and the cluster ID once the node belongs to a cluster.
 pub(crate) struct Identity {
     node_id: u64,
     cluster_id: OnceLock<[u8; 16]>,
-    /// Held while a cluster id is written, so that two bootstraps can't both succeed.
+    /// Held while a cluster ID is written, so that two bootstraps can't both succeed.
     adopting: Mutex<()>,
 }
 
@@ -29,12 +29,12 @@ impl Identity {
         self.cluster_id.get().copied()
     }
 
-    /// Becomes part of a cluster, durably, unless this node belongs to one already.
+    /// Durably binds this node to a cluster, unless it already belongs to one.
     ///
-    /// Returns the directory's cluster id after the call. Blocks on the disk.
+    /// Returns the data directory's cluster ID after the call. Blocks on disk I/O.
     ///
     /// # Errors
-    /// The store could not write.
+    /// The write to the store failed.
     pub(crate) fn adopt(&self, store: &Store, cluster_id: [u8; 16]) -> Result<[u8; 16], String> {
         let guard = self.adopting.lock();
         let belongs_to = match self.cluster_id.get() {

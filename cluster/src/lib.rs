@@ -10,25 +10,26 @@
 //!                              ▼ committed
 //!                        store::machine ──► state::apply ──► one write batch per batch of entries
 //!                              ▼
-//!                        Outcome and log index, to the caller; Changes, to who watches
+//!                        Outcome and log index, to the caller; Changes, to watchers
 //! ```
 //!
-//! Only this crate names openraft or RocksDB. Others hold a [`Handle`]: propose, read, watch.
+//! Only this crate depends on openraft or RocksDB types. Other crates use a [`Handle`] to propose, read
+//! and watch.
 //!
-//! * [`backup`]: snapshots inspected and restored, clusters recovered; offline.
-//! * [`config`]: what a node is told at start.
-//! * [`node`]: the life of a node: open, bootstrap or rejoin, run, stop.
-//! * [`membership`]: the cluster's members.
-//! * [`handle`]: what the rest of the gateway sees.
-//! * [`health`]: what is wrong with a node.
-//! * [`pem`]: certificates and keys in files. [`saved_text`]: text files as people save them.
+//! * [`backup`]: offline snapshot inspection, restore and cluster recovery.
+//! * [`config`]: a node's startup configuration.
+//! * [`node`]: the node lifecycle: open, bootstrap or rejoin, run, stop.
+//! * [`membership`]: cluster membership.
+//! * [`handle`]: the interface for the rest of the gateway.
+//! * [`health`]: a node's alarms.
+//! * [`pem`]: certificate and key files. [`saved_text`]: decoding of hand-edited text files.
 //! * [`store`]: the log's files, the RocksDB layout, group commit, recovery, snapshots.
 //! * [`wire`]: our own encodings, on disk and between nodes.
 //! * [`transport`]: gRPC with mTLS.
 
 #[cfg(all(feature = "mutants", not(debug_assertions)))]
 compile_error!(
-    "the feature `mutants` plants bugs: it is for the chaos suite only, never for a release build"
+    "the feature `mutants` injects bugs: it is for the chaos suite only, never for a release build"
 );
 
 pub mod backup;
@@ -57,7 +58,7 @@ mod wire;
 #[cfg(test)]
 extern crate self as peat_gateway_cluster;
 #[cfg(test)]
-#[allow(dead_code, reason = "these tests use a part of it")]
+#[allow(dead_code, reason = "these tests use only part of it")]
 #[path = "../tests/it/support/mod.rs"]
 pub(crate) mod support;
 

@@ -1,14 +1,14 @@
-//! Certificates and keys in PEM files, as the peer listener, the gateway's HTTP API and its clients read them.
+//! Reads certificates and keys from PEM files for the peer listener, the gateway's HTTP API and its clients.
 //!
 //! ```text
-//!   file ──► text ──► sections: from each BEGIN to its END, wherever on a line ──► what their base64 says
+//!   file ──► text ──► sections: from each BEGIN to its END, anywhere on a line ──► decoded base64
 //! ```
 //!
-//! Files come through variables, charts and editors, which join lines, indent them, or turn line breaks into `\n`. What
-//! stands between a section's marks is unambiguous all the same.
+//! Files pass through variables, charts and editors, which join lines, indent them, or turn line breaks into
+//! `\n`. The content between a section's markers is still unambiguous.
 //!
-//! Errors are sentences for an operator, to which the caller adds the file's name. An error shows
-//! nothing of a file but the names of its sections.
+//! Errors are messages for an operator, to which the caller adds the file name. An error reveals nothing
+//! from a file except the names of its sections.
 
 use std::io;
 use std::ops::Range;
@@ -22,7 +22,7 @@ use zeroize::Zeroizing;
 
 use crate::saved_text::{decode, is_invisible};
 
-/// Most bytes of one certificate file; a larger one is refused. A bundle of authorities has a few KiB.
+/// Maximum size of a certificate file in bytes. Larger files are rejected. A CA bundle is a few KiB.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// The text before the name in a section's first line.
 const BEGIN: &str = "-----BEGIN ";
@@ -30,7 +30,7 @@ const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";
 /// The text after a section's name.
 const DASHES: &str = "-----";
-/// Sections that are named in errors. Other names might be a part of a damaged key.
+/// Section names that may appear in errors. Any other name might be part of a corrupt key.
 const SHOWN: &[&str] = &[
     "CERTIFICATE",
     "CERTIFICATE REQUEST",
@@ -44,7 +44,7 @@ const SHOWN: &[&str] = &[
     "X509 CRL",
 ];
 
-/// Reads a file of certificates or of a key. Blocks on the disk.
+/// Reads a certificate or key file. Blocks on disk I/O.
 ///
 /// # Errors
 /// The file can't be read, or is too large for a PEM file. The message names the file.
@@ -53,17 +53,17 @@ pub fn read(path: &Path) -> Result<Vec<u8>, String> {
     let length = std::fs::metadata(path).map_err(failed)?.len();
     if length > FILE_BYTES_MAX {
         return Err(format!(
-            "{}: {length} bytes are more than a certificate file may have, {FILE_BYTES_MAX}",
+            "{}: {length} bytes exceeds the limit of {FILE_BYTES_MAX} for a certificate file",
             path.display()
         ));
     }
     std::fs::read(path).map_err(failed)
 }
 
-/// Returns the certificates of a PEM file, at least one.
+/// Returns the certificates in a PEM file. The result is never empty.
 ///
 /// # Errors
-/// The file holds no certificate, or a section is damaged.
+/// The file contains no certificate, or a section is corrupt.
 pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let text = text(pem);
     let sections = sections(&text)?;
@@ -81,8 +81,8 @@ pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> 
 /// Returns the first private key of a PEM file.
 ///
 /// # Errors
-/// The file holds no private key, or the key is damaged or needs a passphrase. The message shows
-/// nothing of the key.
+/// The file contains no private key, or the key is corrupt or requires a passphrase. The message reveals
+/// nothing about the key.
 pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
     let text = text(pem);
     let sections = sections(&text)?;
@@ -104,13 +104,13 @@ pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
 }
 
 fn encrypted() -> String {
-    "the private key is encrypted with a passphrase, which nobody can type here; write it without one: \
+    "the private key is encrypted with a passphrase, which is not supported; remove the passphrase: \
      openssl pkey -in OLD -out NEW"
         .to_owned()
 }
 
-/// Returns the chain with the key's own certificate first, as TLS wants it. Some authorities write
-/// the chain the other way round. A chain without that certificate comes back unchanged.
+/// Returns the chain with the certificate that matches `key` first, as TLS requires. Some CAs write the
+/// chain in reverse order. A chain without that certificate is returned unchanged.
 pub fn key_owner_first(
     mut chain: Vec<CertificateDer<'static>>,
     key: &PrivateKeyDer<'_>,
@@ -128,7 +128,7 @@ pub fn key_owner_first(
     chain
 }
 
-/// A section as it stands in the file.
+/// A section as it appears in the file.
 struct Section<'t> {
     name: &'t str,
     body: &'t str,
@@ -137,28 +137,28 @@ struct Section<'t> {
 impl Section<'_> {
     /// Decodes the section's base64 body.
     fn content(&self) -> Result<Zeroizing<Vec<u8>>, String> {
-        // Every section is labelled as a private key, because the parser decodes keys in constant
+        // Every section is labeled as a private key, because the parser decodes keys in constant
         // time.
         let mut tidy = Zeroizing::new(format!("{BEGIN}PRIVATE KEY{DASHES}\n"));
         tidy.extend(self.body.chars().filter(|c| !is_invisible(*c) && !"\"'\\".contains(*c)));
         tidy.push_str(&format!("\n{END}PRIVATE KEY{DASHES}\n"));
         match <(SectionKind, Vec<u8>)>::from_pem_slice(tidy.as_bytes()) {
             Ok((_, content)) if !content.is_empty() => Ok(Zeroizing::new(content)),
-            _ => Err("a PEM section of this file is damaged: it isn't base64".to_owned()),
+            _ => Err("a PEM section in this file is corrupt: invalid base64".to_owned()),
         }
     }
 }
 
 /// Returns the file as text, with a real line break for each one that was written as `\n`.
 fn text(pem: &[u8]) -> Zeroizing<String> {
-    // Between sections anything may stand, in any encoding.
+    // The text between sections can be anything, in any encoding.
     let text = decode(pem).unwrap_or_else(|_| String::from_utf8_lossy(pem).into_owned());
     let text = Zeroizing::new(text);
     Zeroizing::new(text.replace("\\r", "\n").replace("\\n", "\n"))
 }
 
 fn sections(text: &str) -> Result<Vec<Section<'_>>, String> {
-    let cut = || "a PEM section of this file has no end: a part of the file is missing".to_owned();
+    let cut = || "a PEM section in this file has no end marker: the file is truncated".to_owned();
     let mut found = Vec::new();
     let mut rest = text;
     while let Some((_, begun)) = rest.split_once(BEGIN) {
@@ -178,20 +178,20 @@ fn holds_no(wanted: &str, sections: &[Section<'_>], file: &[u8]) -> String {
     let shown = |section: &Section<'_>| SHOWN.iter().find(|name| **name == section.name).copied();
     let others: Vec<_> = sections.iter().filter_map(shown).collect();
     let instead = if !others.is_empty() {
-        format!(", but {}", others.join(", "))
+        format!(", only {}", others.join(", "))
     } else if file.starts_with(&[0x30, 0x82]) {
-        // The beginning of every certificate and key in binary form.
-        "; it is in binary form, which openssl converts".to_owned()
+        // Every DER-encoded certificate and key starts with these bytes.
+        "; it is in binary form (DER), convert it with openssl".to_owned()
     } else {
         String::new()
     };
-    format!("this file holds no {wanted} in PEM form{instead}")
+    format!("this file contains no {wanted} in PEM form{instead}")
 }
 
-/// Returns a certificate's period of validity.
+/// Returns a certificate's validity period.
 ///
 /// # Errors
-/// The bytes are no X.509 certificate.
+/// The bytes are not an X.509 certificate.
 pub fn validity(certificate: &CertificateDer<'_>) -> Result<Range<SystemTime>, String> {
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate)
         .map_err(|error| format!("the certificate can't be read: {error}"))?;
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_and_keys_survive_what_variables_charts_and_editors_do_to_them() {
+    fn certificates_and_keys_survive_reformatting_by_variables_charts_and_editors() {
         let (certificate, key) = pair();
         let (clean, clean_key) =
             (certificates(certificate.as_bytes()).unwrap(), private_key(key.as_bytes()).unwrap());
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_that_were_joined_without_a_line_break_all_count() {
+    fn certificates_concatenated_without_a_line_break_are_all_read() {
         let (first, second) = (pair().0, pair().0);
         for between in ["", "\u{feff}", "\r\n", " ", "\\n"] {
             let joined = format!("{}{between}{second}", first.trim_end());
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_used_is_refused_with_the_reason_and_without_any_of_the_file() {
+    fn unusable_file_is_rejected_with_a_reason_that_leaks_no_content() {
         let (certificate, key) = pair();
         let secret = key.lines().nth(1).unwrap().to_owned();
         let encrypted = key.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
@@ -269,10 +269,10 @@ mod tests {
             (old.as_bytes(), "passphrase"),
             (cut.as_bytes(), "no end"),
             (unmarked.as_bytes(), "no end"),
-            (certificate.as_bytes(), "no private key in PEM form, but CERTIFICATE"),
+            (certificate.as_bytes(), "no private key in PEM form, only CERTIFICATE"),
             (&binary, "binary form"),
             (b"", "no private key"),
-            (b"-----BEGIN PRIVATE KEY-----\n%%\n-----END PRIVATE KEY-----", "damaged"),
+            (b"-----BEGIN PRIVATE KEY-----\n%%\n-----END PRIVATE KEY-----", "corrupt"),
         ];
         for (file, expected) in cases {
             let refused = private_key(file).unwrap_err();
@@ -280,11 +280,11 @@ mod tests {
             assert!(!refused.contains(&secret), "{expected}: {refused}");
         }
         let refused = certificates(key.as_bytes()).unwrap_err();
-        assert!(refused.ends_with("no certificate in PEM form, but PRIVATE KEY"), "{refused}");
+        assert!(refused.ends_with("no certificate in PEM form, only PRIVATE KEY"), "{refused}");
     }
 
     #[test]
-    fn the_certificate_of_the_key_comes_first_whatever_the_order_in_the_file() {
+    fn certificate_matching_the_key_comes_first_regardless_of_file_order() {
         let ((own, key), (other, _)) = (pair(), pair());
         let chain = certificates(format!("{other}{own}").as_bytes()).unwrap();
         let key = private_key(key.as_bytes()).unwrap();

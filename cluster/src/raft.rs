@@ -6,23 +6,23 @@ use std::fmt;
 use bytes::Bytes;
 use peat_gateway_state::{Applied, Outcome};
 
-/// A member as openraft carries it in the membership.
+/// A member as stored in openraft's membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Member {
     /// `host:port` of the peer listener.
     pub peer_address: String,
     /// URL of the HTTP API.
     pub http_address: String,
-    /// The node's name for people, from `PEAT_NODE_NAME`.
+    /// The node's human-readable name, from `PEAT_NODE_NAME`.
     pub name: String,
-    /// A learner that only an operator promotes.
+    /// Whether this learner is promoted only by an operator.
     pub learner_only: bool,
 }
 
-/// A command in the log: the leader's stamp and the encoded envelope, never decoded on the way.
+/// A command in the log: the leader's timestamp and the encoded envelope, which is never decoded in transit.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct LogCommand {
-    /// Unix time in ms by the leader's clock.
+    /// Unix time in ms according to the leader's clock.
     pub time_ms: u64,
     /// CBOR envelope of crate `state`.
     pub envelope: Bytes,
@@ -40,7 +40,7 @@ impl fmt::Display for LogCommand {
     }
 }
 
-/// The answer of `apply` on its way back to the proposer; blank and membership entries have none.
+/// The result of `apply`, returned to the proposer. Blank and membership entries have none.
 #[derive(Clone, Debug)]
 pub(crate) struct Answer(pub Option<Applied>);
 
@@ -74,18 +74,18 @@ pub(crate) type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;
 pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 
-/// A node's term and last durable entry, now or at the time of a promise.
+/// A node's term and last durable entry, either currently or as of a vote or ack that it sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Promise {
     /// The term of the node's vote.
     pub(crate) term: u64,
-    /// The last entry of its log; `None` where only the vote is known.
+    /// The last entry in its log; `None` if only the vote is known.
     pub(crate) acknowledged: Option<LogId>,
 }
 
 impl Promise {
-    /// Whether a node that stands at `now` has forgotten this promise. The log may be shorter in a later term: its
-    /// leader had entries removed that were never committed.
+    /// Whether a node whose current state is `now` has lost this vote or ack. The log may be shorter in a later
+    /// term, because that term's leader may have truncated entries that were never committed.
     pub(crate) fn is_forgotten(&self, now: &Promise) -> bool {
         now.term < self.term || now.term == self.term && now.acknowledged < self.acknowledged
     }

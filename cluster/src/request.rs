@@ -1,30 +1,30 @@
-//! The result of a write, and the consistency that a read asks for.
+//! The result of a write, and the consistency level of a read.
 
 use std::time::Duration;
 
 use peat_gateway_state::Outcome;
 
-/// A command that the cluster decided: done or refused.
+/// A committed command, which the state machine either executed or rejected.
 #[derive(Clone, Debug)]
 pub struct Committed {
-    /// The state machine's answer to the command.
+    /// The state machine's result for the command.
     pub outcome: Outcome,
     /// The log index of the entry that decided the command. For a retry with an idempotency key,
     /// this is the original entry's index.
     pub index: u64,
-    /// The log index that a later read must demand in order to see this answer's effect.
+    /// The minimum log index that a later read must request to observe this command's effect.
     pub applied_index: u64,
 }
 
-/// How new the state of a read must be. The default is a linearizable read.
+/// How fresh the state must be for a read. The default is a linearizable read.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Consistency {
-    /// Read what this node has, without asking the leader.
+    /// Read this node's local state without contacting the leader.
     pub stale: bool,
-    /// With `stale`: the answer must contain every write that is at least this old, and a node that
-    /// can't ensure that refuses. In a minority partition that holds the old leader, an answer may
-    /// be staler.
+    /// With `stale`: the result must include every write that is at least this old, and a node that
+    /// can't guarantee that rejects the read. In a minority partition that contains the old leader, a result
+    /// may be staler.
     pub max_staleness: Option<Duration>,
-    /// Refuse to answer from an index below this one (waits for it, up to the timeout).
+    /// The minimum applied index to read from. The read waits for it until the timeout, and then fails.
     pub min_index: u64,
 }

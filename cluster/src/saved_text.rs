@@ -1,11 +1,11 @@
-//! Strips the marks that editors, shells and spreadsheets put around saved text.
+//! Strips the extra characters that editors, shells and spreadsheets add around saved text.
 
 use std::io;
 
-/// Returns a file's text without its byte order mark. Some editors of Windows save UTF-16, everybody else UTF-8.
+/// Returns a file's text without its byte order mark. Some Windows editors save UTF-16; all others save UTF-8.
 ///
 /// # Errors
-/// The bytes are neither UTF-8 nor UTF-16; the error shows nothing of the file.
+/// The bytes are neither UTF-8 nor UTF-16. The error doesn't include any file content.
 pub fn decode(bytes: &[u8]) -> io::Result<String> {
     let utf16 = |read: fn([u8; 2]) -> u16, rest: &[u8]| {
         let units: Vec<u16> = rest.as_chunks::<2>().0.iter().map(|pair| read(*pair)).collect();
@@ -17,16 +17,16 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
         [0xef, 0xbb, 0xbf, rest @ ..] => str::from_utf8(rest).ok().map(str::to_owned),
         _ => str::from_utf8(bytes).ok().map(str::to_owned),
     };
-    text.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "it isn't text in UTF-8"))
+    text.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "not valid UTF-8 text"))
 }
 
-/// Returns the text without white space, line ends, byte order marks and other invisible characters at both ends.
+/// Trims whitespace, line endings, byte order marks and other invisible characters from both ends.
 pub fn trim(text: &str) -> &str {
     text.trim_matches(is_invisible)
 }
 
-/// Returns the text without the quotes around it, which shells and TOML remove and env files keep.
-/// A text that has the same quote inside stays unchanged.
+/// Strips surrounding quotes, which shells and TOML remove but env files keep. Text that also contains the
+/// same quote character inside is returned unchanged.
 pub fn unquoted(text: &str) -> &str {
     let pairs =
         [('"', '"'), ('\'', '\''), ('`', '`'), ('\u{201c}', '\u{201d}'), ('\u{2018}', '\u{2019}')];
@@ -39,7 +39,7 @@ pub fn unquoted(text: &str) -> &str {
 
 /// Whether a character is invisible, and so can't have been typed on purpose.
 pub fn is_invisible(character: char) -> bool {
-    // Zero-width characters and marks of direction come along when text is copied from a web page or a dialog.
+    // Text copied from a web page or a dialog can include zero-width characters and directional marks.
     let marks = ['\u{ad}', '\u{2060}', '\u{feff}'];
     character.is_whitespace()
         || character.is_control()
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_is_the_same_whichever_editor_saved_it() {
+    fn text_decodes_the_same_from_every_supported_encoding() {
         let utf16 = |write: fn(u16) -> [u8; 2]| -> Vec<u8> {
             "\u{feff}päat\r\n".encode_utf16().flat_map(write).collect()
         };
@@ -71,14 +71,14 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_sees_is_removed_at_the_ends_only() {
+    fn invisible_characters_are_trimmed_only_at_the_ends() {
         for text in ["\u{feff}a b\r\n", " \ta b\u{a0}", "\u{202a}a b\u{200b}", "a b\0"] {
             assert_eq!(trim(text), "a b", "{text:?}");
         }
     }
 
     #[test]
-    fn quotes_are_removed_where_they_stand_around_everything() {
+    fn quotes_are_removed_only_if_they_enclose_the_whole_text() {
         for text in ["\"a b\"", "'a b'", "\u{201c}a b\u{201d}", "a b"] {
             assert_eq!(unquoted(text), "a b", "{text}");
         }

@@ -1,4 +1,4 @@
-//! Ends a node that was removed or duplicated. A removal is written to the data directory first, so
+//! Shuts down a node that was removed or duplicated. A removal is written to the data directory first, so
 //! that the node never starts again.
 
 use peat_gateway_state::ids::NodeId;
@@ -15,19 +15,19 @@ use crate::transport::admission;
 pub(crate) struct Exit(watch::Sender<Option<Departure>>);
 
 impl Exit {
-    /// Watches for the reason to end this node.
+    /// Watches for a reason to shut this node down.
     pub(super) fn subscribe(&self) -> watch::Receiver<Option<Departure>> {
         self.0.subscribe()
     }
 
-    /// Ends this node because another process runs with the same id.
+    /// Shuts this node down because another process is running with the same ID.
     pub(super) fn note_duplicate(&self, reason: String) {
         self.0.send_replace(Some(Departure::Duplicate(reason)));
     }
 
-    /// Notes that this node was removed, where a member's refusal says so.
+    /// Handles this node's removal if a member's error status reports it.
     ///
-    /// Returns whether the status said that this node was removed.
+    /// Returns whether the status reported that this node was removed.
     pub(crate) async fn note_removal(&self, core: &Core, status: &Status) -> bool {
         let removed = admission::removed_node(status) == Some(core.node_id().0);
         if removed {
@@ -36,16 +36,16 @@ impl Exit {
         removed
     }
 
-    /// Writes into the data directory that this node was removed, and has the process end.
+    /// Records this node's removal in the data directory, and signals the process to exit.
     pub(super) async fn leave(&self, core: &Core) {
         let store = core.store.clone();
         let reason = removed_reason(core.node_id());
         let written = blocking(move || store.mark_removed(&reason)).await;
         match written {
-            Ok(Ok(())) => tracing::info!("this node was removed from its cluster and ends"),
-            // The node ends all the same: the members refuse its id whatever its disk says.
-            Ok(Err(error)) => tracing::error!(%error, "could not write down the removal"),
-            Err(error) => tracing::error!(%error, "could not write down the removal"),
+            Ok(Ok(())) => tracing::info!("this node was removed from its cluster; shutting down"),
+            // The node exits anyway: the members reject its ID regardless of what is on its disk.
+            Ok(Err(error)) => tracing::error!(%error, "could not persist the removal"),
+            Err(error) => tracing::error!(%error, "could not persist the removal"),
         }
         self.0.send_replace(Some(Departure::Removed));
     }

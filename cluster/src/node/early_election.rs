@@ -1,16 +1,15 @@
-//! Electing early: a follower that sees the leader's connection close needn't wait out the election
+//! Early elections: a follower that sees the leader's connection close doesn't have to wait for the election
 //! timeout.
 //!
 //! ```text
-//!  append stream of the leader ends ──► its lease ends here ──► pre-vote, again every 25 ms, until
-//!                                       (nobody may vote         another leads, the old one is heard
-//!                                        before that)            again, or the usual timeout takes over
+//!  leader's append stream closes ──► lease expires here ──► pre-vote every 25 ms, until another node
+//!                                    (no node may vote      is elected, the old leader is heard from,
+//!                                     before that)          or the normal timeout takes over
 //! ```
 //!
-//! A killed process closes its connections at once; a lost machine or a cut cable doesn't, and is
-//! left to the election timeout. Nothing is risked: a pre-vote changes no term, and is refused by
-//! any voter that still hears the leader. The followers take turns, so that they don't split the
-//! vote.
+//! A killed process closes its connections immediately. A failed machine or a cut cable doesn't, so those
+//! cases are left to the election timeout. This is safe: a pre-vote doesn't change the term, and is rejected
+//! by any voter that still hears from the leader. The followers stagger their attempts to avoid a split vote.
 
 use std::time::Duration;
 
@@ -21,24 +20,24 @@ use tokio_util::sync::CancellationToken;
 
 use super::core::Core;
 
-/// Most unhandled reports of a lost connection to the leader. Further reports add nothing and are
+/// Maximum number of pending reports of a lost leader connection. Further reports are redundant and are
 /// dropped.
 const LOST_MAX: usize = 4;
 /// Each follower waits this much longer than the one before it.
 const TURN: Duration = Duration::from_millis(30);
-/// Pause between two tries: the other followers' leases end a little earlier or later than this
+/// Delay between attempts. The other followers' leases expire slightly earlier or later than this
 /// node's.
 const RETRY_PAUSE: Duration = Duration::from_millis(25);
-/// After this many leases the usual timeout has taken over.
+/// Number of lease periods after which the normal election timeout takes over.
 const LEASES_MAX: u32 = 2;
 
-/// Reports the end of a leader's append stream to the task that campaigns.
+/// Notifies the election task when a leader's append stream closes.
 #[derive(Clone)]
 pub(crate) struct LostLeader {
     sender: mpsc::Sender<u64>,
 }
 
-/// The receiving end of [`LostLeader`]: ids of leaders whose streams have ended.
+/// The receiving end of [`LostLeader`]: IDs of leaders whose streams have closed.
 pub(crate) struct LostLeaders(mpsc::Receiver<u64>);
 
 /// Lives as long as a leader's append stream, and reports the loss of that leader when dropped.
@@ -62,7 +61,7 @@ impl LostLeader {
 
 impl Drop for StreamOfLeader {
     fn drop(&mut self) {
-        // With a full queue, a check of the leader is already pending.
+        // If the queue is full, a check of the leader is already pending.
         self.lost.sender.try_send(self.leader).ok();
     }
 }
@@ -86,15 +85,15 @@ async fn campaign(core: &Core, leader: u64) {
     let lease = core.timing.election_timeout_max;
     let give_up_at = Instant::now() + lease * LEASES_MAX;
     let Some(turn) = turn(core, leader) else { return };
-    // A leader that was never heard may have just been elected, so its lease counts from now.
+    // A leader that this node has never heard from may have just been elected, so its lease starts now.
     let begun = Instant::now();
     let mut said = false;
-    // A node that isn't fit to lead doesn't campaign.
+    // A node that isn't eligible to lead doesn't campaign.
     while core.health.may_lead() && still_leads(core, leader) && Instant::now() < give_up_at {
         let heard = core.contact.age().unwrap_or_else(|| begun.elapsed());
         let left = (lease + turn).saturating_sub(heard);
         if !left.is_zero() {
-            // The leader may be heard again meanwhile: only its append stream has ended.
+            // The leader may be heard from again in the meantime, since only its append stream has closed.
             tokio::time::sleep(left).await;
             continue;
         }
@@ -102,7 +101,7 @@ async fn campaign(core: &Core, leader: u64) {
             let leader = format!("{leader:016x}");
             tracing::info!(
                 leader,
-                "the leader's connection is gone and its lease over: campaigning"
+                "lost the connection to the leader and its lease has expired; starting an election"
             );
         }
         if core.raft.trigger().elect(true).await.is_err() {
@@ -112,7 +111,7 @@ async fn campaign(core: &Core, leader: u64) {
     }
 }
 
-/// How much longer than the first follower this one waits; `None` without a vote.
+/// How much longer than the first follower this node waits; `None` if it isn't a voter.
 fn turn(core: &Core, leader: u64) -> Option<Duration> {
     let metrics = core.raft.server_metrics();
     let metrics = metrics.borrow_watched();

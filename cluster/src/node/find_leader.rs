@@ -7,9 +7,9 @@ use openraft::async_runtime::WatchReceiver;
 use super::core::Raft;
 use crate::transport::peers::{Peer, Peers};
 
-/// Tells the read rounds which node to ask.
+/// Determines which node the read rounds query.
 pub(crate) trait FindLeader: Send + Sync + 'static {
-    /// Returns the connection to the leader, or `None` where this node leads.
+    /// Returns the connection to the leader, or `None` if this node is the leader.
     ///
     /// # Errors
     /// No leader is known.
@@ -31,7 +31,7 @@ impl FindLeader for LeaderFinder {
             return Ok(None);
         }
         let member = metrics.membership_config.get_node(&leader);
-        let member = member.ok_or_else(|| "the leader is no member".to_owned())?;
+        let member = member.ok_or_else(|| "the leader is not a member".to_owned())?;
         Ok(Some(self.peers.peer(leader, &member.peer_address)))
     }
 }

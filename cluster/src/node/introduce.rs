@@ -1,4 +1,4 @@
-//! Introductions: finds out which node is at an address, and that both sides know the cluster
+//! The peer handshake: identifies the node at an address, and verifies that both sides know the cluster
 //! token.
 
 use std::future::Future;
@@ -14,36 +14,36 @@ use crate::transport::peers::Peers;
 use crate::transport::token::{TokenKey, proves};
 use crate::wire::versions::versions_from_wire;
 
-/// How long one question may take.
+/// Timeout for a single request.
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Asks nodes that are known by address only.
+/// Sends requests to nodes that are known only by address.
 #[derive(Clone)]
 pub(crate) struct Introductions {
     pub(crate) peers: Arc<Peers>,
     pub(crate) token: TokenKey,
 }
 
-/// A node's answer to the request for its identity.
+/// A node's response to an `Identify` request.
 #[derive(Clone, Debug)]
 pub(crate) struct Found {
-    /// The address at which the node was asked.
+    /// The address at which the node was queried.
     pub(crate) address: String,
     pub(crate) node_id: u64,
-    /// A random id of the node's current process.
+    /// A random ID for the node's current process.
     pub(crate) boot_id: u64,
-    /// `None` while the node belongs to no cluster.
+    /// `None` if the node doesn't belong to a cluster yet.
     pub(crate) cluster_id: Option<[u8; 16]>,
     /// The cluster versions that the node's build supports.
     pub(crate) versions: NodeVersions,
     /// The name and addresses that the node reports.
     pub(crate) member: Member,
-    /// The members of the node's cluster by id; empty until the cluster is initialised.
+    /// The members of the node's cluster by ID; empty until the cluster is initialized.
     pub(crate) members: Vec<(u64, Member)>,
 }
 
 impl Introductions {
-    /// Asks a node for its identity; the error says what is missing.
+    /// Queries a node for its identity. The error describes what is missing.
     pub(crate) async fn identify(&self, address: &str) -> Result<Found, String> {
         let mut challenge = [0; 32];
         getrandom::fill(&mut challenge).map_err(|error| error.to_string())?;
@@ -56,7 +56,7 @@ impl Introductions {
         if !proves(&self.token.identified(&challenge, answer.node_id), &answer.token_proof) {
             return Err(format!("{address}: it doesn't know the cluster token"));
         }
-        let incomplete = || format!("{address}: its answer is incomplete");
+        let incomplete = || format!("{address}: its response is incomplete");
         let member = answer.member.ok_or_else(incomplete)?;
         let versions = answer.versions.map(versions_from_wire).ok_or_else(incomplete)?;
         let members = answer.members.into_iter().map(|member| (member.node_id, member.into()));
@@ -71,7 +71,7 @@ impl Introductions {
         })
     }
 
-    /// Has a node write the cluster id down; returns the cluster that it belongs to.
+    /// Requests that a node persist the cluster ID. Returns the cluster that the node belongs to.
     pub(crate) async fn adopt(
         &self,
         address: &str,
@@ -86,10 +86,10 @@ impl Introductions {
         });
         let answer = answer(call).await?;
         <[u8; 16]>::try_from(answer.cluster_id.as_ref())
-            .map_err(|_| Status::internal("its answer has no cluster id"))
+            .map_err(|_| Status::internal("its response has no cluster ID"))
     }
 
-    /// Asks a member to have this node taken in.
+    /// Sends a join request for this node to a member.
     pub(crate) async fn join(
         &self,
         address: &str,
@@ -107,7 +107,7 @@ impl Introductions {
         });
         match tokio::time::timeout(ASK_TIMEOUT * 4, call).await {
             Ok(answer) => answer.map(tonic::Response::into_inner),
-            Err(_) => Err(Status::deadline_exceeded("no answer in time")),
+            Err(_) => Err(Status::deadline_exceeded("request timed out")),
         }
     }
 }
@@ -117,13 +117,13 @@ async fn answer<T>(
 ) -> Result<T, Status> {
     match tokio::time::timeout(ASK_TIMEOUT, call).await {
         Ok(answer) => answer.map(tonic::Response::into_inner),
-        Err(_) => Err(Status::deadline_exceeded("no answer in time")),
+        Err(_) => Err(Status::deadline_exceeded("request timed out")),
     }
 }
 
-/// Says what is wrong with the node at an address.
+/// Describes a failed request to the node at an address.
 pub(crate) fn describe(address: &str, status: &Status) -> String {
-    // A status that the node itself sent has no cause on this side.
+    // A status sent by the remote node has no local source error.
     let mut cause = std::error::Error::source(status);
     let mut why = match status.code() {
         Code::DeadlineExceeded => "it can't be reached in time".to_owned(),

@@ -1,9 +1,9 @@
-//! From "openraft says this node leads" to "leader work may run": the epoch.
+//! Claims an epoch after openraft elects this node, which allows leader work to run.
 //!
 //! ```text
 //!  elected in term 7 ──► ClaimEpoch{term 7} committed at index 90 and applied here
 //!                    ──► Leader{term 7, epoch 90} ──► leader work runs, fenced by 90
-//!  deposed           ──► Follower, at once
+//!  deposed           ──► Follower, immediately
 //! ```
 
 use std::time::Duration;
@@ -21,9 +21,9 @@ use super::write::Proposals;
 use crate::raft::TypeConfig;
 use crate::status::Leadership;
 
-/// How long one claim may take before it is tried again.
+/// Timeout for one claim, after which it is retried.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(5);
-/// Pause after a failed claim; doubles up to the maximum.
+/// Initial backoff after a failed claim; doubles up to the maximum.
 const CLAIM_PAUSE: Duration = Duration::from_millis(20);
 const CLAIM_PAUSE_MAX: Duration = Duration::from_secs(1);
 
@@ -32,7 +32,7 @@ type ServerMetrics = openraft::type_config::alias::WatchReceiverOf<
     openraft::metrics::RaftServerMetrics<TypeConfig>,
 >;
 
-/// Keeps `leadership` true to what consensus says, until `shutdown`.
+/// Keeps `leadership` in sync with the Raft state until `shutdown`.
 pub(crate) async fn run(
     core: &Core,
     proposals: Proposals<'_>,
@@ -43,14 +43,14 @@ pub(crate) async fn run(
     let mut health = core.health.changes();
     loop {
         health.mark_unchanged();
-        // An unfit node does no leader work, even while consensus calls it the leader.
+        // An ineligible node does no leader work, even while Raft considers it the leader.
         let term = leading_term(&metrics, core.node_id()).filter(|_| core.health.may_lead());
         let held = match *leadership.borrow() {
             Leadership::Leader { term, .. } => Some(term),
             Leadership::Follower => None,
         };
         if held.is_some() && held != term {
-            tracing::info!(term = held, "this node leads no more");
+            tracing::info!(term = held, "lost leadership");
             leadership.send_replace(Leadership::Follower);
         }
         let claimed = async {
@@ -60,7 +60,7 @@ pub(crate) async fn run(
             std::future::pending::<()>().await;
         };
         // An abandoned claim could still commit after the next claim, and all leader work would
-        // then be refused for an outdated epoch. So a claim is awaited until the term ends.
+        // then be rejected for a stale epoch. So a claim is awaited until the term ends.
         let ended = async {
             loop {
                 tokio::select! {
@@ -83,7 +83,7 @@ pub(crate) async fn run(
     leadership.send_replace(Leadership::Follower);
 }
 
-/// Keeps noting the time of a quorum's last answer to this leader. Never returns.
+/// Periodically records when a quorum last acknowledged this leader. Never returns.
 async fn note_quorums(core: &Core) {
     loop {
         core.note_quorum();
@@ -118,11 +118,11 @@ async fn claim(
         match proposals.propose_leader_work(&claim, CLAIM_TIMEOUT).await {
             Ok(committed) => match committed.outcome {
                 Outcome::EpochClaimed(epoch) => {
-                    tracing::info!(term, epoch = epoch.0, "this node leads");
+                    tracing::info!(term, epoch = epoch.0, "became leader");
                     leadership.send_replace(Leadership::Leader { term, epoch });
                     return;
                 }
-                outcome => tracing::warn!(term, ?outcome, "the claim of an epoch was refused"),
+                outcome => tracing::warn!(term, ?outcome, "epoch claim was rejected"),
             },
             Err(error) => tracing::info!(term, %error, "could not claim an epoch yet"),
         }

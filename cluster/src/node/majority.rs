@@ -1,6 +1,6 @@
-//! Names the missing members while a node waits for a majority at its start.
+//! Reports the missing members while a node waits for a quorum at startup.
 //!
-//! A supervisor that starts each node only when the previous one is ready waits for ever, because
+//! A supervisor that starts each node only when the previous one is ready waits indefinitely, because
 //! the first node can't become ready alone. This message is the operator's only hint.
 
 use std::time::Duration;
@@ -13,11 +13,11 @@ use super::core::Core;
 use super::readiness::Readiness;
 use crate::raft::Member;
 
-/// The pause before each check for missing members. A cluster that starts as a whole has elected a
+/// Delay before each check for missing members. If all nodes start together, they have elected a
 /// leader before the first check.
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Looks for the other members until this node has recovered.
+/// Probes the other members until this node has recovered.
 pub(super) async fn look(core: &Core, readiness: &Readiness, shutdown: CancellationToken) {
     let looking = async {
         loop {
@@ -36,8 +36,7 @@ pub(super) async fn look(core: &Core, readiness: &Readiness, shutdown: Cancellat
     shutdown.run_until_cancelled(looking).await;
 }
 
-/// Asks the other voters for a sign of life. Names the silent voters where the rest are no
-/// majority.
+/// Probes the other voters. Lists the unreachable ones if the rest don't form a quorum.
 async fn missing(core: &Core) -> Option<String> {
     let others: Vec<(u64, Member)> = {
         let metrics = core.raft.server_metrics();
@@ -62,8 +61,8 @@ fn describe(silent: &[&Member], voters: usize) -> Option<String> {
     }
     let named = silent.iter().map(|member| format!("{} at {}", member.name, member.peer_address));
     Some(format!(
-        "this node waits for a majority of the members, and these don't answer: {}. Start them without waiting \
-         for this one",
+        "this node is waiting for a quorum, and these members are not responding: {}. Start them without \
+         waiting for this node to be ready",
         named.collect::<Vec<_>>().join(", ")
     ))
 }
@@ -73,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_missing_is_said_only_where_there_is_no_majority_without_them() {
+    fn missing_members_are_reported_only_if_there_is_no_quorum_without_them() {
         let member = |name: &str| Member {
             peer_address: format!("{name}.test:7400"),
             http_address: String::new(),

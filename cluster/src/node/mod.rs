@@ -1,19 +1,19 @@
-//! The life of a node: open, bootstrap or rejoin, run, stop.
+//! The node lifecycle: open, bootstrap or rejoin, run, stop.
 //!
 //! ```text
 //!  Node::start   store opened ─► listener bound ─► consensus built ─► peers served ─► consensus runs
 //!                                                              └─► bootstrap, in the background
-//!  Node::stop    leadership handed on ─► forwarded proposals answered ─► connections cut
-//!                ─► consensus ended ─► store closed
-//!  drop          connections cut, consensus ended: what a crash does, but for the process
+//!  Node::stop    leadership transferred ─► forwarded proposals completed ─► connections closed
+//!                ─► consensus shut down ─► store closed
+//!  drop          connections closed, consensus shut down: like a crash, but the process keeps running
 //! ```
 //!
 //! Imports point down this list:
 //!
-//! * `start`, `tasks`, `serve`: put a node together, start its background work, answer other nodes.
-//! * `parts`: owns all state, and lends each activity its share.
-//! * The activities, such as `write`, `read`, `membership`, `founding`, `watching` and `versions`. Each names what it
-//!   needs, as parameters or as a struct of references.
+//! * `start`, `tasks`, `serve`: assemble a node, start its background tasks, and serve other nodes.
+//! * `parts`: owns all state, and lends each subsystem what it needs.
+//! * The subsystems, such as `write`, `read`, `membership`, `founding`, `watching` and `versions`. Each
+//!   declares its dependencies as parameters or as a struct of references.
 //! * `core`: consensus, store, peers, identity and health.
 
 mod core;
@@ -60,27 +60,27 @@ pub use write::fairness::WriteCounts;
 
 /// How long a stopping leader waits for a successor before stopping anyway.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a stopping node waits for its connections to end.
+/// How long a stopping node waits for its connections to close.
 const LISTENER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a stopping node waits for snapshot builders to flush rows to table files.
+/// How long a stopping node waits for snapshot builders to flush rows to SST files.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long [`Node::abandon`] waits for consensus to end.
+/// How long [`Node::abandon`] waits for Raft to shut down.
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often [`Node::failed`] checks that consensus still runs.
+/// How often [`Node::failed`] checks that Raft is still running.
 const CONSENSUS_LOOK: Duration = Duration::from_millis(100);
 /// How long a stopping node keeps working on forwarded proposals. The forwarding node reports an
-/// unknown outcome for each proposal that is unanswered by then.
+/// unknown outcome for each proposal that has no response by then.
 const FORWARDED_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A running node. Dropping it without [`Node::stop`] is like pulling the plug.
+/// A running node. Dropping it without [`Node::stop`] is equivalent to a crash.
 ///
-/// The data directory is free again once the node has stopped and all clones of its handle are dropped.
+/// The data directory is unlocked once the node has stopped and all clones of its handle are dropped.
 pub struct Node {
     parts: Arc<Parts>,
-    /// Ends all tasks of this node and cuts its connections.
+    /// Cancels all of this node's tasks and closes its connections.
     shutdown: CancellationToken,
     listener: Option<JoinHandle<()>>,
-    /// Why the bootstrap can't succeed.
+    /// Why the bootstrap failed permanently.
     bootstrap_failure: watch::Receiver<Option<String>>,
 }
 
@@ -90,8 +90,8 @@ impl Node {
         Handle { parts: self.parts.clone() }
     }
 
-    /// Resolves with the reason when the node can't go on: the storage failed, consensus ended, the
-    /// bootstrap can't succeed, or another process has this node's id. The process must end.
+    /// Resolves with the reason when the node can't continue: storage failed, Raft shut down, the
+    /// bootstrap failed permanently, or another process has this node's ID. The process must exit.
     /// Cancel-safe.
     pub async fn failed(&mut self) -> String {
         let mut storage = self.parts.core.store.failure();
@@ -109,10 +109,10 @@ impl Node {
             }
             let running = consensus.borrow_watched().running_state.clone();
             if let Err(fatal) = running {
-                return format!("consensus ended: {fatal}");
+                return format!("consensus stopped: {fatal}");
             }
-            // Consensus changes its metrics several times for each write, which is no reason to
-            // wake up. A closed channel disables only its own branch.
+            // Raft updates its metrics several times per write, so they are polled to avoid needless
+            // wakeups. A closed channel disables only its own branch.
             tokio::select! {
                 Ok(()) = storage.changed() => {}
                 Ok(()) = self.bootstrap_failure.changed() => {}
@@ -122,7 +122,7 @@ impl Node {
         }
     }
 
-    /// Resolves when this node was removed from its cluster. The process must end, and the data
+    /// Resolves when this node is removed from its cluster. The process must exit, and the data
     /// directory is marked so that this node can't start again. Cancel-safe.
     pub fn removed(&self) -> impl Future<Output = ()> + use<> {
         let mut departure = self.parts.exit.subscribe();
@@ -134,10 +134,10 @@ impl Node {
         }
     }
 
-    /// Hands leadership on, answers what other nodes forwarded, stops serving peers, and closes the
-    /// store.
+    /// Transfers leadership, completes the proposals that other nodes forwarded, stops serving peers, and
+    /// closes the store.
     ///
-    /// The data directory is free once all clones of the handle are dropped too.
+    /// The data directory is unlocked once all clones of the handle are dropped too.
     ///
     /// Dropping the future drops the node, which skips the remaining steps as a crash would.
     pub async fn stop(mut self) {
@@ -147,47 +147,47 @@ impl Node {
         let left = tokio::time::timeout(FORWARDED_TIMEOUT, self.parts.forwarded.leave()).await;
         if left.is_err() {
             tracing::warn!(
-                "proposals of other nodes were still unanswered after {} s",
+                "forwarded proposals were still in flight after {} s",
                 FORWARDED_TIMEOUT.as_secs()
             );
         }
         self.shutdown.cancel();
         if let Err(error) = self.parts.core.raft.shutdown().await {
-            tracing::warn!(%error, "consensus did not end cleanly");
+            tracing::warn!(%error, "consensus did not shut down cleanly");
         }
         let finished = self.parts.core.store.finish_snapshots();
         if tokio::time::timeout(SNAPSHOT_TIMEOUT, finished).await.is_err() {
-            tracing::warn!("a snapshot did not end in time; it still uses the data directory");
+            tracing::warn!("timed out waiting for a snapshot; it is still using the data directory");
         }
         if let Some(listener) = self.listener.take()
             && tokio::time::timeout(LISTENER_TIMEOUT, listener).await.is_err()
         {
-            tracing::warn!("the peer listener did not end in time");
+            tracing::warn!("timed out waiting for the peer listener to stop");
         }
     }
 
-    /// Ends the node as a crash would: leadership isn't handed on, and forwarded proposals aren't
-    /// answered. Waits a bounded time for consensus to end, so that the process doesn't exit in the
+    /// Stops the node as a crash would: leadership isn't transferred, and forwarded proposals get no
+    /// response. Waits a bounded time for Raft to shut down, so that the process doesn't exit in the
     /// middle of a step.
     ///
-    /// Dropping the future ends the node too, without that wait.
+    /// Dropping the future also stops the node, without that wait.
     pub async fn abandon(self) {
         self.shutdown.cancel();
         let ended = self.parts.core.raft.shutdown();
         if tokio::time::timeout(ABANDON_TIMEOUT, ended).await.is_err() {
-            tracing::warn!("consensus did not end in time");
+            tracing::warn!("timed out waiting for consensus to shut down");
         }
     }
 
     /// Transfers leadership to the most up-to-date follower, if any, and waits for the transfer.
-    /// This node goes on as a follower. Does nothing where another node leads.
+    /// This node continues as a follower. Does nothing if this node isn't the leader.
     ///
-    /// Dropping the future ends only the wait: a transfer that has begun goes on.
+    /// Dropping the future cancels only the wait; a transfer that has started continues.
     pub async fn hand_on_leadership(&self) {
         match transfer_leadership(&self.parts.core, None, TRANSFER_TIMEOUT).await {
-            Ok(node) => tracing::info!(%node, "leadership is handed on"),
+            Ok(node) => tracing::info!(%node, "transferred leadership"),
             Err(TransferError::NotLeader | TransferError::NoOther) => {}
-            Err(error) => tracing::warn!(%error, "could not hand on leadership"),
+            Err(error) => tracing::warn!(%error, "could not transfer leadership"),
         }
     }
 }

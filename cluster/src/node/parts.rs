@@ -1,6 +1,6 @@
-//! Owns the core and the state of each activity, and lends each activity what the activity needs.
+//! Owns the core and the state of each subsystem, and lends each subsystem what it needs.
 //!
-//! Only the handle, the peer services and the start of a node see all parts. No activity imports this module.
+//! Only the handle, the peer services and node startup see all parts. No subsystem imports this module.
 
 use std::sync::Arc;
 
@@ -33,15 +33,15 @@ pub(crate) struct Parts {
     /// The streams on which other nodes forward proposals.
     pub(super) forwarded: ProposalStreams,
     pub(crate) credentials: Credentials,
-    /// What this node waits for before it can be used.
+    /// What this node is waiting for before it is ready.
     pub(super) readiness: Readiness,
     pub(super) known_version: KnownVersion,
     pub(super) introductions: Introductions,
     pub(crate) surveys: Surveys,
-    /// The other first members, for an operator who founds the cluster; `None`: there are none.
+    /// The other initial members, for an operator-initiated bootstrap; `None` if there are none.
     pub(super) other_founders: Option<Vec<String>>,
     pub(super) membership: MembershipState,
-    /// The votes and acknowledgements that other nodes have given this node.
+    /// The votes and acks that this node has received from other nodes.
     pub(super) promises: Promises,
     pub(super) exit: Exit,
 }
@@ -81,7 +81,7 @@ impl Parts {
         SharedCore(self.clone())
     }
 
-    /// Checks that this node is ready to serve. The error says what is missing.
+    /// Checks that this node is ready to serve. The error describes what is missing.
     pub(crate) fn ready(&self) -> Result<(), String> {
         ready(&self.core, &self.readiness, self.writes.apply_lag_max)?;
         check_counts_for_quorum(&self.core, &self.membership.config)

@@ -1,13 +1,13 @@
-//! Raises the cluster's version, on an operator's request or once every member agrees.
+//! Raises the cluster version, at an operator's request or once every member agrees.
 //!
 //! ```text
-//!  every member says [min, max] of its build ──► lowest max above the cluster's version?
-//!     an operator asks, or every member agrees ──► RaiseVersion, leader work, at that version
-//!     applied ──► commands up to it are proposed; FORMAT is marked: older builds don't start any more
+//!  every member reports [min, max] of its build ──► lowest max above the cluster version?
+//!     operator request, or every member agrees ──► RaiseVersion, leader work, at that version
+//!     applied ──► commands up to it may be proposed; FORMAT is updated: older builds no longer start
 //! ```
 //!
-//! A member may be exchanged for an older build between reporting its version and the raise. That
-//! build can't read the raise and stops there, so later entries are never misread.
+//! A member may be downgraded between reporting its version and the upgrade. The older build can't decode the
+//! entry that raises the version and stops there, so it never misreads later entries.
 
 use std::time::Duration;
 
@@ -26,9 +26,9 @@ use super::write::Proposals;
 use crate::error::{ProposeError, RaiseError};
 use crate::status::{Leadership, Raised, Upgrade};
 
-/// How long a raise may take.
+/// Timeout for raising the version.
 const RAISE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often a leader asks whether all agree to raise the version without an operator.
+/// How often the leader checks whether all members agree to an automatic upgrade.
 const AGREEMENT_PAUSE: Duration = Duration::from_secs(2);
 
 /// Raises the cluster's version.
@@ -39,7 +39,7 @@ pub(crate) struct Raiser<'a> {
 }
 
 impl Raiser<'_> {
-    /// Raises the version here, or has the leader do it.
+    /// Raises the version locally if this node is the leader, or else forwards the request to the leader.
     pub(crate) async fn raise_version(
         &self,
         actor: Actor,
@@ -57,7 +57,7 @@ impl Raiser<'_> {
         };
         match tokio::time::timeout(timeout, raised).await {
             Ok(raised) => raised,
-            Err(_) => Err(RaiseError::Unknown("the time ran out".to_owned())),
+            Err(_) => Err(RaiseError::Unknown("timed out".to_owned())),
         }
     }
 
@@ -68,7 +68,7 @@ impl Raiser<'_> {
         without: &[NodeId],
     ) -> Result<Raised, RaiseError> {
         let unavailable = |reason: &dyn std::fmt::Display| {
-            RaiseError::Unavailable(format!("could not ask the leader {leader:016x}: {reason}"))
+            RaiseError::Unavailable(format!("could not reach the leader {leader:016x}: {reason}"))
         };
         let address = {
             let metrics = self.core.raft.server_metrics();
@@ -76,7 +76,7 @@ impl Raiser<'_> {
             let member = metrics.membership_config.get_node(&leader);
             member.map(|member| member.peer_address.clone())
         };
-        let address = address.ok_or_else(|| unavailable(&"it is no member"))?;
+        let address = address.ok_or_else(|| unavailable(&"it is not a member"))?;
         let peer = self.core.peers.peer(leader, &address);
         let mut client = peer.cluster().map_err(|status| unavailable(&status.message()))?;
         let request = proto::RaiseVersionRequest {
@@ -93,14 +93,14 @@ impl Raiser<'_> {
         }
     }
 
-    /// Raises the version by this leader, to the newest that every member supports.
+    /// On the leader, raises the version to the highest that every member supports.
     ///
-    /// Members in `without` count only if they answer. A member that comes back with an older build
-    /// stops at the raise, and so can do no harm.
+    /// Members in `without` are considered only if they respond. A member that returns with an older build
+    /// stops at the entry that raises the version, so it can do no harm.
     async fn raise_here(&self, actor: Actor, without: &[NodeId]) -> Result<Raised, RaiseError> {
         let leadership = *self.core.leadership.borrow();
         let Leadership::Leader { term, epoch } = leadership else {
-            return Err(RaiseError::Unavailable("this node doesn't lead yet".to_owned()));
+            return Err(RaiseError::Unavailable("this node is not the leader yet".to_owned()));
         };
         let from = self.versions.cluster_version();
         let mut members = status::members(self.core, ASK_TIMEOUT).await;
@@ -130,7 +130,7 @@ impl Raiser<'_> {
         }
     }
 
-    /// Raises the version where an upgrade is complete and all members agree.
+    /// Raises the version if all members are upgraded and agree.
     async fn raise_if_all_agree(&self) {
         if self.versions.cluster_version() >= VERSION {
             return;
@@ -148,7 +148,7 @@ impl Raiser<'_> {
     }
 }
 
-/// Finishes upgrades without an operator while this node leads, until `shutdown`.
+/// Completes upgrades automatically while this node is the leader, until `shutdown`.
 pub(super) async fn raise_when_all_agree(raiser: Raiser<'_>, shutdown: CancellationToken) {
     let mut leadership = raiser.core.leadership.clone();
     loop {
@@ -164,7 +164,7 @@ pub(super) async fn raise_when_all_agree(raiser: Raiser<'_>, shutdown: Cancellat
     }
 }
 
-/// Answers another node's request to raise the version. The request is never forwarded again.
+/// Handles another node's request to raise the version. The request is never forwarded again.
 pub(crate) async fn answer_raise(
     raiser: Raiser<'_>,
     asked: proto::RaiseVersionRequest,
@@ -207,9 +207,9 @@ fn raised_from_wire(answer: proto::RaiseVersionResponse) -> Result<Raised, Raise
         Some(Wire::HeldBack(reason)) => Err(RaiseError::HeldBack(reason)),
         Some(Wire::Unavailable(reason)) => Err(RaiseError::Unavailable(reason)),
         Some(Wire::NotLeader(_)) => {
-            Err(RaiseError::Unavailable("the node asked leads no more".to_owned()))
+            Err(RaiseError::Unavailable("the target node is no longer the leader".to_owned()))
         }
         Some(Wire::Unknown(reason)) => Err(RaiseError::Unknown(reason)),
-        None => Err(RaiseError::Unknown("the leader's answer is empty".to_owned())),
+        None => Err(RaiseError::Unknown("the leader's response is empty".to_owned())),
     }
 }

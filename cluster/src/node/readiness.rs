@@ -1,9 +1,9 @@
-//! Tracks a node's progress from its start until it is ready.
+//! Tracks a node's progress from startup until it is ready.
 //!
 //! ```text
-//!  new data directory   waits for an operator, for other first members, for the log
-//!                            └──► what was committed is applied ──► recovered, for good
-//!  known one            what was committed before the start is applied again ──┘
+//!  new data directory   waits for an operator, for other initial members, for the log
+//!                            └──► committed entries are applied ──► recovered, permanently
+//!  existing directory   entries committed before startup are reapplied ──┘
 //! ```
 
 use std::sync::{Mutex, PoisonError};
@@ -13,31 +13,31 @@ use tokio_util::sync::CancellationToken;
 
 use super::core::Core;
 
-/// A leader is known if it was heard of within this many of the longest election timeouts.
+/// A node is ready only if it has heard from a leader within this many maximum election timeouts.
 const READY_TIMEOUTS: u32 = 3;
-/// The reason that a recovering node reports while no more specific reason is known.
-const APPLYING: &str = "what was committed before the start is not applied yet";
+/// The reason that a recovering node reports if no more specific one is known.
+const APPLYING: &str = "entries committed before startup are not applied yet";
 
-/// Tracks whether the node has recovered since its start, and why not.
+/// Tracks whether the node has recovered since startup, and if not, why.
 #[derive(Debug, Default)]
 pub(crate) struct Readiness(Mutex<Stage>);
 
 #[derive(Debug, Default)]
 enum Stage {
-    /// The node is applying the entries committed before its start.
+    /// The node is applying the entries committed before startup.
     #[default]
     Applying,
     /// The bootstrap is waiting, for this reason.
     Waiting(String),
-    /// The node has recovered. Later reports of the bootstrap are ignored.
+    /// The node has recovered. Later reports from the bootstrap are ignored.
     Recovered,
 }
 
 impl Readiness {
-    /// Notes why the bootstrap is waiting; `None` ends the wait.
+    /// Records why the bootstrap is waiting. `None` clears the reason.
     ///
-    /// Without effect once the node has recovered: the log may arrive while a member still answers this
-    /// node's request to be taken in, and the round that asked ends after it.
+    /// Has no effect once the node has recovered. The log may arrive while this node's join request is still in
+    /// flight, in which case that round finishes after the recovery.
     pub(crate) fn waits_for(&self, missing: Option<String>) {
         let mut stage = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if !matches!(*stage, Stage::Recovered) {
@@ -45,12 +45,12 @@ impl Readiness {
         }
     }
 
-    /// Notes that the committed entries are applied.
+    /// Records that the committed entries are applied.
     pub(crate) fn recovered(&self) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Stage::Recovered;
     }
 
-    /// Whether the node has recovered; the error says what it waits for.
+    /// Checks whether the node has recovered. The error describes what it is waiting for.
     pub(crate) fn check(&self) -> Result<(), String> {
         match &*self.0.lock().unwrap_or_else(PoisonError::into_inner) {
             Stage::Applying => Err(APPLYING.to_owned()),
@@ -60,16 +60,17 @@ impl Readiness {
     }
 }
 
-/// Whether the known commits cover the log that the node started with, which ended at index `had`.
+/// Whether the known commit index covers the log that the node started with, whose last index was `had`.
 ///
-/// `last` is the newest entry now, and is below `had` where another leader replaced uncommitted
-/// entries. `last` alone can't be the measure: under steady writes a follower always has entries
+/// `last` is the current last index, and is below `had` if another leader replaced uncommitted
+/// entries. Comparing with `last` alone doesn't work: under steady writes, a follower always has entries
 /// that it doesn't know to be committed.
 pub(crate) fn covers(committed: Option<u64>, had: u64, last: Option<u64>) -> bool {
     committed.is_some_and(|committed| committed >= had.min(last.unwrap_or_default()))
 }
 
-/// Checks that this node is fit, has recovered, hears a leader and keeps up. The error says what is missing.
+/// Checks that this node is healthy, has recovered, is in contact with a leader and isn't lagging. The error
+/// describes what is missing.
 pub(super) fn ready(core: &Core, readiness: &Readiness, apply_lag_max: u64) -> Result<(), String> {
     if let Some(reason) = core.health.unfit() {
         return Err(reason);
@@ -78,8 +79,8 @@ pub(super) fn ready(core: &Core, readiness: &Readiness, apply_lag_max: u64) -> R
     let limit = core.timing.election_timeout_max * READY_TIMEOUTS;
     match core.leader_age() {
         Some(age) if age <= limit => {}
-        Some(age) => return Err(format!("no leader was heard of for {} ms", age.as_millis())),
-        None => return Err("no leader was heard of since the start".to_owned()),
+        Some(age) => return Err(format!("no contact with a leader for {} ms", age.as_millis())),
+        None => return Err("no contact with a leader since startup".to_owned()),
     }
     let committed = core.raft.data_metrics().borrow_watched().cluster_committed;
     match committed.map_or(0, |id| id.index).saturating_sub(core.store.applied_index()) {
@@ -90,8 +91,8 @@ pub(super) fn ready(core: &Core, readiness: &Readiness, apply_lag_max: u64) -> R
     }
 }
 
-/// Notes when the entries committed before the start are applied again, or on a new node the first
-/// entries.
+/// Marks the node as recovered once the entries committed before startup are reapplied, or, on a new node,
+/// once the first entries are applied.
 pub(super) async fn watch_recovery(
     core: &Core,
     readiness: &Readiness,
@@ -105,10 +106,10 @@ pub(super) async fn watch_recovery(
                 let committed = metrics.cluster_committed.map(|id| id.index);
                 covers(committed, had, metrics.last_log_index)
             },
-            "the commits that are known cover what was there at the start",
+            "the commit index covers the log that existed at startup",
         );
         let committed = heard.await?.cluster_committed.map(|id| id.index);
-        wait.applied_index_at_least(committed, "they are applied").await
+        wait.applied_index_at_least(committed, "committed entries are applied").await
     };
     tokio::select! {
         () = shutdown.cancelled() => {}
@@ -123,12 +124,12 @@ mod tests {
     use super::{APPLYING, Readiness, covers};
 
     #[test]
-    fn what_a_late_round_finds_missing_doesnt_undo_the_recovery() {
+    fn late_bootstrap_round_does_not_undo_recovery() {
         let readiness = Readiness::default();
         assert_eq!(readiness.check(), Err(APPLYING.to_owned()));
         readiness.waits_for(Some("a member".to_owned()));
         assert_eq!(readiness.check(), Err("a member".to_owned()));
-        // The leader has added this node and sent the log before its answer is here.
+        // The leader has added this node and sent the log before its response arrives.
         readiness.recovered();
         readiness.waits_for(Some("the log from the leader".to_owned()));
         assert_eq!(readiness.check(), Ok(()));
@@ -137,11 +138,11 @@ mod tests {
     }
 
     #[test]
-    fn recovery_needs_the_commit_of_what_was_there_and_not_of_what_comes() {
-        assert!(!covers(None, 0, None), "a new node has heard of nothing");
+    fn recovery_requires_only_entries_present_at_startup_to_be_committed() {
+        assert!(!covers(None, 0, None), "a new node knows no commit index");
         assert!(covers(Some(1), 0, Some(3)));
         assert!(!covers(Some(8), 9, Some(9)));
-        assert!(covers(Some(9), 9, Some(12)), "writes go on");
+        assert!(covers(Some(9), 9, Some(12)), "writes continue");
         assert!(covers(Some(7), 9, Some(7)), "the last two were never committed");
     }
 }

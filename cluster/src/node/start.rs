@@ -1,4 +1,4 @@
-//! Starting a node.
+//! Node startup.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,32 +45,32 @@ use crate::transport::peers::Peers;
 use crate::transport::tls::PeerCertificates;
 use crate::transport::token::TokenKey;
 
-/// The readiness message of a node that waits for an operator.
-const WAITS: &str = "this node waits for an operator: peat-gateway cluster init or cluster join here, or \
+/// The readiness message of a node that is waiting for an operator.
+const WAITS: &str = "this node is waiting for an operator: run peat-gateway cluster init or cluster join here, or \
                      peat-gateway cluster add on a member";
 /// How long a snapshot transfer may make no progress.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
-/// Entries in one append; the log reader also cuts by bytes.
+/// Maximum number of entries per append. The log reader also limits appends by size.
 const APPEND_ENTRIES_MAX: u64 = 512;
-/// Entries purged at once.
+/// Number of entries purged per batch.
 const PURGE_BATCH: u64 = 256;
-/// How long a leader that was removed from the cluster goes on, so that all learn of it.
+/// How long a removed leader continues to lead, so that all members learn of the removal.
 const REMOVED_LEADER_MS: u64 = 1_000;
-/// Pauses between tries to reach a node that is down.
+/// Backoff between attempts to reach a node that is down.
 const BACKOFF: &str = "50ms 100ms 200ms ...500ms";
 
 impl Node {
     /// Opens the data directory, starts transport and consensus, and bootstraps or rejoins.
     ///
-    /// Returns when the node runs; a leader may not be known yet, and a bootstrap that waits for
-    /// other nodes goes on: [`Handle::ready`](crate::Handle::ready) says what it waits for, [`Node::failed`] if it can't
-    /// succeed.
+    /// Returns once the node is running. A leader may not be known yet, and a bootstrap that is waiting for
+    /// other nodes continues in the background: [`Handle::ready`](crate::Handle::ready) reports what it is
+    /// waiting for, and [`Node::failed`] reports a permanent failure.
     ///
     /// If the future is dropped while the data directory is being opened, the directory stays
-    /// locked until the opening has finished.
+    /// locked until opening completes.
     ///
     /// # Errors
-    /// See [`StartError`]; each says what to do.
+    /// See [`StartError`]. Each message explains what to do.
     pub async fn start(config: ClusterConfig) -> Result<Node, StartError> {
         let founding = Founding::of(&config);
         let raft_config = raft_config(&config.timing)?;
@@ -92,7 +92,7 @@ impl Node {
         );
         let store = opened.store;
         let had = store.last_log_index();
-        // A node with a log takes the members from there. The configured list of first addresses
+        // A node that has a log reads the membership from it. The configured list of initial peers
         // may be outdated.
         let founding = if had > 0 { Founding::of(&without_list(&config))? } else { founding? };
         let member = Member {
@@ -175,7 +175,7 @@ impl Node {
         // The node campaigns once its disk is confirmed.
         parts.core.mind_campaigns();
         parts.core.raft.run();
-        // From here on a failure drops the node, which ends the tasks started so far.
+        // After this point, a failure drops the node, which cancels the tasks started so far.
         let (failure, bootstrap_failure) = watch::channel(None);
         let node =
             Node { parts: parts.clone(), shutdown: shutdown.clone(), listener, bootstrap_failure };
@@ -201,19 +201,19 @@ impl Node {
     }
 }
 
-/// Returns the configuration without its list of first members.
+/// Returns the configuration without its list of initial members.
 fn without_list(config: &ClusterConfig) -> ClusterConfig {
     ClusterConfig { initial_peers: Vec::new(), ..config.clone() }
 }
 
-/// The other first members that the configuration lists.
+/// Returns the other initial members listed in the configuration.
 fn others_of(config: &ClusterConfig) -> Option<Vec<String>> {
     let others = config.initial_peers.iter().filter(|address| **address != config.peer_address);
     let others: Vec<String> = others.cloned().collect();
     (!others.is_empty()).then_some(others)
 }
 
-/// Writes this node's name and addresses into the membership, at the first start after a restore.
+/// Writes this node's name and addresses into the membership on the first start after a restore.
 async fn name_restored_member(store: &Store, member: &Member) -> Result<(), StartError> {
     let (store, member) = (store.clone(), member.clone());
     let named = blocking(move || store.name_restored_member(&member)).await;
@@ -234,9 +234,9 @@ fn raft_config(timing: &Timing) -> Result<Arc<Config>, StartError> {
         replication_lag_threshold: (timing.snapshot_entries + timing.entries_kept).max(2),
         purge_batch_size: PURGE_BATCH.min(timing.snapshot_entries.max(1)),
         enable_pre_vote: Some(true),
-        // A restarted leader must be elected again: terms fence leader work.
+        // A restarted leader must be reelected, because terms fence leader work.
         enable_leader_restore: Some(false),
-        // A follower whose log went backwards lost acknowledged data; it must not be repaired.
+        // A follower whose log went backward has lost acknowledged data; it must not be repaired.
         allow_log_reversion: None,
         removed_leader_step_down: StepDownPolicy::After(REMOVED_LEADER_MS),
         backoff: BACKOFF.to_owned(),

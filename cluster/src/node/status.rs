@@ -1,4 +1,4 @@
-//! A node's status, and its report on the other members.
+//! Reports this node's status and collects the status of the other members.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub(crate) fn local_status(core: &Core) -> NodeStatus {
         ServerState::Shutdown => Role::Down,
     };
     let term = metrics.current_term;
-    // The watched value blocks consensus while it is borrowed.
+    // Borrowing the watched value blocks Raft.
     drop(metrics);
     let (applied_index, state_hash) = core.store.state_hash();
     let voter = core.membership().voter_ids().any(|voter| voter == core.identity.node_id());
@@ -69,7 +69,7 @@ pub(crate) async fn members(core: &Core, timeout: Duration) -> Vec<NodeStatus> {
         }
         let peer = core.peers.peer(*node_id, &member.peer_address);
         let answer = tokio::time::timeout(timeout, ask(&peer)).await;
-        let answer = answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")));
+        let answer = answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")));
         status(*node_id, member, answer)
     });
     let (mut nodes, told): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().unzip();
@@ -116,15 +116,15 @@ pub(crate) fn tell_membership(core: &Core, status: &mut proto::StatusResponse) {
         .collect();
 }
 
-/// Returns this build's range of versions, and the time until this node agrees to an automatic
-/// raise.
+/// Returns the range of versions that this build supports, and the time until this node agrees to an
+/// automatic upgrade.
 pub(crate) fn own_versions(core: &Core) -> NodeVersions {
     let ran = core.started.elapsed();
     let agrees_in = core.timing.upgrade_delay.saturating_sub(ran);
     NodeVersions { min: FIRST_VERSION, max: VERSION, agrees_in }
 }
 
-/// Asks a node for its status.
+/// Queries a node for its status.
 pub(super) async fn ask(peer: &Peer) -> Result<proto::StatusResponse, Status> {
     let mut client = peer.cluster()?;
     let call = peer.request(proto::StatusRequest {})?;
@@ -168,12 +168,12 @@ fn status(
     (status, answer.replication)
 }
 
-/// What is wrong with a member that doesn't answer as itself, and what to do.
+/// Explains why a member didn't respond, or responded as a different node, and what to do.
 fn problem(node_id: u64, member: &Member, status: &Status) -> String {
     match admission::reached_node(status) {
         Some(reached) => format!(
-            "its address {} answers as node {reached:016x}: its disk was lost or exchanged. When that \
-             one has caught up: peat-gateway cluster promote {reached:016x} --replaces {node_id:016x}",
+            "node {reached:016x} responds at its address {}: its disk was lost or replaced. Once that \
+             node has caught up, run: peat-gateway cluster promote {reached:016x} --replaces {node_id:016x}",
             member.peer_address
         ),
         None => status.message().to_owned(),

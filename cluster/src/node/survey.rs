@@ -1,5 +1,5 @@
-//! Asks all members for facts that aren't replicated, such as their backups. Questions and answers
-//! are opaque texts to this crate.
+//! Queries all members for state that isn't replicated, such as their backups. This crate treats queries and
+//! responses as opaque strings.
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -12,24 +12,24 @@ use tonic::{Code, Status};
 use super::core::Core;
 use crate::blocking::blocking;
 
-/// Answers the questions of [`crate::Handle::survey`] about this node.
+/// Handles [`crate::Handle::survey`] queries about this node.
 pub trait Respondent: Send + Sync {
-    /// Returns the answer, or `None` for a question that this build doesn't know. May block.
+    /// Returns the response, or `None` for a query that this build doesn't know. May block.
     fn answer(&self, question: &str) -> Option<String>;
 }
 
-/// One member's answer to a survey.
+/// One member's response to a survey.
 #[derive(Clone, Debug)]
 pub struct MemberAnswer<T = String> {
-    /// The member's id.
+    /// The member's ID.
     pub node_id: NodeId,
     /// The operator's name for the member.
     pub name: String,
-    /// The answer, or why there is none.
+    /// The response, or why there is none.
     pub answer: Result<T, String>,
 }
 
-/// Asks the members, and answers for this node.
+/// Queries the members, and responds to queries about this node.
 #[derive(Default)]
 pub(crate) struct Surveys {
     respondent: OnceLock<Weak<dyn Respondent>>,
@@ -54,7 +54,7 @@ impl Surveys {
                     Err("the node's build is too old for this; upgrade it".to_owned())
                 }
                 Ok(answer) => answer.map_err(|status| status.message().to_owned()),
-                Err(_) => Err(format!("no answer within {} ms", timeout.as_millis())),
+                Err(_) => Err(format!("no response within {} ms", timeout.as_millis())),
             };
             MemberAnswer { node_id: NodeId(*node_id), name: member.name.clone(), answer }
         });
@@ -77,7 +77,7 @@ impl Surveys {
         Ok(client.ask_local(request).await?.into_inner().answer)
     }
 
-    /// Answers a question about this node.
+    /// Responds to a query about this node.
     pub(crate) async fn respond(&self, question: String) -> Result<String, Status> {
         let respondent = self.respondent.get().and_then(Weak::upgrade);
         let respondent =
@@ -85,6 +85,6 @@ impl Surveys {
         blocking(move || respondent.answer(&question))
             .await
             .map_err(|error| Status::internal(error.to_string()))?
-            .ok_or_else(|| Status::unimplemented("unknown question"))
+            .ok_or_else(|| Status::unimplemented("unknown query"))
     }
 }

@@ -1,4 +1,4 @@
-//! The background tasks of a node, each with the parts that the task may use.
+//! Spawns a node's background tasks, giving each one only the parts that it needs.
 
 use std::sync::Arc;
 
@@ -22,25 +22,25 @@ use crate::config::StorageLimits;
 use crate::error::StartError;
 use crate::status::Leadership;
 
-/// Starts tasks that keep the node's parts alive and end with `shutdown`.
+/// Spawns tasks that keep the node's parts alive and stop on `shutdown`.
 pub(super) struct Tasks<'a> {
     pub(super) parts: &'a Arc<Parts>,
     pub(super) shutdown: &'a CancellationToken,
 }
 
 impl Tasks<'_> {
-    /// Begins to found or join a cluster.
+    /// Starts bootstrapping or joining a cluster.
     pub(super) fn found(&self, founding: Founding, failure: watch::Sender<Option<String>>) {
         self.spawn(|parts, shutdown| async move {
             founding::run(founding, parts.founder(), failure, shutdown).await;
         });
     }
 
-    /// Starts the tasks that have this node's disk confirmed and that record the other nodes'
-    /// promises. A node outside any cluster has promised nothing.
+    /// Starts the tasks that confirm this node's disk and persist the other nodes' votes and acks. A node that
+    /// isn't in a cluster has sent no votes or acks, so it needs no confirmation.
     ///
     /// # Errors
-    /// The file of promises can't be opened.
+    /// The `promises` file can't be opened.
     pub(super) async fn confirm_disk(&self, initialized: bool) -> Result<(), StartError> {
         let parts = self.parts;
         let store = parts.core.store.clone();
@@ -66,14 +66,14 @@ impl Tasks<'_> {
         Ok(())
     }
 
-    /// Begins to look for the members that a restarted node waits for.
+    /// Starts probing the members that a restarted node is waiting for.
     pub(super) fn look_for_majority(&self) {
         self.spawn(|parts, shutdown| async move {
             majority::look(&parts.core, &parts.readiness, shutdown).await;
         });
     }
 
-    /// Starts early elections, and the claim of an epoch after each election won.
+    /// Starts the tasks that trigger early elections and claim an epoch after each election win.
     pub(super) fn follow_leadership(&self, lost: LostLeaders, sender: watch::Sender<Leadership>) {
         self.spawn(|parts, shutdown| async move {
             early_election::run(&parts.core, lost, shutdown).await;
@@ -83,7 +83,7 @@ impl Tasks<'_> {
         });
     }
 
-    /// Begins to note the cluster's version on disk, and to finish upgrades.
+    /// Starts the tasks that persist the cluster version and complete upgrades.
     pub(super) fn follow_versions(&self) {
         self.spawn(|parts, shutdown| async move {
             versions::keep_marked(parts.versions(), shutdown).await;
@@ -93,7 +93,7 @@ impl Tasks<'_> {
         });
     }
 
-    /// Begins to follow the membership, to finish changes of members, and to announce this node.
+    /// Starts the tasks that track the membership, complete membership changes, and announce this node.
     pub(super) fn follow_members(&self) {
         self.spawn(|parts, shutdown| async move {
             membership::watch::run(&parts.core, &parts.membership.retired, shutdown).await;
@@ -108,7 +108,7 @@ impl Tasks<'_> {
         });
     }
 
-    /// Starts everything that watches disk, data and clock.
+    /// Starts all disk, data and clock monitors.
     pub(super) fn watch_health(&self) {
         let limits = self.parts.core.timing.storage.clone();
         let StorageLimits { stall, log_bytes_max, comparison_interval: interval, .. } = limits;
@@ -138,7 +138,7 @@ impl Tasks<'_> {
         });
     }
 
-    /// Begins to wait until the log of the start, which ended at index `had`, is applied.
+    /// Starts waiting until the log that existed at startup, whose last index was `had`, is applied.
     pub(super) fn watch_recovery(&self, had: u64) {
         self.spawn(|parts, shutdown| async move {
             watch_recovery(&parts.core, &parts.readiness, had, shutdown).await;

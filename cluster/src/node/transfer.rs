@@ -1,4 +1,4 @@
-//! Transfers of leadership. Every reason for a transfer leads here.
+//! Leadership transfer. All transfers go through this module, whatever their reason.
 
 use std::time::Duration;
 
@@ -9,31 +9,31 @@ use thiserror::Error;
 use super::core::{Core, SharedCore};
 use crate::raft::TypeConfig;
 
-/// How long another voter may take to take over before this leader falls silent.
+/// How long another voter may take to take over before this leader stops sending heartbeats.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Why leadership was not handed on. This node leads on, or another one does already.
+/// Why leadership was not transferred. Either this node is still the leader, or another node already is.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum TransferError {
-    /// This node doesn't lead.
+    /// This node isn't the leader.
     #[error("this node is not the leader")]
     NotLeader,
-    /// The node that was named has no vote, or is this one.
-    #[error("node {0} is no other voter of this cluster")]
+    /// The target is not a voter, or is this node.
+    #[error("node {0} is not one of this cluster's other voters")]
     NotAVoter(NodeId),
     /// There is no other voter.
-    #[error("no other node has a vote")]
+    #[error("there is no other voter")]
     NoOther,
     /// No other node took over in time: it may be down, or too far behind.
     #[error("node {0} did not take over in time; is it up, and close to the leader's log?")]
     TimedOut(NodeId),
-    /// Consensus ended on this node.
-    #[error("consensus ended on this node")]
+    /// Raft has shut down on this node.
+    #[error("consensus stopped on this node")]
     Ended,
 }
 
-/// Hands leadership to `to`, or to the voter that is closest to this leader's log, and waits until
-/// another node leads.
+/// Transfers leadership to `to`, or to the most up-to-date voter, and waits until another node is the
+/// leader.
 ///
 /// # Errors
 /// See [`TransferError`].
@@ -58,7 +58,7 @@ pub(crate) async fn transfer_leadership(
             .into_iter()
             .filter(|(node, _)| *node != own && voters.contains(node))
             .max_by_key(|(node, matched)| {
-                // A voter whose clock is wrong would hand leadership on again.
+                // A voter with a wrong clock would only transfer leadership again.
                 let matched = matched.as_ref().map(|position| position.index);
                 (!core.clocks.is_wrong(*node), matched)
             })
@@ -72,25 +72,25 @@ pub(crate) async fn transfer_leadership(
         metrics.current_leader.is_some_and(|leader| leader != own)
     };
     let wait = core.raft.wait(Some(timeout));
-    let metrics = wait.metrics(others_lead, "leadership handed on").await;
+    let metrics = wait.metrics(others_lead, "leadership transferred").await;
     let leader = metrics.ok().and_then(|metrics| metrics.current_leader);
     leader.map(NodeId).ok_or(TransferError::TimedOut(NodeId(target)))
 }
 
-/// Transfers leadership to another voter. If that fails, this node falls silent, which makes the
-/// voters hold an election.
+/// Transfers leadership to another voter. If that fails and this node has a stalled disk or corrupt data, it
+/// stops sending heartbeats, which forces the voters to hold an election.
 ///
-/// Silence lasts until the alarm that asked for it is cleared.
+/// Heartbeats stay off until the alarm that caused this is cleared.
 pub(super) async fn stop_leading(core: SharedCore) {
     match transfer_leadership(&core, None, TRANSFER_TIMEOUT).await {
-        Ok(node) => tracing::warn!(%node, "leadership is handed on"),
+        Ok(node) => tracing::warn!(%node, "transferred leadership"),
         Err(TransferError::NotLeader | TransferError::NoOther) => {}
-        // With a stuck disk this node can't store the new leader's term, so even a successful
+        // With a stalled disk, this node can't persist the new leader's term, so even a successful
         // transfer times out here.
         Err(error) if core.health.unfit().is_some() => {
-            tracing::warn!(%error, "leadership may not be handed on; this node falls silent");
+            tracing::warn!(%error, "leadership transfer may have failed; stopping heartbeats to force an election");
             core.raft.runtime_config().heartbeat(false);
         }
-        Err(error) => tracing::warn!(%error, "could not hand on leadership"),
+        Err(error) => tracing::warn!(%error, "could not transfer leadership"),
     }
 }

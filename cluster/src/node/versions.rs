@@ -1,9 +1,10 @@
 //! The cluster's version: what each member supports, and which commands may be proposed. Module
 //! `raise` raises the version.
 //!
-//! A command names the version that it needs (`peat_gateway_state::command::version` is the table).
-//! Three places check: the node that a client asks, before forwarding; the leader, for forwarded
-//! commands; and `apply` once more. Commands that every build knows pass unchecked.
+//! Each command declares the version that it requires (see the table in
+//! `peat_gateway_state::command::version`). This is checked in three places: on the node that receives the
+//! client's request, before forwarding; on the leader, for forwarded commands; and again in `apply`. Commands
+//! that every build supports skip the check.
 
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
@@ -22,15 +23,15 @@ use crate::error::ProposeError;
 use crate::request::Consistency;
 use crate::status::{NodeStatus, NodeVersions, Role, Upgrade};
 
-/// How long members may take to report their supported versions.
+/// Timeout for members to report their supported versions.
 pub(super) const ASK_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time limit of the linearizable read that confirms the cluster's version before a command is
-/// refused as too new.
+/// Timeout for the linearizable read that confirms the cluster version before a command is
+/// rejected as too new.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
-/// Pause between two looks at the state for a new version; applying doesn't wait for it.
+/// Minimum interval between checks of the state for a new version. Applying entries doesn't wait for it.
 const MARK_PAUSE: Duration = Duration::from_millis(200);
 
-/// The newest cluster version that this node has seen.
+/// The highest cluster version that this node has seen.
 pub(crate) struct KnownVersion {
     newest: AtomicU16,
 }
@@ -49,11 +50,11 @@ pub(crate) struct Versions<'a> {
 }
 
 impl Versions<'_> {
-    /// The cluster's version as it is applied here.
+    /// Returns the cluster version as applied on this node.
     pub(crate) fn cluster_version(&self) -> u16 {
         let known = self.known.newest.load(Ordering::Relaxed);
         if known >= VERSION {
-            // The version never goes back, and this build would not run in a newer one.
+            // The version never decreases, and this build would not run in a newer one.
             return known;
         }
         let applied = match query::settings(&self.core.store.view()) {
@@ -66,7 +67,7 @@ impl Versions<'_> {
         self.known.newest.fetch_max(applied, Ordering::Relaxed).max(applied)
     }
 
-    /// Whether the cluster is known to have reached this version. Versions never go down.
+    /// Whether the cluster is known to have reached this version. Versions never decrease.
     fn has_version(&self, needed: u16) -> bool {
         needed <= FIRST_VERSION
             || needed <= self.known.newest.load(Ordering::Relaxed)
@@ -76,7 +77,7 @@ impl Versions<'_> {
     /// Checks that a new member's build supports the cluster's version.
     ///
     /// # Errors
-    /// A sentence that says whether the node needs a newer or an older build.
+    /// A message that states whether the node needs a newer or an older build.
     pub(crate) fn admits_version(&self, versions: NodeVersions) -> Result<(), String> {
         let version = self.cluster_version();
         if (versions.min..=versions.max).contains(&version) {
@@ -85,19 +86,19 @@ impl Versions<'_> {
         let (min, max) = (versions.min, versions.max);
         let other = if max < version { "a newer" } else { "an older" };
         Err(format!(
-            "the cluster has version {version}, the node's build understands {min} to {max}; start \
+            "the cluster is at version {version}, but the node's build supports {min} to {max}; start \
              it with {other} build"
         ))
     }
 
-    /// Refuses a command that is newer than the cluster. Other commands pass without a call to
+    /// Rejects a command that requires a newer cluster version. Other commands pass without a call to
     /// another node.
     pub(super) async fn admit(&self, command: &Command) -> Result<(), ProposeError> {
         let needed = command.minimum_version();
         if self.has_version(needed) || command.sets_version() {
             return Ok(());
         }
-        // This node may lag behind a raise that the client knows of.
+        // This node may not have applied an upgrade that the client already knows of.
         let newest = read(self.core, self.reads, Consistency::default(), CONFIRM_TIMEOUT).await;
         newest.map_err(|error| ProposeError::Unavailable(error.to_string()))?;
         if self.has_version(needed) {
@@ -115,30 +116,30 @@ impl Versions<'_> {
         Err(ProposeError::TooNew { needed, version, held_back })
     }
 
-    /// Refuses a forwarded command that needs a newer cluster version than this node has applied.
+    /// Rejects a forwarded command that requires a newer cluster version than this node has applied.
     pub(super) fn admit_envelope(&self, envelope: &[u8]) -> Result<(), String> {
         let needed = Envelope::version_of(envelope).ok_or("the command can't be read")?;
         if self.has_version(needed) {
             return Ok(());
         }
         let version = self.cluster_version();
-        Err(format!("this needs cluster version {needed}, the cluster has {version}"))
+        Err(format!("this requires cluster version {needed}, but the cluster is at {version}"))
     }
 
-    /// The newest version that all members support.
+    /// Returns the highest version that all members support.
     pub(crate) async fn common_version(&self, timeout: Duration) -> Result<u16, String> {
         let members = status::members(self.core, timeout).await;
         let mut common = VERSION;
         for member in &members {
             match member.versions {
                 Some(versions) => common = common.min(versions.max),
-                None => return Err(format!("{} doesn't answer", named(member))),
+                None => return Err(format!("{} is not responding", named(member))),
             }
         }
         Ok(common)
     }
 
-    /// The upgrade that these members are in.
+    /// Returns the pending upgrade for these members, if any.
     pub(crate) fn upgrade(&self, members: &[NodeStatus]) -> Option<Upgrade> {
         let settings = query::settings(&self.core.store.view()).ok().flatten()?;
         upgrade(settings.version, settings.upgrade.unwrap_or_default(), members)
@@ -160,7 +161,7 @@ pub(super) async fn keep_marked(versions: Versions<'_>, shutdown: CancellationTo
                 Err(error) => tracing::warn!(
                     %error,
                     version,
-                    "could not note the cluster's version in the data directory"
+                    "could not record the cluster's version in the data directory"
                 ),
             }
         }
@@ -178,7 +179,7 @@ pub(super) async fn keep_marked(versions: Versions<'_>, shutdown: CancellationTo
     }
 }
 
-/// The upgrade that members are in, in a cluster of this version; `None` where none is newer.
+/// Returns the pending upgrade for these members in a cluster at `version`; `None` if no build is newer.
 pub(super) fn upgrade(version: u16, who: Who, members: &[NodeStatus]) -> Option<Upgrade> {
     let known = || members.iter().filter_map(|member| member.versions);
     let newest = known().map(|versions| versions.max).max()?;
@@ -193,7 +194,7 @@ pub(super) fn upgrade(version: u16, who: Who, members: &[NodeStatus]) -> Option<
     Some(Upgrade { to, held_back_by, automatic_in })
 }
 
-/// Members that keep the cluster from this version, and what to do about each.
+/// Describes each member that blocks an upgrade to this version, and what to do about it.
 fn blockers(to: u16, members: &[NodeStatus]) -> Vec<String> {
     let blocker = |member: &NodeStatus| match member.versions {
         Some(versions) if versions.max >= to => None,
@@ -204,10 +205,10 @@ fn blockers(to: u16, members: &[NodeStatus]) -> Vec<String> {
             versions.max
         )),
         None => Some(format!(
-            "{} is {}, so nobody knows which versions it supports: start it, or, if it is lost, leave it \
-             out (`peat-gateway cluster upgrade --without {}`)",
+            "{} is {}, so its supported versions are unknown: start it, or, if it is lost, exclude it \
+             (`peat-gateway cluster upgrade --without {}`)",
             named(member),
-            if member.role == Role::Down { "down" } else { "silent" },
+            if member.role == Role::Down { "down" } else { "not responding" },
             member.node_id
         )),
     };
@@ -227,7 +228,7 @@ mod tests {
 
     use super::*;
 
-    /// A member that supports versions up to `max`, or is down, and agrees in so many seconds.
+    /// Returns a member that supports versions up to `max` (down if `None`) and agrees in `agrees_in_s` seconds.
     fn member(name: &str, max: Option<u16>, agrees_in_s: u64) -> NodeStatus {
         let agrees_in = Duration::from_secs(agrees_in_s);
         NodeStatus {
@@ -253,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn upgrade_waits_for_the_slowest_member_and_names_who_holds_it_back() {
+    fn upgrade_waits_for_the_slowest_member_and_names_blockers() {
         let all = |a, b| upgrade(1, Who::Auto, &[member("a", a, 0), member("bb", b, 60)]);
         assert_eq!(all(Some(1), Some(1)), None, "no build is newer");
         assert_eq!(all(Some(1), None), None, "no build is known to be newer");
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn upgrade_leads_to_the_newest_version_that_all_support() {
+    fn upgrade_targets_the_highest_version_that_all_members_support() {
         let members = [member("a", Some(4), 0), member("bb", Some(3), 0)];
         let found = upgrade(2, Who::Manual, &members).expect("an upgrade");
         assert_eq!((found.to, found.held_back_by.len(), found.automatic_in), (3, 0, None));

@@ -1,4 +1,4 @@
-//! The sender and the addressee of a call: written into every call, and checked before the call is
+//! Admission control. Every call carries its sender and recipient, which are checked before the call is
 //! served.
 
 use std::collections::BTreeSet;
@@ -15,12 +15,12 @@ use crate::identity::Identity;
 const CLUSTER: &str = "peat-cluster-id";
 const FROM: &str = "peat-from";
 const TO: &str = "peat-to";
-/// The metadata key under which a refusal names a caller that was removed.
+/// The metadata key in an error status that identifies a caller that was removed.
 const REMOVED: &str = "peat-removed-node";
-/// The metadata key under which a refusal names the node that answered instead of the addressee.
+/// The metadata key in an error status that identifies the node that responded instead of the recipient.
 const REACHED: &str = "peat-reached-node";
 
-/// Ids of nodes that were removed and have left the membership: their calls are refused.
+/// IDs of nodes that were removed and have left the membership. Their calls are rejected.
 #[derive(Default)]
 pub(crate) struct Retired(RwLock<BTreeSet<u64>>);
 
@@ -35,12 +35,12 @@ impl Retired {
     }
 }
 
-/// The removed node that a refusal names, `None` where it is another refusal.
+/// Returns the removed node that an error status names; `None` for any other error.
 pub(crate) fn removed_node(status: &Status) -> Option<u64> {
     node_in(status, REMOVED)
 }
 
-/// Returns the id of the node that answered instead of the addressed node.
+/// Returns the ID of the node that responded instead of the intended recipient.
 pub(crate) fn reached_node(status: &Status) -> Option<u64> {
     node_in(status, REACHED)
 }
@@ -59,24 +59,24 @@ fn hexadecimal(node: u64) -> MetadataValue<tonic::metadata::Ascii> {
     MetadataValue::try_from(text).expect("hexadecimal digits are ASCII")
 }
 
-/// The refusal of a removed node's call; [`removed_node`] recognises it.
+/// Returns the status that rejects a removed node's call. [`removed_node`] recognizes it.
 pub(crate) fn removed_status(node: u64) -> Status {
     let status = Status::failed_precondition(format!(
-        "node {node:016x} was removed from this cluster and can't come back under its id; empty its \
-         data directory and let it join as a new node: peat-gateway cluster join"
+        "node {node:016x} was removed from this cluster and can't rejoin with the same ID; empty its \
+         data directory and join it as a new node: peat-gateway cluster join"
     ));
     naming(status, REMOVED, node)
 }
 
-/// The least time between two equal log messages. Refused calls come many times a second.
+/// Minimum interval between identical log messages. Rejected calls arrive many times per second.
 const NOTICE_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Limits how often a message is logged.
+/// Rate-limits a log message.
 #[derive(Debug, Default)]
 pub(crate) struct Notice(Mutex<Option<Instant>>);
 
 impl Notice {
-    /// Whether the notice may be logged now; true at most once in each interval.
+    /// Whether the message may be logged now. Returns `true` at most once per interval.
     pub(crate) fn due(&self) -> bool {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let due = last.is_none_or(|last| last.elapsed() >= NOTICE_INTERVAL);
@@ -87,17 +87,17 @@ impl Notice {
     }
 }
 
-/// Returns the other node's cluster id from a refusal of a foreign caller; `None` for every other
-/// failure.
+/// Returns the other node's cluster ID if it rejected the call as being from another cluster; `None` for any
+/// other failure.
 pub(crate) fn foreign_cluster(status: &Status) -> Option<&str> {
     status.metadata().get(CLUSTER).and_then(|value| value.to_str().ok())
 }
 
-/// Refuses a call from another cluster, with this cluster's id in the metadata for
+/// Rejects a call from another cluster, with this cluster's ID in the metadata for
 /// [`foreign_cluster`].
 fn foreign(own: &str, theirs: &str) -> Status {
     let mut status = Status::failed_precondition(format!(
-        "this node belongs to cluster {own}, the call is for cluster {theirs}"
+        "this node belongs to cluster {own}, but the call is for cluster {theirs}"
     ));
     if let Ok(own) = MetadataValue::try_from(own) {
         status.metadata_mut().insert(CLUSTER, own);
@@ -108,10 +108,10 @@ fn foreign(own: &str, theirs: &str) -> Status {
 /// Addresses a call to a node.
 ///
 /// # Errors
-/// This node belongs to no cluster yet, so there is nobody to call.
+/// This node doesn't belong to a cluster yet, so it has no peers to call.
 pub(crate) fn address<T>(identity: &Identity, to: u64, message: T) -> Result<Request<T>, Status> {
     let Some(cluster_id) = identity.cluster_id() else {
-        return Err(Status::failed_precondition("this node belongs to no cluster yet"));
+        return Err(Status::failed_precondition("this node is not in a cluster yet"));
     };
     let mut request = Request::new(message);
     let metadata = request.metadata_mut();
@@ -122,13 +122,13 @@ pub(crate) fn address<T>(identity: &Identity, to: u64, message: T) -> Result<Req
     Ok(request)
 }
 
-/// Returns the node id that a call claims. [`Admission`] decides whether the claim is believed.
+/// Returns the node ID that a call claims to be from. [`Admission`] decides whether to accept the claim.
 pub(crate) fn caller(metadata: &MetadataMap) -> Option<u64> {
     let text = metadata.get(FROM)?.to_str().ok()?;
     u64::from_str_radix(text, 16).ok()
 }
 
-/// Admits calls that are meant for this node of this cluster.
+/// Admits only calls that are addressed to this node in this cluster.
 #[derive(Clone)]
 pub(crate) struct Admission {
     identity: Arc<Identity>,
@@ -142,24 +142,24 @@ impl Admission {
         Self { identity, retired, health, notice: Arc::default() }
     }
 
-    /// Returns the caller's id.
+    /// Returns the caller's ID.
     ///
     /// # Errors
-    /// `FailedPrecondition` with both sides' ids: another cluster, another node, or no cluster yet; a
-    /// removed node; or another process with this node's own id.
+    /// `FailedPrecondition`, with both sides' IDs, if the call is for another cluster or another node, this node
+    /// has no cluster yet, the caller was removed, or the caller is another process with this node's ID.
     pub(crate) fn check(&self, metadata: &MetadataMap) -> Result<u64, Status> {
         let text = |key: &str| metadata.get(key).and_then(|value| value.to_str().ok());
         let number = |key: &str| text(key).and_then(|text| u64::from_str_radix(text, 16).ok());
         let (Some(cluster), Some(from), Some(to)) = (text(CLUSTER), number(FROM), number(TO))
         else {
             return Err(Status::invalid_argument(format!(
-                "the call lacks the metadata {CLUSTER}, {FROM} or {TO}"
+                "the call is missing the metadata {CLUSTER}, {FROM} or {TO}"
             )));
         };
         let own = self.identity.cluster_id().map(hex::encode);
         match own {
             None => Err(Status::failed_precondition(format!(
-                "this node belongs to no cluster yet, the call is for cluster {cluster}"
+                "this node is not in a cluster yet, but the call is for cluster {cluster}"
             ))),
             Some(own) if own != cluster => {
                 if self.notice.due() {
@@ -167,8 +167,8 @@ impl Admission {
                         from = format!("{from:016x}"),
                         cluster,
                         own,
-                        "refused a call from a node of another cluster; if that cluster was restored \
-                         or recovered into this one, stop its nodes and let them join this one with \
+                        "rejected a call from a node of another cluster; if that cluster was restored \
+                         or recovered into this one, stop its nodes and join them to this one with \
                          empty data directories (`peat-gateway cluster join`)"
                     );
                 }
@@ -178,13 +178,13 @@ impl Admission {
             Some(_) if to != self.identity.node_id() => {
                 let own = self.identity.node_id();
                 let status = Status::failed_precondition(format!(
-                    "this is node {own:016x}, the call is for node {to:016x}"
+                    "this is node {own:016x}, but the call is for node {to:016x}"
                 ));
                 Err(naming(status, REACHED, own))
             }
             Some(_) if from == to => Err(Status::failed_precondition(format!(
                 "this is node {to:016x} too: two processes use copies of one data directory; stop \
-                 one, empty its data directory and let it join: peat-gateway cluster join"
+                 one, empty its data directory and rejoin it: peat-gateway cluster join"
             ))),
             Some(_) => Ok(from),
         }
@@ -193,7 +193,7 @@ impl Admission {
 
 impl Interceptor for Admission {
     fn call(&mut self, request: Request<()>) -> Result<Request<()>, Status> {
-        // Only Raft's calls pass this interceptor, and a damaged node must neither vote nor follow.
+        // Only Raft calls pass through this interceptor, and a corrupt node must neither vote nor follow.
         if let Some(reason) = self.health.detail(AlarmCode::Damaged) {
             return Err(Status::unavailable(format!("this node is out of service: {reason}")));
         }
@@ -201,7 +201,7 @@ impl Interceptor for Admission {
     }
 }
 
-/// Returns the refusal of a node that is out of service.
+/// Returns the error status of a node that is out of service.
 pub(crate) fn out_of_service(reason: &str) -> Status {
     Status::unavailable(format!("this node is out of service: {reason}"))
 }
@@ -217,7 +217,7 @@ mod tests {
     use crate::identity::Identity;
 
     #[test]
-    fn call_for_this_node_of_this_cluster_is_admitted_and_no_other() {
+    fn only_calls_for_this_node_and_cluster_are_admitted() {
         let cluster = Some([7; 16]);
         let caller = Identity::new(1, cluster);
         let health = Arc::new(Health::new());
@@ -227,7 +227,7 @@ mod tests {
         let call = address(&caller, 2, ()).expect("addressed");
         assert_eq!(admission(2, cluster).check(call.metadata()).expect("admitted"), 1);
         for other in [admission(3, cluster), admission(2, Some([8; 16])), admission(2, None)] {
-            let refused = other.check(call.metadata()).expect_err("refused");
+            let refused = other.check(call.metadata()).expect_err("rejected");
             assert_eq!(refused.code(), Code::FailedPrecondition);
             let expected = other.identity.cluster_id().filter(|own| Some(*own) != cluster);
             assert_eq!(foreign_cluster(&refused), expected.map(hex::encode).as_deref());
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn removed_node_is_told_so_and_a_wrong_address_names_who_was_reached() {
+    fn rejection_names_the_removed_caller_or_the_node_that_was_reached() {
         let cluster = Some([7; 16]);
         let retired = Arc::new(Retired::default());
         let admission = Admission::new(
@@ -248,32 +248,32 @@ mod tests {
         let from_1 = address(&Identity::new(1, cluster), 2, ()).expect("addressed");
         assert!(admission.check(from_1.metadata()).is_ok());
         retired.replace([1].into());
-        let refused = admission.check(from_1.metadata()).expect_err("refused");
+        let refused = admission.check(from_1.metadata()).expect_err("rejected");
         assert_eq!((removed_node(&refused), reached_node(&refused)), (Some(1), None));
         assert!(refused.message().contains("cluster join"), "{refused}");
         let lost = address(&Identity::new(4, cluster), 3, ()).expect("addressed");
-        let refused = admission.check(lost.metadata()).expect_err("refused");
+        let refused = admission.check(lost.metadata()).expect_err("rejected");
         assert_eq!((removed_node(&refused), reached_node(&refused)), (None, Some(2)));
     }
 
     #[test]
-    fn process_with_a_copy_of_the_data_directory_is_refused() {
+    fn process_with_a_copy_of_the_data_directory_is_rejected() {
         let identity = Arc::new(Identity::new(2, Some([7; 16])));
         let call = address(&identity, 2, ()).expect("addressed");
         let admission = Admission::new(identity, Arc::default(), Arc::new(Health::new()));
-        let refused = admission.check(call.metadata()).expect_err("refused");
+        let refused = admission.check(call.metadata()).expect_err("rejected");
         assert!(refused.message().contains("copies of one data directory"), "{refused}");
     }
 
     #[test]
-    fn a_notice_is_given_once_and_not_again_at_once() {
+    fn notice_is_not_repeated_immediately() {
         let notice = Notice::default();
         assert!(notice.due());
         assert!(!notice.due());
     }
 
     #[test]
-    fn node_without_a_cluster_calls_nobody() {
+    fn node_without_a_cluster_cannot_make_calls() {
         assert!(address(&Identity::new(1, None), 2, ()).is_err());
     }
 }

@@ -1,13 +1,13 @@
-//! Delays a new commit index briefly, so that the index can travel with the next entries.
+//! Briefly delays a new commit index, so that it can be piggybacked on the next entries.
 //!
 //! ```text
 //!  openraft:  entries 1-9 │ committed 9 │ entries 10-12 │ committed 12 │
 //!  sent:      entries 1-9 ──────────────► entries 10-12, committed 9 ──► (2 ms) committed 12
 //! ```
 //!
-//! Under writes that is half of all messages between the nodes, and each wakes half a dozen
-//! threads. Only reads on followers wait for such a message, so a commit that a read needs is sent
-//! at once.
+//! Under write load, commit-only appends are half of all messages between nodes, and each wakes half a dozen
+//! threads. Only follower reads wait for such a message, so a commit index that a read needs is sent
+//! immediately.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::raft::TypeConfig;
 
-/// How long a committed position waits for entries to go with.
+/// How long a commit index waits for entries to piggyback on.
 const HOLD: Duration = Duration::from_millis(2);
 
 type Append = AppendEntriesRequest<TypeConfig>;
@@ -48,7 +48,7 @@ impl Told {
         self.0.told.load(Ordering::SeqCst)
     }
 
-    /// Notes a request's commit index before the request is sent.
+    /// Records a request's commit index before the request is sent.
     pub(super) fn note(&self, request: &Append) {
         self.0.told.fetch_max(committed(request), Ordering::SeqCst);
     }
@@ -69,7 +69,7 @@ fn committed(request: &Append) -> u64 {
 }
 
 /// The requests of one append stream, without empty appends that the next request makes
-/// superfluous.
+/// redundant.
 pub(super) struct WithEntries<S: Stream> {
     requests: Fuse<S>,
     told: Told,
@@ -142,7 +142,7 @@ impl<S: Stream<Item = Append> + Unpin> Stream for WithEntries<S> {
                     this.held = None;
                     return Poll::Ready(Some(request));
                 }
-                // openraft waits for the answer to its last request.
+                // openraft waits for the response to its last request.
                 Poll::Ready(None) => {
                     return Poll::Ready(this.held.take().map(|held| held.request));
                 }
@@ -167,7 +167,7 @@ mod tests {
     use crate::raft::{Entry, Vote};
     use crate::wire::stored::log_id;
 
-    /// A request with as many entries behind the entry 5.
+    /// Returns a request with this many entries after entry 5.
     fn request(entries: u64, committed: u64) -> Append {
         let entry = |index| Entry { log_id: log_id(1, index), payload: EntryPayload::Blank };
         Append {
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_committed_position_goes_with_the_next_entries() {
+    async fn commit_index_is_piggybacked_on_the_next_entries() {
         let (requests, _, mut sent) = stream();
         for (entries, committed) in [(0, 4), (0, 5), (2, 5), (0, 7)] {
             requests.send(request(entries, committed)).await.unwrap();
@@ -203,13 +203,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_another_node_waits_for_goes_at_once() {
+    async fn commit_index_that_a_follower_needs_is_sent_immediately() {
         let (requests, told, mut sent) = stream();
         requests.send(request(0, 7)).await.unwrap();
         let begun = Instant::now();
         let (next, ()) = tokio::join!(sent.next(), async { told.need(7) });
         assert_eq!((committed(&next.unwrap()), begun.elapsed()), (7, Duration::ZERO));
-        // An index may be needed before its request comes; newer requests still wait.
+        // An index may be needed before its request arrives; newer requests still wait.
         told.need(8);
         requests.send(request(0, 8)).await.unwrap();
         assert_eq!((committed(&sent.next().await.unwrap()), begun.elapsed()), (8, Duration::ZERO));

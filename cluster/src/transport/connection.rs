@@ -14,13 +14,13 @@ pub(crate) use crate::simulation::net::{TcpListener, TcpStream, lookup_host};
 
 /// A connection between two nodes.
 pub(crate) enum PeerStream {
-    /// On loopback, where there are no certificates.
+    /// Plaintext, used on loopback when there are no certificates.
     Plain(TcpStream),
     /// Encrypted and authenticated by mutual TLS.
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-/// Calls a method of whichever stream it is.
+/// Dispatches a method call to the underlying stream.
 macro_rules! either {
     ($stream:expr, $method:ident($($argument:expr),*)) => {
         match $stream.get_mut() {
@@ -40,8 +40,8 @@ impl AsyncRead for PeerStream {
     }
 }
 
-/// Not vectored on purpose: then HTTP/2 copies messages of up to 1 KiB together and writes many at once,
-/// instead of each by itself.
+/// Deliberately not vectored, so that HTTP/2 coalesces messages of up to 1 KiB into one write instead of
+/// writing each one separately.
 impl AsyncWrite for PeerStream {
     fn poll_write(
         self: Pin<&mut Self>,

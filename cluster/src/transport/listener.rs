@@ -1,4 +1,4 @@
-//! The peer listener. Its port is bound before consensus starts, and all its connections are cut
+//! The peer listener. Its port is bound before Raft starts, and all its connections are closed
 //! when the node stops.
 
 use std::future::Future;
@@ -20,28 +20,28 @@ use super::connection::{PeerStream, TcpListener, lookup_host};
 use super::tls::PeerCertificates;
 use crate::error::StartError;
 
-/// Handshakes at once; further connections wait in the system's queue.
+/// Maximum number of concurrent handshakes. Further connections wait in the kernel's backlog.
 const HANDSHAKES_MAX: usize = 1_024;
-/// Pause after a failed accept, such as for want of file descriptors, so that it doesn't spin.
+/// Delay after a failed accept, for example when out of file descriptors, to avoid a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Binds the peer listener. Without TLS it binds to loopback only.
 ///
 /// # Errors
-/// The address is taken or wrong, or it is reachable from outside and there are no certificates.
+/// The address is in use or invalid, or it isn't a loopback address and there are no certificates.
 pub(crate) async fn bind(address: &str, tls: bool) -> Result<TcpListener, StartError> {
     let failed = |source| StartError::Listen { address: address.to_owned(), source };
     let found: Vec<SocketAddr> = lookup_host(address).await.map_err(failed)?.collect();
     if !tls && let Some(open) = found.iter().find(|found| !found.ip().is_loopback()) {
         return Err(StartError::Tls(format!(
-            "the peer listener would be reachable at {open} without TLS; give it certificates \
+            "the peer listener would be reachable at {open} without TLS; configure certificates \
              (peer TLS ca, cert and key) or bind it to a loopback address"
         )));
     }
     TcpListener::bind(found.as_slice()).await.map_err(failed)
 }
 
-/// Streams the accepted connections after their TLS handshakes, until `cut` is cancelled.
+/// Streams the accepted connections after their TLS handshakes, until `cut` is canceled.
 pub(crate) fn connections(
     listener: TcpListener,
     certificates: Option<Arc<PeerCertificates>>,

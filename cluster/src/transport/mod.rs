@@ -2,15 +2,15 @@
 //!
 //! ```text
 //!  openraft ──► network ──► peers: one set of channels per node ──────► another node's listener
-//!  forward ───┘             urgent   heartbeats, votes, transfer             │ admission: cluster id,
+//!  forward ───┘             urgent   heartbeats, votes, transfer             │ admission: cluster ID,
 //!  read ──────┘             log      append streams                         │ from, to
 //!                           snapshot snapshots                              ▼
 //!                           requests proposals, read index, status     node::serve
 //! ```
 //!
-//! Each kind of traffic has a connection of its own, so that a heartbeat never waits behind a
-//! snapshot. Every call names the cluster and both nodes; a node of another cluster, or a node that
-//! took over an address, is refused before its message counts for anything.
+//! Each kind of traffic has its own connection, so that a heartbeat never waits behind a snapshot. Every call
+//! identifies the cluster and both nodes. A call that involves a node of another cluster, or a node that took
+//! over an address, is rejected before its message has any effect.
 
 pub(crate) mod admission;
 pub(crate) mod commits;
@@ -23,7 +23,7 @@ pub(crate) mod snapshot;
 pub(crate) mod tls;
 pub(crate) mod token;
 
-/// Most bytes of one gRPC message; a larger one is refused by the receiver.
+/// Maximum size of a gRPC message in bytes. The receiver rejects larger messages.
 ///
-/// Appends are cut to about 1 MiB of entries by the log reader, and an entry has at most 1 MiB.
+/// The log reader limits an append to about 1 MiB of entries, and an entry is at most 1 MiB.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 8 << 20;

@@ -1,4 +1,4 @@
-//! openraft's network: one client for each node and kind of traffic.
+//! The openraft network implementation: one client per node and kind of traffic.
 
 use std::future::{Future, ready};
 use std::sync::Arc;
@@ -30,23 +30,23 @@ use crate::raft::{Member, TypeConfig, Vote};
 use crate::store::SnapshotData;
 use crate::wire::rpc;
 
-/// How long an append stream may take to open, the connection included.
+/// Timeout for opening an append stream, including connecting.
 const STREAM_OPEN_TIMEOUT: Duration = Duration::from_millis(1500);
-/// The pause before an append stream is opened to a node that could not be reached.
+/// Delay before reopening an append stream to a node that was unreachable.
 ///
-/// Short, because a node that is back needs entries before its election timeout ends.
+/// Kept short, because a node that has come back needs entries before its election timeout expires.
 const REOPEN_PAUSE: Duration = Duration::from_millis(50);
-/// How long a follower may owe an answer to an append before the stream counts as broken.
+/// How long to wait for a follower's response to an append before the stream is considered broken.
 ///
-/// Longer than a slow disk needs; a dead connection is noticed sooner, by its keep-alive.
+/// Longer than a slow disk needs. Keepalives detect a dead connection sooner.
 const APPEND_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often an append stream checks for an overdue answer.
+/// How often an append stream checks for an overdue response.
 const APPEND_ANSWER_CHECK: Duration = Duration::from_secs(1);
 
 type StreamAppendStream<'s> =
     BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
-/// Makes the clients through which openraft calls other nodes.
+/// Creates the clients through which openraft calls other nodes.
 pub(crate) struct Network {
     peers: Arc<Peers>,
     told: Told,
@@ -63,7 +63,7 @@ impl Network {
         self.told.clone()
     }
 
-    /// Returns the shared record of the votes and acknowledgements that the clients receive.
+    /// Returns the shared record of the votes and acks that the clients receive.
     pub(crate) fn promises(&self) -> Promises {
         self.promises.clone()
     }
@@ -89,18 +89,18 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// Sends to one node.
+/// A Raft client for one node.
 pub(crate) struct PeerClient {
     peers: Arc<Peers>,
     told: Told,
     follower: Arc<Follower>,
     node_id: u64,
-    /// The node's address when this client was made. openraft keeps the client when the node moves,
-    /// so each call looks up the newest address.
+    /// The node's address when this client was created. openraft keeps the client when the node moves,
+    /// so each call looks up the latest address.
     address: String,
-    /// Heartbeats are streams of one message to openraft; they go as single calls, which are cheaper.
+    /// openraft sends a heartbeat as a one-message stream. This client uses a unary call, which is cheaper.
     heartbeats: bool,
-    /// The last append stream could not be opened.
+    /// Whether the last attempt to open an append stream failed.
     refused: bool,
 }
 
@@ -109,7 +109,7 @@ impl PeerClient {
         self.peers.current(self.node_id, &self.address)
     }
 
-    /// Opens an append stream: requests go out as they come, answers come back in order.
+    /// Opens a pipelined append stream: requests are sent as they arrive, and responses return in order.
     async fn open_append_stream<S>(&self, input: S) -> Result<StreamAppendStream<'static>, Status>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
@@ -201,7 +201,7 @@ impl NetStreamAppend<TypeConfig> for PeerClient {
         Box::pin(async move {
             if !self.heartbeats {
                 // openraft backs off only when polled for a request, which needs an open stream.
-                // Without this pause, a node that refuses connections would be retried in a busy
+                // Without this delay, a node that refuses connections would be retried in a busy
                 // loop.
                 if self.refused {
                     tokio::time::sleep(REOPEN_PAUSE).await;
@@ -236,7 +236,7 @@ impl NetVote<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        // A node that can't be reached grants nothing: an isolated node must not raise its term.
+        // An unreachable node doesn't grant a pre-vote, because an isolated node must not raise its term.
         self.ask_for_vote(&request, true, &option).await
     }
 }
@@ -283,7 +283,7 @@ impl NetTransferLeader<TypeConfig> for PeerClient {
     }
 }
 
-/// Turns a follower's answers into openraft's, and a stalled stream into an error.
+/// Converts a follower's responses to openraft's types, and reports a stalled stream as an error.
 fn append_answers(
     answers: Streaming<proto::AppendResponse>,
     unanswered: Arc<AtomicU64>,
@@ -297,7 +297,7 @@ fn append_answers(
                 Ok(next) => break next?,
                 Err(_) if unanswered.load(Ordering::Relaxed) == 0 => owed_since = Instant::now(),
                 Err(_) if owed_since.elapsed() < APPEND_ANSWER_TIMEOUT => {}
-                Err(_) => break Err(Status::deadline_exceeded("appends stay unanswered")),
+                Err(_) => break Err(Status::deadline_exceeded("appends timed out")),
             }
         };
         let answer = next
@@ -316,14 +316,14 @@ fn append_answers(
     })
 }
 
-/// Waits for a call, no longer than `timeout`.
+/// Waits for a call, up to `timeout`.
 async fn within<T>(
     timeout: Duration,
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, Status> {
     match tokio::time::timeout(timeout, call).await {
         Ok(answer) => answer.map(Response::into_inner),
-        Err(_) => Err(Status::deadline_exceeded(format!("no answer within {timeout:?}"))),
+        Err(_) => Err(Status::deadline_exceeded(format!("no response within {timeout:?}"))),
     }
 }
 
@@ -356,12 +356,12 @@ mod tests {
     use crate::transport::peers::Peers;
 
     #[tokio::test]
-    async fn a_node_that_refuses_connections_is_tried_again_only_after_a_pause() {
+    async fn node_that_refuses_connections_is_retried_only_after_a_delay() {
         let closed = crate::support::free_addresses(1).remove(0);
         let peers = Peers::new(Arc::new(Identity::new(1, Some([7; 16]))), None);
         let member = Member { peer_address: closed, ..Member::default() };
         let mut client = Network::new(Arc::new(peers)).new_client(2, &member).await;
-        // openraft pauses inside of the stream of requests: here for ever, and nobody asks.
+        // openraft backs off inside the request stream. This one stays pending indefinitely and isn't polled.
         let requests = futures_util::stream::pending;
         let option = || RPCOption::new(Duration::from_millis(100));
         assert!(client.stream_append(requests(), option()).await.is_err());

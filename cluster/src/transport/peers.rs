@@ -1,4 +1,4 @@
-//! Channels to the other nodes: made once, connected when first used, reconnected for ever.
+//! Channels to the other nodes. Each is created once, connects lazily, and reconnects indefinitely.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,16 +16,16 @@ use super::tls::PeerCertificates;
 use super::{MESSAGE_BYTES_MAX, admission};
 use crate::identity::Identity;
 
-/// How long a connection may take to open; then the call fails as unreachable.
+/// Timeout for opening a connection, after which the call fails as unreachable.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// A quiet connection is asked for a sign of life this often.
+/// Interval between keepalive pings on an idle connection.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
-/// A connection whose keep-alive ping is unanswered for this long is closed, and its calls fail.
+/// A connection whose keepalive ping isn't acknowledged within this time is closed, and its calls fail.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// HTTP/2 window: bytes under way that the receiver hasn't taken yet.
+/// HTTP/2 flow control window: the number of in-flight bytes that the receiver hasn't consumed yet.
 const WINDOW_BYTES: u32 = 4 << 20;
 
-/// A kind of traffic with a connection of its own.
+/// A kind of traffic with its own connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Lane {
     /// Heartbeats, votes and leadership transfers, which are small and must not be delayed.
@@ -40,7 +40,7 @@ pub(crate) enum Lane {
 
 const LANES: usize = 4;
 
-/// All nodes that this one has spoken to.
+/// All nodes that this node has contacted.
 pub(crate) struct Peers {
     identity: Arc<Identity>,
     certificates: Option<Arc<PeerCertificates>>,
@@ -55,7 +55,7 @@ impl Peers {
         Self { identity, certificates, known: Mutex::new(BTreeMap::new()) }
     }
 
-    /// The channels to a node; new ones where its address has changed.
+    /// Returns the channels to a node, creating new ones if its address has changed.
     pub(crate) fn peer(&self, node_id: u64, address: &str) -> Arc<Peer> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         match known.get(&node_id) {
@@ -75,9 +75,9 @@ impl Peers {
         }
     }
 
-    /// Returns the channels to a node's newest known address, which defaults to `address`.
+    /// Returns the channels to a node's latest known address, which defaults to `address`.
     ///
-    /// A client that openraft holds for long finds the node by this after its address has changed.
+    /// openraft's long-lived clients use this to find a node after its address has changed.
     pub(crate) fn current(&self, node_id: u64, address: &str) -> Arc<Peer> {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let current = known.get(&node_id).cloned();
@@ -85,7 +85,7 @@ impl Peers {
         current.unwrap_or_else(|| self.peer(node_id, address))
     }
 
-    /// A channel to an address whose node isn't known yet.
+    /// Returns a client for an address whose node isn't known yet.
     ///
     /// # Errors
     /// The address is not a valid `host:port`.
@@ -109,7 +109,7 @@ impl Peer {
         self.node_id
     }
 
-    /// Logs a rate-limited warning if a node of another cluster answers at this peer's address.
+    /// Logs a rate-limited warning if a node of another cluster responds at this peer's address.
     pub(crate) fn note_refusal(&self, status: &Status) {
         if let Some(theirs) = admission::foreign_cluster(status)
             && self.foreign.due()
@@ -120,9 +120,9 @@ impl Peer {
                 address = self.address,
                 cluster = theirs,
                 own,
-                "the node at this address belongs to another cluster and refuses this one's calls; if \
-                 this cluster was restored or recovered into that one, stop this node and let it join \
-                 that one with an empty data directory (`peat-gateway cluster join`), else remove that \
+                "the node at this address belongs to another cluster and rejects this node's calls; if \
+                 this cluster was restored or recovered into that one, stop this node and join it to \
+                 that one with an empty data directory (`peat-gateway cluster join`); otherwise remove that \
                  member from this one (`peat-gateway cluster remove`)"
             );
         }
@@ -131,12 +131,12 @@ impl Peer {
     /// Addresses a message to this peer.
     ///
     /// # Errors
-    /// The local node belongs to no cluster yet.
+    /// The local node doesn't belong to a cluster yet.
     pub(crate) fn request<T>(&self, message: T) -> Result<Request<T>, Status> {
         admission::address(&self.identity, self.node_id, message)
     }
 
-    /// A client of the node's Raft service.
+    /// Returns a client for the node's Raft service.
     ///
     /// # Errors
     /// The member's address is not a valid `host:port`.
@@ -146,7 +146,7 @@ impl Peer {
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
     }
 
-    /// A client of the node's Cluster service.
+    /// Returns a client for the node's Cluster service.
     ///
     /// # Errors
     /// The member's address is not a valid `host:port`.
@@ -180,8 +180,8 @@ fn cluster_client(channel: Channel) -> ClusterClient<Channel> {
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-/// A channel that resolves its address again at each connect, so that a node may move, and uses the
-/// certificates that are current then.
+/// Creates a channel that resolves its address on every connect, so that a node can move, and that uses the
+/// certificates that are current at that time.
 fn channel(address: &str, certificates: Option<Arc<PeerCertificates>>) -> Result<Channel, String> {
     // The scheme is always `http`, because the connector handles TLS below the channel.
     let endpoint = Endpoint::from_shared(format!("http://{address}"))

@@ -1,9 +1,8 @@
-//! Tracks the other nodes' promises: their votes, and the entries that they acknowledged as
-//! durable.
+//! Tracks the other nodes' votes and the entries that they acknowledged as durable.
 //!
-//! Consensus assumes that no node forgets a promise. A disk that is set back in time (an old copy
-//! of the data directory, a restored virtual machine) forgets, and nothing on that disk shows the
-//! loss. So the node that received a promise remembers it too.
+//! Raft assumes that a node never loses a vote or an ack. A disk that is rolled back (an old copy of the data
+//! directory, a restored virtual machine) does lose them, and nothing on that disk reveals the loss. So the
+//! node that received a vote or ack records it too.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,19 +16,19 @@ use super::admission::Notice;
 use crate::raft::{Promise, TypeConfig, Vote};
 use crate::wire::stored::{log_id_from_stored, log_id_to_stored};
 
-/// The newest promise of each node, shared by all connections.
+/// The latest vote or ack from each node, shared by all connections.
 #[derive(Clone, Default)]
 pub(crate) struct Promises(Arc<Mutex<Known>>);
 
 #[derive(Default)]
 struct Known {
     of: BTreeMap<u64, Promise>,
-    /// Whether a promise has changed since the last [`Promises::take_new`].
+    /// Whether any record has changed since the last [`Promises::take_new`].
     is_new: bool,
 }
 
 impl Promises {
-    /// Loads the promises that this node stored before its restart.
+    /// Loads the votes and acks that this node persisted before its restart.
     pub(crate) fn load(&self, stored: Vec<proto::Promise>) {
         for promise in stored {
             let acknowledged = promise.acknowledged.as_ref().map(log_id_from_stored);
@@ -37,7 +36,7 @@ impl Promises {
         }
     }
 
-    /// Notes a promise, unless a newer promise is known.
+    /// Records a vote or ack, unless a newer one is known.
     pub(super) fn note(&self, node: u64, promise: Promise) {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let before = known.of.entry(node).or_default();
@@ -48,24 +47,24 @@ impl Promises {
         known.is_new = true;
     }
 
-    /// Notes that a node leads, and so has voted for itself.
+    /// Records that a node is the leader, and so has voted for itself.
     pub(crate) fn leads(&self, vote: &Vote) {
         let promise = Promise { term: vote.leader_id.term, acknowledged: None };
         self.note(vote.leader_id.voted_for, promise);
     }
 
-    /// The newest promise of a node.
+    /// Returns a node's latest vote or ack.
     pub(crate) fn of(&self, node: u64) -> Option<Promise> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).of.get(&node).copied()
     }
 
-    /// Returns each node's newest promise, in the stored form.
+    /// Returns each node's latest vote or ack, in the stored form.
     pub(crate) fn all(&self) -> Vec<proto::Promise> {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         known.of.iter().map(|(node, promise)| promise_to_stored(*node, promise)).collect()
     }
 
-    /// Returns all promises, if any has changed since the last call.
+    /// Returns all votes and acks, if any has changed since the last call.
     pub(crate) fn take_new(&self) -> Option<Vec<proto::Promise>> {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_new = std::mem::take(&mut known.is_new);
@@ -74,7 +73,7 @@ impl Promises {
     }
 }
 
-/// Encodes a node's promise.
+/// Encodes a node's vote or ack.
 pub(crate) fn promise_to_stored(node_id: u64, promise: &Promise) -> proto::Promise {
     proto::Promise {
         node_id,
@@ -83,7 +82,7 @@ pub(crate) fn promise_to_stored(node_id: u64, promise: &Promise) -> proto::Promi
     }
 }
 
-/// Checks one follower's answers against its earlier acknowledgements.
+/// Checks one follower's responses against its earlier acks.
 pub(super) struct Follower {
     node_id: u64,
     /// The term of the last append that was sent.
@@ -97,22 +96,21 @@ impl Follower {
         Self { node_id, term: AtomicU64::new(0), promises, notice: Notice::default() }
     }
 
-    /// Notes the term in which an append is sent.
+    /// Records the term in which an append is sent.
     pub(super) fn sends(&self, term: u64) {
         self.term.store(term, Ordering::Relaxed);
     }
 
-    /// Notes that the node gave its vote in a term.
+    /// Records that the node granted its vote in a term.
     pub(super) fn votes(&self, term: u64) {
         self.promises.note(self.node_id, Promise { term, acknowledged: None });
     }
 
-    /// Records the entries that an answer acknowledges, and checks a conflict against earlier
-    /// acknowledgements.
+    /// Records the entries that a response acknowledges, and checks a conflict against earlier acks.
     ///
     /// # Errors
-    /// The follower lacks entries that it called durable in this term. openraft must not see such
-    /// an answer, or it would end this node.
+    /// The follower is missing entries that it acknowledged as durable in this term. openraft must not see
+    /// such a response, or it would shut this node down.
     pub(super) fn check(&self, answer: &StreamAppendResult<TypeConfig>) -> Result<(), Status> {
         let term = self.term.load(Ordering::Relaxed);
         match answer {
@@ -141,13 +139,13 @@ impl Follower {
                 node = format!("{:016x}", self.node_id),
                 acknowledged = had,
                 lacks,
-                "a node lacks log entries that it had called durable: its disk was set back in time. It gets no \
-                 more entries and counts for nothing; remove it from the cluster, empty its data directory, and let \
-                 it join again"
+                "a node is missing log entries that it acknowledged as durable: its disk was rolled back. It receives no \
+                 more entries and doesn't count toward a quorum; remove it from the cluster, empty its data directory, \
+                 and rejoin it"
             );
         }
         Status::data_loss(format!(
-            "it called log entry {had} durable, and lacks entry {lacks}: its disk was set back in time"
+            "it acknowledged log entry {had} as durable, but is missing entry {lacks}: its disk was rolled back"
         ))
     }
 }
@@ -162,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shorter_log_is_forgetful_only_in_the_term_of_the_promise() {
+    fn shorter_log_is_data_loss_only_in_the_term_of_the_ack() {
         let promised = promise(4, Some((3, 90)));
         for remembers in [(4, Some((3, 90))), (4, Some((4, 91))), (5, Some((3, 80))), (5, None)] {
             assert!(!promised.is_forgotten(&promise(remembers.0, remembers.1)), "{remembers:?}");
@@ -173,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_promise_is_kept_and_told_once() {
+    fn latest_ack_is_kept_and_reported_once() {
         let promises = Promises::default();
         assert_eq!(promises.take_new(), None);
         promises.note(7, promise(2, Some((2, 9))));
@@ -184,22 +182,22 @@ mod tests {
         let next = Promises::default();
         next.load(taken);
         assert_eq!(next.of(7), promises.of(7));
-        // A node that votes in a new term may have to remove entries of the old one.
+        // A node that votes in a new term may have to truncate entries from the old one.
         promises.note(7, promise(3, None));
         assert_eq!(promises.of(7), Some(promise(3, None)));
     }
 
     #[test]
-    fn a_follower_that_lacks_what_it_called_durable_is_kept_from_consensus() {
+    fn response_from_a_follower_that_lost_acked_entries_is_withheld_from_raft() {
         let follower = Follower::new(7, Promises::default());
         follower.sends(2);
         let lacks = |index| Err(StreamAppendError::Conflict(log_id(2, index)));
-        assert!(follower.check(&lacks(5)).is_ok(), "a leader looks for where the logs meet");
+        assert!(follower.check(&lacks(5)).is_ok(), "a leader probes for the last matching entry");
         assert!(follower.check(&Ok(Some(log_id(2, 9)))).is_ok());
         assert!(follower.check(&lacks(10)).is_ok());
         let refused = follower.check(&lacks(9)).unwrap_err();
-        assert!(refused.message().contains("set back in time"), "{refused}");
+        assert!(refused.message().contains("rolled back"), "{refused}");
         follower.sends(3);
-        assert!(follower.check(&lacks(9)).is_ok(), "a new leader may remove what wasn't committed");
+        assert!(follower.check(&lacks(9)).is_ok(), "a new leader may truncate uncommitted entries");
     }
 }

@@ -1,8 +1,8 @@
-//! Snapshots between nodes: a start message, then the file in chunks.
+//! Snapshot transfer between nodes: a start message, then the file in chunks.
 //!
-//! The receiver writes a temporary file, verifies the file, and loads the rows beside the state.
-//! Only then does consensus get the snapshot. A transfer that breaks off leaves nothing behind and
-//! begins anew.
+//! The receiver writes a temporary file, verifies it, and loads the rows alongside the current state.
+//! Only then is the snapshot passed to Raft. An interrupted transfer leaves nothing behind and
+//! restarts from the beginning.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,13 +22,13 @@ use crate::store::{IncomingSnapshot, Machine, SnapshotData, SnapshotFile, Store}
 use crate::wire::rpc;
 use crate::wire::stored::{vote_from_stored, vote_to_stored};
 
-/// Bytes of the file in one message.
+/// Number of file bytes per message.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// Sends a snapshot and waits until it is installed there, for as long as the other node's disk needs.
+/// Sends a snapshot and waits until the other node has installed it, however long its disk takes.
 ///
 /// # Errors
-/// The node can't be reached or refused the snapshot, the file can't be read, or the transfer made
+/// The node is unreachable or rejected the snapshot, the file can't be read, or the transfer made
 /// no progress for `stall`.
 pub(crate) async fn send(
     peer: &Peer,
@@ -37,7 +37,7 @@ pub(crate) async fn send(
     stall: Duration,
 ) -> Result<SnapshotResponse<TypeConfig>, Status> {
     // Connect first. Otherwise each retry for a node that is down would write the whole state to a
-    // file and delay the log's purge.
+    // file and delay log purging.
     peer.answers().await?;
     let _kept_log = snapshot.snapshot.keep_log();
     let file = snapshot.snapshot.into_file().await;
@@ -64,7 +64,7 @@ pub(crate) async fn send(
             Err(_) => {
                 let now_bytes = sent_bytes.load(Ordering::Relaxed);
                 // A receiver that has all bytes is busy loading them. If the receiver dies, the
-                // connection's keep-alive ends the wait.
+                // connection's keepalive ends the wait.
                 if now_bytes == seen_bytes && now_bytes < all_bytes {
                     return Err(Status::deadline_exceeded("a snapshot transfer has stalled"));
                 }
@@ -76,8 +76,8 @@ pub(crate) async fn send(
     vote.map(SnapshotResponse::new).map_err(|error| Status::internal(error.to_string()))
 }
 
-/// Streams the file in chunks. A read error ends the stream early, and the receiver refuses the
-/// short file.
+/// Streams the file in chunks. A read error ends the stream early, and the receiver rejects the
+/// truncated file.
 fn chunks(
     file: SnapshotFile,
     sent_bytes: Arc<AtomicU64>,
@@ -101,10 +101,10 @@ fn chunks(
     })
 }
 
-/// Receives a snapshot and gives it to consensus.
+/// Receives a snapshot and passes it to Raft.
 ///
 /// # Errors
-/// The snapshot is damaged, incomplete or not of this cluster: the state is as before.
+/// The snapshot is corrupt, incomplete or from another cluster. The state is unchanged.
 pub(crate) async fn receive(
     raft: &openraft::Raft<TypeConfig, Machine>,
     store: &Store,
@@ -112,10 +112,10 @@ pub(crate) async fn receive(
 ) -> Result<proto::SnapshotResponse, Status> {
     let first = chunks.next().await.transpose()?.and_then(|chunk| chunk.part);
     let Some(Part::Start(start)) = first else {
-        return Err(Status::invalid_argument("a snapshot begins with its start message"));
+        return Err(Status::invalid_argument("a snapshot must begin with a start message"));
     };
     let vote = start.vote.as_ref().map(vote_from_stored);
-    let vote = vote.ok_or_else(|| Status::invalid_argument("the start message lacks the vote"))?;
+    let vote = vote.ok_or_else(|| Status::invalid_argument("the start message has no vote"))?;
     let mut incoming = blocking({
         let store = store.clone();
         move || store.receive_snapshot().map_err(failed)
@@ -124,14 +124,14 @@ pub(crate) async fn receive(
     let mut received_bytes = 0;
     while let Some(chunk) = chunks.next().await.transpose()? {
         let Some(Part::Data(data)) = chunk.part else {
-            return Err(Status::invalid_argument("a snapshot has only one start message"));
+            return Err(Status::invalid_argument("a snapshot must have only one start message"));
         };
         received_bytes += data.len() as u64;
         incoming = blocking(move || write(incoming, &data)).await?;
     }
     if received_bytes != start.size {
         return Err(Status::data_loss(format!(
-            "the snapshot has {} bytes, {received_bytes} arrived",
+            "the snapshot is {} bytes, but {received_bytes} were received",
             start.size
         )));
     }
@@ -147,7 +147,7 @@ fn write(mut incoming: IncomingSnapshot, data: &[u8]) -> Result<IncomingSnapshot
     incoming.write(data).map(|()| incoming).map_err(failed)
 }
 
-/// Runs disk work beside the runtime.
+/// Runs disk I/O on a blocking thread.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Status> + Send + 'static,
 ) -> Result<T, Status> {
@@ -156,5 +156,5 @@ async fn blocking<T: Send + 'static>(
 }
 
 fn failed(error: impl std::fmt::Display) -> Status {
-    Status::failed_precondition(format!("could not take the snapshot: {error}"))
+    Status::failed_precondition(format!("could not receive the snapshot: {error}"))
 }

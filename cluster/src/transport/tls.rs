@@ -1,13 +1,12 @@
-//! The certificates between nodes, replaced as a whole when their files change.
+//! Peer TLS certificates, which are replaced atomically when their files change.
 //!
 //! ```text
 //!  files ──► read, checked against each other and the clock ──► current ──► the next handshake
-//!                └── refused: the ones in use stay                          (accepted or opened)
+//!                └── rejected: the current ones stay in use                 (inbound or outbound)
 //! ```
 //!
-//! A node presents one certificate as a server and as a client, and trusts the certificates that
-//! the file's authorities have signed. Connections that are open stay open: their handshake is
-//! over.
+//! A node presents the same certificate as a server and as a client, and trusts certificates signed by
+//! the CAs in the bundle. Established connections stay open, because their handshake is already complete.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -29,15 +28,15 @@ use super::connection::TcpStream;
 use crate::config::PeerTls;
 use crate::pem::{certificates, key_owner_first, private_key, read, validity};
 
-/// How long a peer may take for its TLS handshake; then the connection is closed.
+/// Timeout for a peer's TLS handshake, after which the connection is closed.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The ALPN id of HTTP/2, which gRPC needs.
+/// The ALPN ID of HTTP/2, which gRPC requires.
 const PROTOCOL: &[u8] = b"h2";
 
 /// The certificates in use.
 pub(crate) struct PeerCertificates {
     files: PeerTls,
-    /// The host under which other nodes reach this node. The node's certificate must name this
+    /// The host at which other nodes reach this node. The node's certificate must name this
     /// host.
     own_host: Option<ServerName<'static>>,
     current: RwLock<Arc<Loaded>>,
@@ -56,38 +55,38 @@ struct Loaded {
 }
 
 /// Validates the peer certificate files without starting a node. `own_address` is the `host:port`
-/// at which other nodes reach this node. Blocks on the disk.
+/// at which other nodes reach this node. Blocks on disk I/O.
 ///
 /// # Errors
-/// A file can't be read or parsed, or the key doesn't match the certificate. A node would refuse to
+/// A file can't be read or parsed, or the key doesn't match the certificate. A node would fail to
 /// start.
 pub fn check(files: &PeerTls, own_address: &str) -> Result<(), String> {
     PeerCertificates::load(files, own_address).map(drop)
 }
 
 impl PeerCertificates {
-    /// Reads the files. `own_address` is this node's `host:port` for the others.
+    /// Reads the files. `own_address` is the `host:port` at which other nodes reach this node.
     ///
-    /// What another node would not accept is only warned of: correct files are taken up without a
-    /// restart.
+    /// A certificate that other nodes would reject only causes a warning, because corrected files are picked
+    /// up without a restart.
     ///
     /// # Errors
-    /// A file can't be read, or key and certificate don't belong together.
+    /// A file can't be read, or the key doesn't match the certificate.
     pub(crate) fn load(files: &PeerTls, own_address: &str) -> Result<Self, String> {
         let own_host = host(own_address).and_then(|host| ServerName::try_from(host).ok());
         let contents = Contents::read(files)?;
         let (loaded, checker) = contents.load(files)?;
         if let Err(reason) = checker.check(own_host.as_ref()) {
-            tracing::warn!(reason, "the other nodes will refuse this node's peer certificate");
+            tracing::warn!(reason, "the other nodes will reject this node's peer certificate");
         }
         let current = RwLock::new(Arc::new(loaded));
         Ok(Self { files: files.clone(), own_host, current, names: Mutex::default() })
     }
 
-    /// Reads the files again; `false` where they are the same. Blocks on the disk.
+    /// Reloads the files. Returns `false` if they are unchanged. Blocks on disk I/O.
     ///
     /// # Errors
-    /// The new certificates can't be used, or other nodes would refuse them. The old certificates
+    /// The new certificates are unusable, or other nodes would reject them. The old certificates
     /// stay in use.
     pub(crate) fn reload(&self) -> Result<bool, String> {
         let contents = Contents::read(&self.files)?;
@@ -100,12 +99,12 @@ impl PeerCertificates {
         Ok(true)
     }
 
-    /// Replaces the table of DNS names by which not yet known nodes were found.
+    /// Replaces the table of DNS names through which unknown nodes were discovered.
     pub(crate) fn found_by(&self, names: BTreeMap<String, String>) {
         *self.names.lock().unwrap_or_else(PoisonError::into_inner) = names;
     }
 
-    /// Returns the name that led to an address.
+    /// Returns the DNS name that resolved to an address.
     pub(crate) fn name_of(&self, address: &str) -> Option<String> {
         self.names.lock().unwrap_or_else(PoisonError::into_inner).get(address).cloned()
     }
@@ -115,11 +114,10 @@ impl PeerCertificates {
         self.current().expires
     }
 
-    /// Runs the server's side of the handshake. The peer must present a certificate from a trusted
-    /// authority.
+    /// Runs the server side of the handshake. The peer must present a certificate from a trusted CA.
     ///
     /// # Errors
-    /// The handshake failed or took too long.
+    /// The handshake failed or timed out.
     pub(crate) async fn accept(
         &self,
         stream: TcpStream,
@@ -128,10 +126,10 @@ impl PeerCertificates {
         in_time(acceptor.accept(stream)).await
     }
 
-    /// Speaks TLS to the peer at `address`, whose certificate must be for its host.
+    /// Runs the client side of the handshake with the peer at `address`, whose certificate must match its host.
     ///
     /// # Errors
-    /// The handshake failed or took too long.
+    /// The handshake failed or timed out.
     pub(crate) async fn connect(
         &self,
         address: &str,
@@ -235,7 +233,7 @@ fn client_config(
     Ok(config)
 }
 
-/// Judges this node's certificate as the other nodes will.
+/// Verifies this node's certificate the same way that other nodes will.
 struct Checker {
     clients: Arc<dyn ClientCertVerifier>,
     servers: Arc<WebPkiServerVerifier>,
@@ -251,7 +249,7 @@ impl Checker {
         cert_file: &Path,
     ) -> Result<Self, String> {
         let unusable = |error: rustls::server::VerifierBuilderError| {
-            format!("the authorities can't be used: {error}")
+            format!("the CA bundle can't be used: {error}")
         };
         let clients =
             WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build();
@@ -266,11 +264,11 @@ impl Checker {
     }
 
     /// # Errors
-    /// The certificate is out of its time, not signed by an authority of the bundle, or for another
+    /// The certificate is outside its validity period, isn't signed by a CA in the bundle, or is for another
     /// host.
     fn check(&self, own_host: Option<&ServerName<'_>>) -> Result<(), String> {
         let refused = |error: rustls::Error| {
-            format!("{}: the other nodes would refuse it: {error}", self.cert_file)
+            format!("{}: the other nodes would reject it: {error}", self.cert_file)
         };
         let (own, between) = self.chain.split_first().expect("a chain has a first certificate");
         let now = UnixTime::now();
@@ -345,7 +343,7 @@ mod tests {
         }
     }
 
-    /// One handshake; whether both sides are content.
+    /// Runs one handshake, and returns whether it succeeded on both sides.
     async fn talk(server: &PeerCertificates, client: &PeerCertificates) -> bool {
         let listener = TcpListener::bind(&[(Ipv4Addr::LOCALHOST, 0).into()]).await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -359,7 +357,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn authority_is_rotated_step_by_step_and_every_handshake_in_between_succeeds() {
+    async fn every_handshake_succeeds_during_stepwise_ca_rotation() {
         let (old, new) = (Authority::new(), Authority::new());
         let files = [Files::new(), Files::new()];
         for node in &files {
@@ -384,11 +382,11 @@ mod tests {
         }
         let stranger = Files::new();
         stranger.write(&both, &old.sign("127.0.0.1", 2100));
-        assert!(!talk(&nodes[0], &stranger.load()).await, "the old authority counts no more");
+        assert!(!talk(&nodes[0], &stranger.load()).await, "the old CA is no longer trusted");
     }
 
     #[tokio::test]
-    async fn a_node_that_was_found_by_a_name_shows_a_certificate_for_it_or_for_its_address() {
+    async fn node_discovered_by_name_needs_a_certificate_for_that_name_or_its_address() {
         let authority = Authority::new();
         for (certified, found_by, believed) in [
             ("gw-1.test", Some("gw-1.test"), true),
@@ -417,7 +415,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn files_that_other_nodes_would_refuse_are_refused_and_the_old_ones_stay() {
+    async fn reload_rejects_files_that_peers_would_reject_and_keeps_the_old_ones() {
         let (authority, other) = (Authority::new(), Authority::new());
         let files = Files::new();
         files.write(&authority.pem, &authority.sign("127.0.0.1", 2100));
@@ -426,8 +424,8 @@ mod tests {
         let good = authority.sign("127.0.0.1", 2101);
         let cases = [
             ("expired", authority.pem.clone(), authority.sign("127.0.0.1", 2001), "expired"),
-            ("another authority", authority.pem.clone(), other.sign("127.0.0.1", 2100), "refuse"),
-            ("another host", authority.pem.clone(), authority.sign("else.where", 2100), "refuse"),
+            ("another CA", authority.pem.clone(), other.sign("127.0.0.1", 2100), "reject"),
+            ("another host", authority.pem.clone(), authority.sign("else.where", 2100), "reject"),
             ("no PEM", "garbage".to_owned(), good.clone(), "no certificate"),
             (
                 "another key",

@@ -1,10 +1,10 @@
-//! Proofs that both sides of a bootstrap know the cluster token, without sending it.
+//! Proof of possession of the cluster token, so that both sides of a bootstrap authenticate without sending it.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
 use blake3::Hash;
 
-/// Binds the derived key to this use; never changes.
+/// Domain separation context for the derived key. Must never change.
 const KEY_CONTEXT: &str = "peat-gateway 2026-11 cluster token";
 
 /// A key derived from the cluster token. A replacement affects all clones.
@@ -17,7 +17,7 @@ impl TokenKey {
         Self(Arc::new(RwLock::new(derive(token))))
     }
 
-    /// Takes another token from now on; `false` where it is the same.
+    /// Replaces the token. Returns `false` if it is unchanged.
     pub(crate) fn replace(&self, token: &str) -> bool {
         let new = derive(token);
         let mut key = self.0.write().unwrap_or_else(PoisonError::into_inner);
@@ -29,17 +29,17 @@ impl TokenKey {
         self.proof(b"identify", &[challenge])
     }
 
-    /// Authenticates the answer to a request for a node's identity.
+    /// Authenticates the response to a request for a node's identity.
     pub(crate) fn identified(&self, challenge: &[u8], node_id: u64) -> Hash {
         self.proof(b"identified", &[challenge, &node_id.to_be_bytes()])
     }
 
-    /// Authenticates a request that a node store a cluster id.
+    /// Authenticates a request that a node store a cluster ID.
     pub(crate) fn adopt(&self, cluster_id: &[u8], node_id: u64) -> Hash {
         self.proof(b"adopt", &[cluster_id, &node_id.to_be_bytes()])
     }
 
-    /// Proves a new node's request to be taken in.
+    /// Authenticates a new node's join request.
     pub(crate) fn join(&self, cluster_id: &[u8], node_id: u64, peer_address: &str) -> Hash {
         self.proof(b"join", &[cluster_id, &node_id.to_be_bytes(), peer_address.as_bytes()])
     }
@@ -48,7 +48,7 @@ impl TokenKey {
         let key = *self.0.read().unwrap_or_else(PoisonError::into_inner);
         let mut hasher = blake3::Hasher::new_keyed(&key);
         for part in std::iter::once(&what).chain(parts) {
-            // The length keeps one part from borrowing bytes of the next.
+            // The length prefix makes the boundaries between parts unambiguous.
             hasher.update(&(part.len() as u64).to_be_bytes());
             hasher.update(part);
         }
@@ -60,7 +60,7 @@ fn derive(token: &str) -> [u8; 32] {
     blake3::derive_key(KEY_CONTEXT, token.as_bytes())
 }
 
-/// Compares a proof that came over the wire, in constant time.
+/// Verifies a proof received from a peer, in constant time.
 pub(crate) fn proves(expected: &Hash, given: &[u8]) -> bool {
     <[u8; 32]>::try_from(given).is_ok_and(|given| *expected == given)
 }
@@ -70,7 +70,7 @@ mod tests {
     use super::{TokenKey, proves};
 
     #[test]
-    fn proof_holds_for_the_same_token_only() {
+    fn proof_is_valid_only_for_the_same_token() {
         let (ours, theirs) = (TokenKey::new("secret"), TokenKey::new("Secret"));
         let proof = ours.identify(b"challenge");
         assert!(proves(&TokenKey::new("secret").identify(b"challenge"), proof.as_bytes()));
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn replaced_token_counts_for_every_clone_and_the_old_one_no_more() {
+    fn replacing_the_token_affects_every_clone_and_invalidates_the_old_one() {
         let key = TokenKey::new("old");
         let held = key.clone();
         assert!(key.replace("new"));
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn question_is_no_answer() {
+    fn request_proof_is_not_a_valid_response_proof() {
         let key = TokenKey::new("secret");
         assert_ne!(key.identify(b"challenge"), key.identified(b"challenge", 7));
         assert_ne!(key.identified(b"challenge", 7), key.identified(b"challenge", 8));

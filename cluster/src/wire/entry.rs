@@ -1,4 +1,4 @@
-//! A log entry, the same bytes in the log and in `AppendEntries`.
+//! The encoding of a log entry, which is the same in the log and in `AppendEntries`.
 //!
 //! ```text
 //!  0        version, 1
@@ -10,7 +10,7 @@
 //!  last 4   CRC-32C of everything before, be32
 //! ```
 //!
-//! The checksum travels with the entry, so a flipped bit is found wherever it happened.
+//! The checksum travels with the entry, so a flipped bit is detected wherever it occurred.
 
 use bytes::{BufMut, Bytes};
 use openraft::EntryPayload;
@@ -26,29 +26,29 @@ const VERSION: u8 = 1;
 const BLANK: u8 = 0;
 const COMMAND: u8 = 1;
 const MEMBERSHIP: u8 = 2;
-/// Bytes before the payload.
+/// Size of the header before the payload.
 const HEAD_BYTES: usize = 18;
-/// Bytes of a command's time.
+/// Size of a command's timestamp.
 const TIME_BYTES: usize = 8;
-/// Bytes of the checksum.
+/// Size of the checksum.
 const CHECKSUM_BYTES: usize = 4;
 
-/// Bytes that an encoded command has besides its envelope.
+/// Size of an encoded command, excluding its envelope.
 pub(crate) const COMMAND_OVERHEAD_BYTES: usize = HEAD_BYTES + TIME_BYTES + CHECKSUM_BYTES;
 
-/// Bytes that are no log entry.
+/// Why bytes are not a valid log entry.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub(crate) enum InvalidEntry {
-    /// The bytes end too early.
-    #[error("a log entry has at least {needed} bytes, not {found}")]
+    /// The entry is truncated.
+    #[error("a log entry must be at least {needed} bytes, but has {found}")]
     Short {
         /// The number of bytes given.
         found: usize,
-        /// The least number of bytes needed.
+        /// The minimum number of bytes required.
         needed: usize,
     },
-    /// The checksum doesn't match: the bytes are damaged.
-    #[error("the log entry's checksum is wrong: the bytes are damaged")]
+    /// The checksum doesn't match, so the entry is corrupt.
+    #[error("the log entry is corrupt: checksum mismatch")]
     Checksum,
     /// The entry has a format version that only a newer build writes.
     #[error("could not read version {0} of a log entry: a newer version of peat-gateway wrote it")]
@@ -56,13 +56,13 @@ pub(crate) enum InvalidEntry {
     /// The entry is of a kind that only a newer build writes.
     #[error("could not read kind {0} of a log entry: a newer version of peat-gateway wrote it")]
     Kind(u8),
-    /// The payload is not what its kind says.
+    /// The payload doesn't match the entry's kind.
     #[error("could not read the log entry's payload: {0}")]
     Payload(String),
 }
 
-/// Returns how many bytes [`encode`] gives for a command with an envelope of `envelope_bytes`, and
-/// about as many for other kinds.
+/// Returns the number of bytes that [`encode`] produces for a command with an envelope of `envelope_bytes`,
+/// and approximately that for other kinds.
 pub(crate) fn encoded_bytes(entry: &Entry) -> usize {
     match &entry.payload {
         EntryPayload::Blank => HEAD_BYTES + CHECKSUM_BYTES,
@@ -100,7 +100,7 @@ pub(crate) fn encode_to(entry: &Entry, bytes: &mut Vec<u8>) {
         EntryPayload::Membership(membership) => {
             membership_to_stored(membership)
                 .encode(bytes)
-                .expect("a growing buffer takes every message");
+                .expect("a growable buffer has room for any message");
         }
     }
     let checksum = crc32c::crc32c(&bytes[begin..]);
@@ -110,7 +110,7 @@ pub(crate) fn encode_to(entry: &Entry, bytes: &mut Vec<u8>) {
 /// Decodes an entry; the envelope shares the memory of `bytes`.
 ///
 /// # Errors
-/// See [`InvalidEntry`]. Any bytes may be given.
+/// See [`InvalidEntry`]. Arbitrary input is safe.
 pub(crate) fn decode(bytes: &Bytes) -> Result<Entry, InvalidEntry> {
     let needed = HEAD_BYTES + CHECKSUM_BYTES;
     if bytes.len() < needed {
@@ -136,7 +136,7 @@ fn decode_payload(
 ) -> Result<EntryPayload<LogCommand, u64, crate::raft::Member>, InvalidEntry> {
     match kind {
         BLANK if payload.is_empty() => Ok(EntryPayload::Blank),
-        BLANK => Err(InvalidEntry::Payload("a blank entry carries bytes".to_owned())),
+        BLANK => Err(InvalidEntry::Payload("a blank entry has a payload".to_owned())),
         COMMAND => {
             let time_ms = read_u64(payload, 0)
                 .ok_or(InvalidEntry::Short { found: payload.len(), needed: TIME_BYTES })?;
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_and_every_cut_is_found() {
+    fn every_bit_flip_and_truncation_is_detected() {
         for entry in samples() {
             let bytes = encode(&entry);
             for bit in 0..bytes.len() * 8 {
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn decoding_never_panics_on_any_bytes_with_a_right_checksum() {
+    fn decoding_never_panics_on_arbitrary_bytes_with_a_valid_checksum() {
         let seed = getrandom::u64().unwrap();
         eprintln!("seed {seed}");
         let mut random = crate::store::tests::Random::new(seed);

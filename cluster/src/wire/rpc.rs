@@ -1,4 +1,4 @@
-//! Raft's calls as `cluster.v1` messages.
+//! Raft RPCs as `cluster.v1` messages.
 
 use openraft::raft::{
     AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest,
@@ -28,7 +28,7 @@ pub(crate) fn append_to_wire(request: &AppendEntriesRequest<TypeConfig>) -> prot
 /// Decodes an append.
 ///
 /// # Errors
-/// The vote is missing, or an entry is damaged or newer than this build.
+/// The vote is missing, or an entry is corrupt or newer than this build.
 pub(crate) fn append_from_wire(
     request: &proto::AppendRequest,
 ) -> Result<AppendEntriesRequest<TypeConfig>, InvalidMessage> {
@@ -45,7 +45,7 @@ pub(crate) fn append_from_wire(
     })
 }
 
-/// Returns the positions before the first and of the last entry of an append.
+/// Returns the log position that precedes an append, and the position of its last entry.
 pub(crate) fn append_range(
     request: &AppendEntriesRequest<TypeConfig>,
 ) -> (Option<LogId>, Option<LogId>) {
@@ -53,7 +53,7 @@ pub(crate) fn append_range(
     (request.prev_log_id, last.or(request.prev_log_id))
 }
 
-/// Encodes the answer to an append.
+/// Encodes an append response.
 pub(crate) fn append_result_to_wire(
     result: &StreamAppendResult<TypeConfig>,
 ) -> proto::AppendResponse {
@@ -68,7 +68,7 @@ pub(crate) fn append_result_to_wire(
     proto::AppendResponse { result: Some(wire) }
 }
 
-/// Decodes the answer to an append.
+/// Decodes an append response.
 ///
 /// # Errors
 /// The response has no result that this build knows.
@@ -90,7 +90,7 @@ pub(crate) fn append_result_from_wire(
     }
 }
 
-/// Encodes a request for a vote.
+/// Encodes a vote request.
 pub(crate) fn vote_request_to_wire(request: &VoteRequest<TypeConfig>) -> proto::VoteRequest {
     proto::VoteRequest {
         vote: Some(vote_to_stored(&request.vote)),
@@ -99,7 +99,7 @@ pub(crate) fn vote_request_to_wire(request: &VoteRequest<TypeConfig>) -> proto::
     }
 }
 
-/// Decodes a request for a vote.
+/// Decodes a vote request.
 ///
 /// # Errors
 /// The vote is missing.
@@ -112,7 +112,7 @@ pub(crate) fn vote_request_from_wire(
     Ok(decoded)
 }
 
-/// Encodes the answer to a request for a vote.
+/// Encodes a vote response.
 pub(crate) fn vote_response_to_wire(response: &VoteResponse<TypeConfig>) -> proto::VoteResponse {
     proto::VoteResponse {
         vote: Some(vote_to_stored(&response.vote)),
@@ -121,7 +121,7 @@ pub(crate) fn vote_response_to_wire(response: &VoteResponse<TypeConfig>) -> prot
     }
 }
 
-/// Decodes the answer to a request for a vote.
+/// Decodes a vote response.
 ///
 /// # Errors
 /// The vote is missing.
@@ -156,7 +156,7 @@ pub(crate) fn transfer_from_wire(
     Ok(TransferLeaderRequest::new(from, request.to_node_id, last_log))
 }
 
-/// Decodes a vote that every message of its kind has.
+/// Decodes a required vote field.
 ///
 /// # Errors
 /// The message has no vote.
@@ -173,7 +173,7 @@ fn position_from_wire(position: Option<&StoredLogId>) -> Option<LogId> {
 }
 
 fn missing(what: &str) -> InvalidMessage {
-    InvalidMessage(format!("the message lacks {what}"))
+    InvalidMessage(format!("the message is missing {what}"))
 }
 
 #[cfg(test)]
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn append_answers_survive_the_round_trip() {
+    fn append_responses_survive_the_round_trip() {
         let answers: [StreamAppendResult<TypeConfig>; 4] = [
             Ok(None),
             Ok(Some(log_id(1, 2))),
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_messages_are_refused() {
+    fn empty_messages_are_rejected() {
         assert!(append_from_wire(&proto::AppendRequest::default()).is_err());
         assert!(append_result_from_wire(&proto::AppendResponse::default()).is_err());
         assert!(vote_request_from_wire(&proto::VoteRequest::default()).is_err());

@@ -1,6 +1,6 @@
 //! Votes, log positions and memberships as `stored.v1` messages.
 //!
-//! Nothing that openraft serialises reaches a disk or a wire: its layouts change between releases.
+//! openraft's own serialization is never used on disk or on the wire, because it changes between releases.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +12,10 @@ use thiserror::Error;
 
 use crate::raft::{LogId, Member, StoredMembership, Vote};
 
-/// The membership as openraft carries it.
+/// openraft's membership type.
 pub(crate) type MemberSet = Membership<u64, Member>;
 
-/// Bytes that are no valid consensus message; the text says why.
+/// Why bytes are not a valid Raft message.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error("{0}")]
 pub(crate) struct InvalidMessage(pub String);
@@ -92,7 +92,7 @@ pub(crate) fn membership_to_stored(membership: &MemberSet) -> proto::Membership 
 /// Decodes a membership.
 ///
 /// # Errors
-/// A voter set is empty, or a voter is no member.
+/// A voter set is empty, or a voter is not a member.
 pub(crate) fn membership_from_stored(
     stored: proto::Membership,
 ) -> Result<MemberSet, InvalidMessage> {
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_without_a_member_is_refused() {
+    fn voter_that_is_not_a_member_is_rejected() {
         let stored = proto::Membership {
             voter_sets: vec![proto::VoterSet { node_ids: vec![1] }],
             members: vec![],

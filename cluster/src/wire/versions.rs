@@ -1,4 +1,4 @@
-//! The versions that a build understands, as a message between nodes.
+//! Wire encoding of the versions that a build supports.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn node_that_agrees_in_a_moment_does_not_agree_yet() {
+    fn submillisecond_delay_is_not_rounded_down_to_agreement() {
         let told = NodeVersions { min: 1, max: 2, agrees_in: Duration::from_micros(1) };
         let read = versions_from_wire(versions_to_wire(told));
         assert_eq!((read.min, read.max, read.agrees_in.as_millis()), (1, 2, 1));

@@ -1,4 +1,4 @@
-//! Which nodes may be part of a cluster: tokens, certificates, other clusters.
+//! Which nodes are admitted to a cluster: tokens, certificates, and nodes of other clusters.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use peat_gateway_cluster::{ClusterConfig, Node, PeerTls, StartError};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use tempfile::TempDir;
 
-/// An authority and the certificates that it signed.
+/// A CA and the certificates that it signed.
 struct Authority {
     issuer: Issuer<'static, KeyPair>,
     directory: TempDir,
@@ -43,7 +43,7 @@ impl Authority {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_with_certificates_form_a_cluster_and_others_are_refused() {
+async fn nodes_with_certificates_form_a_cluster_and_others_are_rejected() {
     let authority = Authority::new();
     let tls = |config: &mut ClusterConfig| config.peer_tls = Some(authority.node(&config.name));
     let cluster = Cluster::of_three_with(tls).await;
@@ -52,11 +52,11 @@ async fn nodes_with_certificates_form_a_cluster_and_others_are_refused() {
     }
     cluster.wait_agreement().await;
 
-    // A node without a certificate, then a node with a stranger's, tries to bootstrap with a member.
+    // A node without a certificate, then one with an untrusted certificate, tries to bootstrap with a member.
     let stranger = Authority::new();
     for peer_tls in [None, Some(stranger.node("stranger"))] {
         let directory = TempDir::new().unwrap();
-        // This address sorts first, so that this node begins.
+        // This address sorts first, so that this node initiates the bootstrap.
         let own = "127.0.0.0:1".to_owned();
         let peers = [own.clone(), cluster.configs[0].peer_address.clone()];
         let mut config = config(directory.path(), &own, &peers);
@@ -79,20 +79,20 @@ async fn listener_without_certificates_stays_on_loopback() {
     let directory = TempDir::new().unwrap();
     let mut config = config(directory.path(), "127.0.0.1:1", &[]);
     config.peer_bind = Some("0.0.0.0:0".to_owned());
-    let refused = Node::start(config).await.err().expect("refused");
+    let refused = Node::start(config).await.err().expect("rejected");
     assert!(matches!(refused, StartError::Tls(_)), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn node_that_is_not_in_its_own_list_is_refused() {
+async fn node_that_is_not_in_its_own_list_is_rejected() {
     let directory = TempDir::new().unwrap();
     let config = config(directory.path(), "127.0.0.1:1", &["127.0.0.1:2".to_owned()]);
-    let refused = Node::start(config).await.err().expect("refused");
+    let refused = Node::start(config).await.err().expect("rejected");
     assert!(matches!(refused, StartError::Bootstrap(_)), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn node_with_another_token_is_not_taken_in_until_it_has_the_right_one() {
+async fn node_with_a_wrong_token_is_not_admitted_until_it_is_corrected() {
     let mut cluster = Cluster::configured(3, |_| {});
     let first = initiator(&cluster);
     let wrong = (first + 1) % 3;
@@ -101,7 +101,7 @@ async fn node_with_another_token_is_not_taken_in_until_it_has_the_right_one() {
         cluster.start(place).await;
     }
     let handle = cluster.handle(first);
-    wait("the token is refused", || {
+    wait("the token is rejected", || {
         handle.ready().err().filter(|reason| reason.contains("tokens")).ok_or("not yet")
     })
     .await;
@@ -118,7 +118,7 @@ fn initiator(cluster: &Cluster) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn initiator_that_lost_its_disk_makes_no_second_cluster() {
+async fn initiator_that_lost_its_disk_does_not_create_a_second_cluster() {
     let mut cluster = Cluster::of_three().await;
     let first = initiator(&cluster);
     let (id, old) = (cluster.handle(first).cluster_id(), cluster.handle(first).node_id());
@@ -129,12 +129,12 @@ async fn initiator_that_lost_its_disk_makes_no_second_cluster() {
     wait("it is ready as a member of the same cluster", || handle.ready()).await;
     assert_eq!(handle.cluster_id(), id);
     assert_ne!(handle.node_id(), old);
-    // The node has no vote until an operator lets it replace the lost member.
+    // The node isn't a voter until an operator has it replace the lost member.
     assert!(!handle.local_status().voter);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn member_of_another_cluster_ends_the_bootstrap() {
+async fn member_of_another_cluster_aborts_the_bootstrap() {
     let mut cluster = Cluster::configured(3, |_| {});
     let first = initiator(&cluster);
     let foreign = (first + 1) % 3;
@@ -153,11 +153,11 @@ async fn member_of_another_cluster_ends_the_bootstrap() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn node_of_another_cluster_at_a_members_address_is_refused() {
+async fn node_of_another_cluster_at_a_members_address_is_rejected() {
     let mut cluster = Cluster::of_three().await;
     let moved = cluster.follower().await;
     cluster.kill(moved);
-    // A cluster of one takes the address over.
+    // A single-node cluster takes over the address.
     let directory = TempDir::new().unwrap();
     let address = cluster.configs[moved].peer_address.clone();
     let mut other = Cluster::configured(1, |_| {});

@@ -1,4 +1,4 @@
-//! Snapshots of running nodes, restored into new clusters; clusters that lost their quorum, recovered.
+//! Restoring snapshots of running nodes into new clusters, and recovering clusters that lost their quorum.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -34,14 +34,14 @@ fn save(handle: &Handle, path: &Path) -> Vec<u8> {
 fn restored(file: &Path, data_dir: &Path) -> NewCluster {
     match restore(file, data_dir, Backup::default(), &operator(), &mut |_| {}).unwrap() {
         Made::New(new) => new,
-        Made::Completed => panic!("nothing was to be completed"),
+        Made::Completed => panic!("there was no interrupted restore to complete"),
     }
 }
 
 fn refused(result: Result<Made, SnapshotError>) -> String {
     match result {
         Err(SnapshotError::Refused(reason)) => reason,
-        other => panic!("not refused: {other:?}"),
+        other => panic!("not rejected: {other:?}"),
     }
 }
 
@@ -62,7 +62,7 @@ async fn leads(handle: &Handle) -> Epoch {
     .await
 }
 
-/// A cluster of three with organisations `a-0` to `a-9`, and a snapshot of a follower.
+/// Returns a three-node cluster with organizations `a-0` to `a-9`, and a snapshot of a follower.
 async fn saved() -> (Cluster, TempDir, PathBuf, Inspection) {
     let cluster = Cluster::of_three().await;
     for number in 0..10 {
@@ -77,7 +77,7 @@ async fn saved() -> (Cluster, TempDir, PathBuf, Inspection) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_streamed_snapshot_is_what_the_node_had_and_says_so() {
+async fn streamed_snapshot_and_its_inspection_match_the_node_state() {
     let (cluster, _folder, file, inspection) = saved().await;
     let status = cluster.handle(0).local_status();
     assert_eq!(inspection.cluster_id, cluster.handle(0).cluster_id());
@@ -91,7 +91,7 @@ async fn a_streamed_snapshot_is_what_the_node_had_and_says_so() {
     assert_eq!(rows, inspection.rows);
     let organizations = inspection.spaces.iter().find(|space| space.space == "organization");
     assert_eq!(organizations.unwrap().rows, 10);
-    // A destination that stops taking bytes causes an error, and a later snapshot is whole again.
+    // A destination that stops accepting bytes causes an error, and a later snapshot is still complete.
     let handle = cluster.handle(0);
     let refused = handle.write_snapshot(&handle.local_view(), &mut Full(1 << 10));
     assert!(matches!(refused, Err(SnapshotError::Failed(_))), "{refused:?}");
@@ -115,10 +115,10 @@ impl std::io::Write for Full {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restored_node_leads_a_new_cluster_with_all_data_and_higher_numbers() {
+async fn restored_node_leads_a_new_cluster_with_all_data_and_a_higher_index_and_epoch() {
     let (cluster, folder, file, inspection) = saved().await;
     let old_epoch = leads(&cluster.handle(cluster.leader().await)).await;
-    // This write comes after the snapshot, so the restored cluster must lack it.
+    // This write comes after the snapshot, so the restored cluster must not contain it.
     write(&cluster.handle(0), "later").await.unwrap();
     let data_dir = folder.path().join("new");
     let new = restored(&file, &data_dir);
@@ -151,7 +151,7 @@ async fn a_restored_node_leads_a_new_cluster_with_all_data_and_higher_numbers() 
         let written = write(&handle, &format!("new-{round}")).await.unwrap();
         assert!(written.index > new.index);
         drop(view);
-        // The stored membership must be right too, because joining nodes receive it.
+        // The stored membership must be correct too, because joining nodes receive it.
         let again = folder.path().join("again.snapshot");
         save(&handle, &again);
         let member = inspect(&again, &mut |_| {}).unwrap().members.remove(0);
@@ -184,7 +184,7 @@ async fn a_snapshot_of_a_restored_cluster_is_restored_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damaged_cut_foreign_and_newer_files_are_refused_and_nothing_is_made() {
+async fn corrupt_truncated_foreign_and_newer_files_are_rejected_without_creating_anything() {
     let (_cluster, folder, file, _) = saved().await;
     let bytes = fs::read(&file).unwrap();
     let data_dir = folder.path().join("new");
@@ -193,7 +193,7 @@ async fn damaged_cut_foreign_and_newer_files_are_refused_and_nothing_is_made() {
         fs::write(&path, bytes).unwrap();
         let reason =
             refused(restore(&path, &data_dir, Backup::default(), &operator(), &mut |_| {}));
-        assert!(!data_dir.exists(), "{name}: something was made");
+        assert!(!data_dir.exists(), "{name}: the data directory was created");
         assert!(inspect_stream(bytes, &mut |_| {}).is_err());
         reason
     };
@@ -204,7 +204,7 @@ async fn damaged_cut_foreign_and_newer_files_are_refused_and_nothing_is_made() {
     let mut flipped = bytes.clone();
     flipped[(128 << 10) + 700] ^= 4;
     assert!(attempt("flipped", &flipped).contains("damaged"));
-    // A header whose length leads out of its region.
+    // A header whose length extends beyond its region.
     let mut long = bytes.clone();
     long[8] = 0xff;
     assert!(attempt("long-header", &long).contains("damaged"));
@@ -238,7 +238,7 @@ fn crc32c(bytes: &[u8]) -> u32 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_directory_with_data_or_with_a_process_on_it_is_refused() {
+async fn nonempty_or_locked_directory_is_rejected() {
     let (cluster, folder, file, _) = saved().await;
     let used = cluster.configs[0].data_dir.clone();
     let reason = refused(restore(&file, &used, Backup::default(), &operator(), &mut |_| {}));
@@ -248,7 +248,7 @@ async fn a_directory_with_data_or_with_a_process_on_it_is_refused() {
     fs::write(full.join("letters.txt"), "mine").unwrap();
     let reason = refused(restore(&file, &full, Backup::default(), &operator(), &mut |_| {}));
     assert!(reason.contains("letters.txt"), "{reason}");
-    // The key of a cluster of one may lie there already.
+    // The directory may already contain the key of a single-node cluster.
     let prepared = folder.path().join("prepared");
     fs::create_dir(&prepared).unwrap();
     fs::write(prepared.join("kek"), "key").unwrap();
@@ -286,7 +286,7 @@ async fn the_last_node_is_recovered_and_its_old_data_never_runs_again() {
         let reason = refused(recover(&data_dir, &options(wrong), &operator(), &mut |_| {}));
         assert!(reason.contains("beginning of the state's hash"), "{reason}");
     }
-    // Until now nothing was changed.
+    // Nothing has been changed up to this point.
     assert_eq!(survey(&data_dir, true).unwrap().kept_hash, found.kept_hash);
     let made =
         recover(&data_dir, &options(typed.get(..12).unwrap()), &operator(), &mut |_| {}).unwrap();
@@ -320,7 +320,7 @@ async fn the_last_node_is_recovered_and_its_old_data_never_runs_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn entries_of_unknown_fate_are_listed_and_kept_only_on_demand() {
+async fn unconfirmed_entries_are_listed_and_kept_only_on_request() {
     let (mut cluster, _folder, _, _) = saved().await;
     let leader = cluster.leader().await;
     let others: Vec<usize> = (0..3).filter(|place| *place != leader).collect();
@@ -342,9 +342,9 @@ async fn entries_of_unknown_fate_are_listed_and_kept_only_on_demand() {
     if discarded > 0 {
         let what: Vec<_> = careful.pending.iter().map(|entry| entry.what.as_str()).collect();
         assert!(what.iter().any(|what| what.starts_with("CreateOrganization by")), "{what:?}");
-        assert_ne!(careful.kept_hash, bold.kept_hash, "what is typed must tell them apart");
+        assert_ne!(careful.kept_hash, bold.kept_hash, "the confirmation hashes must differ");
     } else {
-        // The leader noticed the loss first and logged nothing: then there is nothing to lose.
+        // The leader noticed the quorum loss first and appended nothing, so there is nothing to lose.
         assert_eq!(careful.kept_hash, bold.kept_hash);
     }
 }

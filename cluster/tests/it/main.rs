@@ -1,4 +1,5 @@
-//! Several real nodes in one process, on loopback. One binary: each further one would compile and link the same code again.
+//! Tests with several real nodes in one process, on loopback. They share one binary, because each additional
+//! binary would compile and link the same code again.
 
 #![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 

@@ -1,4 +1,4 @@
-//! Growing, shrinking and repairing a cluster while it runs.
+//! Growing, shrinking and repairing a running cluster.
 
 use std::time::Duration;
 
@@ -24,12 +24,12 @@ fn count(entries: &[(AuditAction, String)], action: AuditAction) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn cluster_of_one_grows_to_three_by_nodes_that_join() {
+async fn single_node_cluster_grows_to_three_as_nodes_join() {
     let mut cluster = Cluster::of_one().await;
     write(&cluster.handle(0), "before").await.unwrap();
     let second = cluster.join(&[0]).await;
     cluster.wait_members(2, 0).await;
-    // The third node asks a follower, which forwards the request.
+    // The third node sends its request to a follower, which forwards it.
     let third = cluster.join(&[second]).await;
     cluster.wait_members(3, 0).await;
     for place in [0, second, third] {
@@ -41,7 +41,7 @@ async fn cluster_of_one_grows_to_three_by_nodes_that_join() {
     let entries = audit(&cluster.handle(third));
     assert_eq!(count(&entries, AuditAction::AddMember), 2, "{entries:?}");
     assert_eq!(count(&entries, AuditAction::PromoteMember), 2, "{entries:?}");
-    // Three voters go on without any one of them.
+    // Three voters tolerate the loss of any one of them.
     let leader = cluster.leader().await;
     cluster.kill(leader);
     let other = cluster.leader().await;
@@ -61,7 +61,7 @@ async fn join_is_audited_with_the_address_it_came_from() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn learner_only_gets_the_log_and_no_vote_until_it_is_promoted() {
+async fn learner_only_node_replicates_but_does_not_vote_until_promoted() {
     let mut cluster = Cluster::of_one().await;
     let join = vec![cluster.configs[0].peer_address.clone()];
     let learner = cluster.configure_one_more(|config| {
@@ -75,7 +75,7 @@ async fn learner_only_gets_the_log_and_no_vote_until_it_is_promoted() {
     let view =
         handle.read(crate::support::at_least(committed.applied_index), TIMEOUT).await.unwrap();
     assert!(has(&view, "forwarded"));
-    // Longer than the promotion of an ordinary learner takes.
+    // Longer than it takes to promote an ordinary learner.
     tokio::time::sleep(Duration::from_millis(1500)).await;
     cluster.wait_members(1, 1).await;
     let node = cluster.handle(learner).node_id();
@@ -89,7 +89,7 @@ async fn learner_only_gets_the_log_and_no_vote_until_it_is_promoted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn waiting_node_is_added_from_a_member_and_founds_nothing_itself() {
+async fn waiting_node_is_added_from_a_member_and_does_not_bootstrap() {
     let mut cluster = Cluster::of_one().await;
     let waiting = cluster.configure_one_more(|config| config.membership.wait = true);
     cluster.start(waiting).await;
@@ -109,7 +109,7 @@ async fn waiting_node_is_added_from_a_member_and_founds_nothing_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn waiting_nodes_found_a_cluster_and_join_it_on_an_operators_word() {
+async fn waiting_nodes_bootstrap_and_join_on_operator_request() {
     let mut cluster = Cluster::configured(2, |config| {
         config.initial_peers.clear();
         config.membership.wait = true;
@@ -127,7 +127,7 @@ async fn waiting_nodes_found_a_cluster_and_join_it_on_an_operators_word() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn order_that_names_an_old_membership_is_refused() {
+async fn request_with_a_stale_membership_index_is_rejected() {
     let cluster = Cluster::of_three().await;
     let node = cluster.handle(2).node_id();
     let seen = cluster.handle(0).membership().index;
@@ -140,14 +140,14 @@ async fn order_that_names_an_old_membership_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn removed_node_ends_and_its_directory_is_never_used_again() {
+async fn removed_node_exits_and_its_directory_is_never_reused() {
     let mut cluster = Cluster::of_three().await;
     let gone = cluster.follower().await;
     let through = (gone + 1) % 3;
     let node = cluster.handle(gone).node_id();
     let removed = cluster.nodes[gone].as_ref().unwrap().removed();
     cluster.order(through, remove(node)).await.unwrap();
-    tokio::time::timeout(PATIENCE, removed).await.expect("it learns of it");
+    tokio::time::timeout(PATIENCE, removed).await.expect("it learns of its removal");
     cluster.stop(gone).await;
     let refused = restart_refused(&cluster, gone).await;
     assert!(refused.contains("cluster join"), "{refused}");
@@ -165,7 +165,7 @@ async fn removed_node_ends_and_its_directory_is_never_used_again() {
     assert_ne!(cluster.handle(gone).node_id(), node);
 }
 
-/// Starts a node that was removed; returns why it is refused.
+/// Starts a node that was removed, and returns the startup error.
 async fn restart_refused(cluster: &Cluster, place: usize) -> String {
     let end = std::time::Instant::now() + PATIENCE;
     loop {
@@ -174,7 +174,7 @@ async fn restart_refused(cluster: &Cluster, place: usize) -> String {
             Err(StartError::DataDirectory { .. }) if std::time::Instant::now() < end => {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
-            other => panic!("not refused as removed: {:?}", other.err().map(|e| e.to_string())),
+            other => panic!("not rejected as removed: {:?}", other.err().map(|e| e.to_string())),
         }
     }
 }
@@ -190,13 +190,13 @@ async fn node_that_was_down_when_it_was_removed_learns_of_it_later() {
     write(&cluster.handle(leader), "without-it").await.unwrap();
     cluster.start(gone).await;
     let removed = cluster.nodes[gone].as_ref().unwrap().removed();
-    tokio::time::timeout(PATIENCE, removed).await.expect("it learns of it");
+    tokio::time::timeout(PATIENCE, removed).await.expect("it learns of its removal");
     cluster.stop(gone).await;
     restart_refused(&cluster, gone).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn removal_that_would_break_the_quorum_is_refused() {
+async fn removal_that_would_break_the_quorum_is_rejected() {
     let mut cluster = Cluster::of_three().await;
     let leader = cluster.leader().await;
     let down = (leader + 1) % 3;
@@ -204,12 +204,12 @@ async fn removal_that_would_break_the_quorum_is_refused() {
     let node = cluster.handle(up).node_id();
     let down_id = cluster.handle(down).node_id();
     cluster.kill(down);
-    // Until its tasks have ended, the killed node could still answer the check of the quorum.
+    // Until its tasks have stopped, the killed node could still respond to the quorum check.
     closed(&cluster.configs[down].data_dir).await;
     assert_eq!(refusal_code(cluster.order(up, remove(node)).await), code::WOULD_LOSE_QUORUM);
     let unreasoned = MembershipOrder::Remove { node, forced: Some("  ".into()) };
     assert_eq!(refusal_code(cluster.order(up, unreasoned).await), code::INVALID_REASON);
-    // The stopped node can be removed, because both remaining voters answer.
+    // The stopped node can be removed, because both remaining voters respond.
     cluster.order(up, remove(down_id)).await.unwrap();
     cluster.wait_members(2, 0).await;
     let last = Cluster::of_one().await;
@@ -224,7 +224,7 @@ async fn leader_is_removed_and_another_one_leads() {
     let node = cluster.handle(leader).node_id();
     let removed = cluster.nodes[leader].as_ref().unwrap().removed();
     cluster.order(leader, remove(node)).await.unwrap();
-    tokio::time::timeout(PATIENCE, removed).await.expect("it learns of it");
+    tokio::time::timeout(PATIENCE, removed).await.expect("it learns of its removal");
     let others: Vec<_> = (0..3).filter(|place| *place != leader).collect();
     write(&cluster.handle(others[0]), "after").await.unwrap();
     let members = cluster.handle(others[1]).members(TIMEOUT).await;
@@ -233,7 +233,7 @@ async fn leader_is_removed_and_another_one_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leadership_goes_where_an_operator_sends_it() {
+async fn leadership_is_transferred_to_the_requested_node() {
     let cluster = Cluster::of_three().await;
     let leader = cluster.leader().await;
     let to = (leader + 1) % 3;
@@ -254,7 +254,7 @@ async fn leadership_goes_where_an_operator_sends_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn node_that_lost_its_disk_joins_as_a_learner_and_takes_its_old_place_in_one_change() {
+async fn node_that_lost_its_disk_joins_as_a_learner_and_replaces_the_old_member_in_one_change() {
     let mut cluster = Cluster::of_three().await;
     let lost = cluster.follower().await;
     let old = cluster.handle(lost).node_id();
@@ -266,7 +266,7 @@ async fn node_that_lost_its_disk_joins_as_a_learner_and_takes_its_old_place_in_o
     let other = (lost + 1) % 3;
     let problem = wait_problem(&cluster, other, old).await;
     assert!(problem.contains(&format!("--replaces {old}")), "{problem}");
-    // The new node isn't promoted by itself, because the lost member would still count as a voter.
+    // The new node isn't promoted automatically, because the lost member would still count as a voter.
     tokio::time::sleep(Duration::from_millis(1500)).await;
     let members = cluster.handle(other).members(TIMEOUT).await;
     assert!(members.iter().any(|member| member.node_id == new && !member.voter), "{members:?}");
@@ -285,7 +285,7 @@ async fn node_that_lost_its_disk_joins_as_a_learner_and_takes_its_old_place_in_o
     assert_eq!(cluster.handle(other).membership().removed[0].node, old);
 }
 
-/// Waits until a node's status says what is wrong with a member.
+/// Waits until a node's status reports a problem with a member.
 async fn wait_problem(cluster: &Cluster, through: usize, node: NodeId) -> String {
     let end = std::time::Instant::now() + PATIENCE;
     loop {
@@ -324,7 +324,7 @@ async fn node_that_comes_back_at_another_address_is_found_there() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn second_process_with_a_copy_of_a_data_directory_ends_and_the_first_goes_on() {
+async fn second_process_with_a_copied_data_directory_exits_and_the_first_continues() {
     let mut cluster = Cluster::of_three().await;
     let original = cluster.follower().await;
     write(&cluster.handle(original), "before").await.unwrap();
@@ -351,7 +351,7 @@ async fn refuses_a_copy_of(cluster: &mut Cluster, original: usize, role: Role) {
         .unwrap();
     cluster.start(copy).await;
     let mut duplicate = cluster.nodes[copy].take().unwrap();
-    let reason = tokio::time::timeout(PATIENCE, duplicate.failed()).await.expect("it ends");
+    let reason = tokio::time::timeout(PATIENCE, duplicate.failed()).await.expect("it exits");
     assert!(reason.contains("is a copy") && reason.contains("cluster join"), "{reason}");
     duplicate.stop().await;
     let members = cluster.wait_members(3, 0).await;

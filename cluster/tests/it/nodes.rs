@@ -57,7 +57,7 @@ async fn linearizable_read_on_any_node_sees_every_acknowledged_write() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn concurrent_writes_through_all_nodes_each_get_their_own_answer() {
+async fn concurrent_writes_through_all_nodes_each_get_their_own_result() {
     let cluster = Cluster::of_three().await;
     let mut writers = Vec::new();
     for writer in 0..300 {
@@ -65,7 +65,7 @@ async fn concurrent_writes_through_all_nodes_each_get_their_own_answer() {
         writers.push(tokio::spawn(async move {
             let name = format!("org{writer}");
             let committed = write(&handle, &name).await.unwrap();
-            let Outcome::Organization(org) = committed.outcome else { panic!("no organisation") };
+            let Outcome::Organization(org) = committed.outcome else { panic!("no organization") };
             assert_eq!(org.org_id.as_str(), name);
             committed.index
         }));
@@ -81,18 +81,18 @@ async fn concurrent_writes_through_all_nodes_each_get_their_own_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn refused_command_is_an_answer_on_every_node() {
+async fn rejected_command_is_a_result_not_an_error_on_every_node() {
     let cluster = Cluster::of_three().await;
     write(&cluster.handle(0), "org").await.unwrap();
     for handle in cluster.running() {
         let committed = handle.propose(&create("org"), TIMEOUT).await.unwrap();
-        let Outcome::Refused(refusal) = committed.outcome else { panic!("not refused") };
+        let Outcome::Refused(refusal) = committed.outcome else { panic!("not rejected") };
         assert_eq!(refusal.kind, RefusalKind::Conflict);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn others_go_on_when_the_leader_is_gone_and_it_catches_up_later() {
+async fn cluster_continues_without_the_leader_which_catches_up_later() {
     let mut cluster = Cluster::of_three().await;
     for (round, graceful) in [(0, false), (1, true)] {
         let old = cluster.leader().await;
@@ -113,7 +113,7 @@ async fn others_go_on_when_the_leader_is_gone_and_it_catches_up_later() {
     }
 }
 
-/// Repeats a write until it is known to be done; an attempt of unknown outcome may already have
+/// Retries a write until it is known to be committed. An attempt with an unknown outcome may already have
 /// succeeded.
 async fn wait_write(handle: &peat_gateway_cluster::Handle, name: &str) {
     let end = std::time::Instant::now() + crate::support::PATIENCE;
@@ -174,7 +174,7 @@ async fn leader_work_runs_on_the_leader_under_its_epoch_and_nowhere_else() {
     }
     let stale = peat_gateway_state::ids::Epoch(epoch.0 - 1);
     let fenced = leader.propose_leader_work(&work(term, stale), TIMEOUT).await.unwrap();
-    let Outcome::Refused(refusal) = fenced.outcome else { panic!("not refused") };
+    let Outcome::Refused(refusal) = fenced.outcome else { panic!("not rejected") };
     assert_eq!(refusal.kind, RefusalKind::Fenced);
 
     let mut watched = leader.leadership();
@@ -192,7 +192,7 @@ async fn leader_work_runs_on_the_leader_under_its_epoch_and_nowhere_else() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_quorum_nothing_happens_and_it_is_said() {
+async fn without_a_quorum_writes_and_fresh_reads_fail() {
     let mut cluster = Cluster::of_three().await;
     let last = cluster.follower().await;
     for place in (0..3).filter(|place| *place != last) {
@@ -209,7 +209,7 @@ async fn without_a_quorum_nothing_happens_and_it_is_said() {
     assert!(matches!(refused, Err(ReadIndexError::Unavailable(_))));
     let stale =
         Consistency { stale: true, max_staleness: Some(Duration::from_millis(1)), min_index: 0 };
-    wait("the contact is old", || match handle.ready() {
+    wait("the leader contact is stale", || match handle.ready() {
         Err(reason) => Ok(reason),
         Ok(()) => Err("ready"),
     })
@@ -220,7 +220,7 @@ async fn without_a_quorum_nothing_happens_and_it_is_said() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn cluster_of_one_needs_no_listener_and_survives_restarts() {
+async fn single_node_cluster_needs_no_listener_and_survives_restarts() {
     let mut cluster = Cluster::configured(1, |config| {
         config.initial_peers.clear();
         config.peer_bind = None;
@@ -239,7 +239,7 @@ async fn cluster_of_one_needs_no_listener_and_survives_restarts() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn too_large_command_is_refused_before_it_is_sent() {
+async fn oversized_command_is_rejected_before_it_is_sent() {
     let mut cluster = Cluster::configured(1, |config| config.initial_peers.clear());
     cluster.start(0).await;
     cluster.wait_ready().await;
@@ -250,7 +250,7 @@ async fn too_large_command_is_refused_before_it_is_sent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn second_process_on_a_data_directory_is_refused() {
+async fn second_process_on_a_data_directory_is_rejected() {
     let mut cluster = Cluster::configured(1, |config| {
         config.initial_peers.clear();
         config.peer_bind = None;

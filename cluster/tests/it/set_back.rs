@@ -1,4 +1,4 @@
-//! A disk that is set back in time: an old copy of the data directory comes back in the place of the newest.
+//! Disk rollback: an old copy of the data directory replaces the current one.
 
 use std::fs;
 use std::path::PathBuf;
@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use crate::support::{Cluster, TIMEOUT, closed, copy_directory, has, wait, write};
 use peat_gateway_cluster::{Consistency, MembershipOrder, Role};
 
-/// A cluster whose second follower has stopped, and the first one's data directory as it was before the last writes.
+/// A cluster whose second follower has stopped, and a copy of the first follower's data directory from before
+/// the last writes.
 struct Prepared {
     cluster: Cluster,
     leader: usize,
@@ -36,7 +37,7 @@ async fn prepared() -> Prepared {
 }
 
 impl Prepared {
-    /// Puts the old copy in the place of the data directory.
+    /// Replaces the data directory with the old copy.
     async fn put_back(&mut self) {
         self.cluster.stop(self.set_back).await;
         let data_dir = &self.cluster.configs[self.set_back].data_dir;
@@ -45,7 +46,7 @@ impl Prepared {
         fs::rename(&self.copy, data_dir).unwrap();
     }
 
-    /// Waits until the node says that it is out of service, and why.
+    /// Waits until the node reports that it is out of service, and checks the reason.
     async fn wait_out_of_service(&self) {
         let handle = self.cluster.handle(self.set_back);
         let reason = wait("the node is out of service", || {
@@ -54,9 +55,9 @@ impl Prepared {
             damaged.map(|alarm| alarm.detail.clone()).ok_or_else(|| handle.ready())
         })
         .await;
-        assert!(reason.contains("set back in time"), "{reason}");
+        assert!(reason.contains("rolled back"), "{reason}");
         assert!(reason.contains("empty its data directory, and let it join again"), "{reason}");
-        assert!(handle.ready().unwrap_err().contains("set back in time"));
+        assert!(handle.ready().unwrap_err().contains("rolled back"));
     }
 
     async fn assert_nothing_lost(&self) {
@@ -69,7 +70,7 @@ impl Prepared {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_disk_was_set_back_takes_itself_out_and_harms_nobody() {
+async fn node_with_a_rolled_back_disk_goes_out_of_service_without_affecting_others() {
     let mut prepared = prepared().await;
     prepared.put_back().await;
     prepared.cluster.start(prepared.set_back).await;
@@ -82,14 +83,14 @@ async fn a_node_whose_disk_was_set_back_takes_itself_out_and_harms_nobody() {
     assert_eq!(leading.local_status().role, Role::Leader);
     write(&leading, "later").await.unwrap();
 
-    // Restart before the removal: a node that has heard of its removal is refused for that instead.
+    // Restart before the removal, because a node that knows of its removal fails for that reason instead.
     let node = prepared.cluster.handle(prepared.set_back).node_id();
     prepared.cluster.stop(prepared.set_back).await;
     closed(&prepared.cluster.configs[prepared.set_back].data_dir).await;
     let started =
         peat_gateway_cluster::Node::start(prepared.cluster.configs[prepared.set_back].clone());
     let refused = started.await.err().unwrap().to_string();
-    assert!(refused.contains("set back in time"), "{refused}");
+    assert!(refused.contains("rolled back"), "{refused}");
 
     // Follow the alarm's advice: remove the node, and join with an empty directory.
     let remove = MembershipOrder::Remove { node, forced: None };
@@ -99,7 +100,7 @@ async fn a_node_whose_disk_was_set_back_takes_itself_out_and_harms_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copied_disk_elects_nobody_before_all_members_have_confirmed_it() {
+async fn node_with_a_copied_disk_does_not_vote_until_all_members_confirm_it() {
     let mut prepared = prepared().await;
     prepared.put_back().await;
     // Only the leader knows of the last writes, and is killed before the other nodes return.
@@ -115,7 +116,7 @@ async fn a_copied_disk_elects_nobody_before_all_members_have_confirmed_it() {
     let missing = &prepared.cluster.configs[prepared.leader].peer_address;
     assert!(waits.contains(missing), "{waits}");
     let early = write(&prepared.cluster.handle(prepared.away), "early").await;
-    assert!(early.is_err(), "two nodes that lack acknowledged writes took a write: {early:?}");
+    assert!(early.is_err(), "two nodes missing acknowledged writes accepted a write: {early:?}");
 
     prepared.cluster.start(prepared.leader).await;
     prepared.wait_out_of_service().await;

@@ -1,8 +1,8 @@
-//! Leadership that is handed on and nodes that leave, while all nodes propose: no outcome is unknown.
+//! Leadership transfers and graceful stops while all nodes are proposing. No outcome may be unknown.
 
 #![expect(
     clippy::print_stdout,
-    reason = "how long a change took belongs into the output of a test run"
+    reason = "the duration of a change belongs in the test output"
 )]
 
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use peat_gateway_cluster::Handle;
 const PROPOSERS: usize = 16;
 
 /// Starts three nodes with a long election timeout. A disk that stalls for a second, as after a
-/// build, must not cause an election here: a node that can't store its vote can't report a
+/// build, must not cause an election here: a node that can't persist its vote can't report a
 /// proposal's outcome.
 async fn patient_cluster() -> Cluster {
     Cluster::of_three_with(|config| {
@@ -26,7 +26,7 @@ async fn patient_cluster() -> Cluster {
     .await
 }
 
-/// Tasks that create organisations through their node until they are told to stop.
+/// Tasks that create organizations through their node until they are stopped.
 struct Proposers {
     running: Arc<AtomicBool>,
     done: Arc<AtomicU64>,
@@ -49,7 +49,7 @@ impl Proposers {
                     while running.load(Ordering::SeqCst) {
                         let name = format!("{name}-{}", created.len());
                         // No error is allowed, not even `Unavailable`: the node waits for the next
-                        // leader by itself.
+                        // leader automatically.
                         write(&handle, &name).await.unwrap();
                         done.fetch_add(1, Ordering::SeqCst);
                         created.push(name);
@@ -63,7 +63,7 @@ impl Proposers {
 
     async fn go_on(&self, more: u64) {
         let target = self.done.load(Ordering::SeqCst) + more;
-        wait("proposals are decided", || {
+        wait("proposals are committed", || {
             let done = self.done.load(Ordering::SeqCst);
             if done >= target { Ok(()) } else { Err(format!("{done} of {target}")) }
         })
@@ -81,7 +81,7 @@ impl Proposers {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leadership_handed_on_again_and_again_fails_no_proposal() {
+async fn repeated_leadership_transfers_fail_no_proposal() {
     let cluster = patient_cluster().await;
     let proposers = Proposers::start(&cluster.running(), "org");
     for round in 0..10 {
@@ -91,7 +91,7 @@ async fn leadership_handed_on_again_and_again_fails_no_proposal() {
         cluster.nodes[leader].as_ref().unwrap().hand_on_leadership().await;
         let handed = began.elapsed();
         proposers.go_on(1).await;
-        println!("round {round}: handed on after {handed:?}, first decision {:?}", began.elapsed());
+        println!("round {round}: transferred after {handed:?}, first commit {:?}", began.elapsed());
         wait("another node leads", || match cluster.handle(leader).leader() {
             Some(node) if node != cluster.handle(leader).node_id() => Ok(()),
             other => Err(other),
@@ -106,7 +106,7 @@ async fn leadership_handed_on_again_and_again_fails_no_proposal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leader_that_leaves_answers_what_others_forwarded_and_leaves_nothing_unknown() {
+async fn stopping_leader_completes_forwarded_proposals_with_no_unknown_outcome() {
     for round in 0..3 {
         let mut cluster = patient_cluster().await;
         let leader = cluster.leader().await;
@@ -116,7 +116,7 @@ async fn leader_that_leaves_answers_what_others_forwarded_and_leaves_nothing_unk
         proposers.go_on(300).await;
         let began = Instant::now();
         cluster.stop(leader).await;
-        println!("round {round}: the leader left in {:?}", began.elapsed());
+        println!("round {round}: the leader stopped in {:?}", began.elapsed());
         proposers.go_on(300).await;
         let all = proposers.finish().await;
         cluster.wait_agreement().await;

@@ -1,4 +1,4 @@
-//! The version gate between real nodes: commands that wait for an upgrade, and the upgrade's end.
+//! The version gate between real nodes: commands that require an upgrade, and completing the upgrade.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -18,7 +18,7 @@ fn acme() -> OrgId {
     OrgId::from_trusted("acme")
 }
 
-/// Notes how a mesh node authenticates: leader work that needs version 5.
+/// Records how a mesh node authenticates. This is leader work that requires version 5.
 async fn remember(handle: &Handle) -> Result<Outcome, ProposeError> {
     let fence = match *handle.leadership().borrow() {
         Leadership::Leader { term, epoch } => Fence { term, epoch: Some(epoch) },
@@ -57,7 +57,7 @@ async fn create_formation(handle: &Handle, app: &str, mesh_id: &str) -> Formatio
     }
 }
 
-/// The formations of `acme` by id with their slots, as a node has them.
+/// Returns the formations of `acme` and their slots, ordered by ID, from a node's local state.
 fn slots(handle: &Handle) -> Vec<(String, Option<u16>)> {
     let formations = query::formations(&handle.local_view(), &acme(), None, usize::MAX).unwrap();
     let shown = formations.into_iter().map(|found| (found.app_id.to_string(), found.mesh_slot));
@@ -67,7 +67,7 @@ fn slots(handle: &Handle) -> Vec<(String, Option<u16>)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn command_of_a_new_version_is_proposed_only_after_an_operator_has_finished_the_upgrade() {
     let mut cluster = Cluster::of_three_at(FIRST_VERSION, |_| {}).await;
-    // A node that hasn't applied the initialisation knows of no version to upgrade.
+    // A node that hasn't applied the initialization doesn't know of a version to upgrade.
     cluster.wait_agreement().await;
     let members = cluster.handle(0).members(TIMEOUT).await;
     let upgrade = cluster.handle(0).upgrade(&members).expect("an upgrade");
@@ -90,7 +90,7 @@ async fn command_of_a_new_version_is_proposed_only_after_an_operator_has_finishe
         write(&handle, &format!("org{place}")).await.unwrap();
     }
 
-    // A member that is down holds the upgrade back, and the refusal names that member.
+    // A member that is down blocks the upgrade, and the error names that member.
     let follower = cluster.follower().await;
     let name = cluster.configs[follower].name.clone();
     let leader = cluster.handle(cluster.leader().await);
@@ -109,15 +109,15 @@ async fn command_of_a_new_version_is_proposed_only_after_an_operator_has_finishe
     let raised = loop {
         match follower.raise_version(actor(), Vec::new(), TIMEOUT).await {
             Ok(raised) => break raised,
-            // A member has just come back, and counts as down until it answers.
+            // A member has just restarted, and counts as down until it responds.
             Err(RaiseError::HeldBack(_)) => tokio::time::sleep(Duration::from_millis(50)).await,
             Err(error) => panic!("{error}"),
         }
     };
     assert_eq!((raised.from, raised.to), (FIRST_VERSION, VERSION));
     for handle in cluster.running() {
-        // A node that hasn't applied the raise yet asks first. The command passes the gate, and
-        // then fails for the missing formation or because the node doesn't lead.
+        // A node that hasn't applied the upgrade yet first does a linearizable read. The command passes the
+        // gate, and then fails because the formation is missing or the node isn't the leader.
         match remember(&handle).await {
             Ok(Outcome::Refused(refusal)) => assert_eq!(refusal.code, code::FORMATION_NOT_FOUND),
             Err(ProposeError::NotLeader) => {}
@@ -133,7 +133,7 @@ async fn command_of_a_new_version_is_proposed_only_after_an_operator_has_finishe
     let raises: Vec<_> =
         entries.iter().filter(|entry| entry.action == AuditAction::RaiseVersion).collect();
     assert_eq!(raises.len(), 1, "{raises:?}");
-    assert_eq!(raises[0].actor, actor(), "the operator stands in the audit log");
+    assert_eq!(raises[0].actor, actor(), "the operator appears in the audit log");
     cluster.wait_agreement().await;
     for config in &cluster.configs {
         wait("the directory is closed to older builds", || {
@@ -160,7 +160,7 @@ async fn upgrade_is_finished_without_an_operator_once_every_member_agrees() {
     let leader = cluster.handle(cluster.leader().await);
     let upgrade = leader.upgrade(&leader.members(TIMEOUT).await).expect("an upgrade");
     let automatic_in = upgrade.automatic_in.expect("it is automatic");
-    assert!(automatic_in > Duration::from_secs(3000), "the last one counts: {automatic_in:?}");
+    assert!(automatic_in > Duration::from_secs(3000), "the longest delay wins: {automatic_in:?}");
     assert_eq!(leader.cluster_version(), FIRST_VERSION);
     // A handle keeps its node's data directory open, and the leader may be the node that stops.
     drop(leader);
@@ -179,7 +179,7 @@ async fn upgrade_is_finished_without_an_operator_once_every_member_agrees() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn upgrade_leaves_out_a_lost_member_by_its_id_and_nobody_who_answers() {
+async fn upgrade_excludes_a_lost_member_by_id_but_never_one_that_responds() {
     let mut cluster = Cluster::of_three_at(FIRST_VERSION, |_| {}).await;
     let leader = cluster.handle(cluster.leader().await);
     let lost = cluster.follower().await;
@@ -191,7 +191,7 @@ async fn upgrade_leaves_out_a_lost_member_by_its_id_and_nobody_who_answers() {
     assert!(reason.contains(&format!("--without {lost_id}")), "{reason}");
     let raised = leader.raise_version(actor(), vec![lost_id], TIMEOUT).await.unwrap();
     assert_eq!((raised.from, raised.to), (FIRST_VERSION, VERSION));
-    // The member wasn't lost after all, and its build knows the version.
+    // The member wasn't lost after all, and its build supports the version.
     cluster.start(lost).await;
     cluster.wait_ready().await;
     cluster.wait_agreement().await;
@@ -199,7 +199,7 @@ async fn upgrade_leaves_out_a_lost_member_by_its_id_and_nobody_who_answers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn new_cluster_begins_with_what_all_its_members_support() {
+async fn new_cluster_starts_at_the_highest_version_that_all_members_support() {
     let mut cluster = Cluster::configured(3, |_| {});
     for place in 0..3 {
         cluster.start(place).await;
@@ -214,11 +214,11 @@ async fn new_cluster_begins_with_what_all_its_members_support() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn formations_get_slots_when_the_upgrade_is_finished_the_same_on_all_nodes_and_for_good() {
+async fn upgrade_assigns_formations_permanent_slots_that_match_on_all_nodes() {
     let mut cluster = Cluster::of_three_at(FIRST_VERSION, |_| {}).await;
     let node = cluster.handle(0);
     write(&node, "acme").await.unwrap();
-    // Created in another order than that of their ids.
+    // Create them in a different order than their IDs.
     for (app, mesh_id) in [("c", "0000000C"), ("a", "0000000A"), ("b", "0000000B")] {
         let formation = create_formation(&node, app, mesh_id).await;
         assert_eq!(formation.mesh_slot, None);

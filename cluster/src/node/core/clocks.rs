@@ -1,4 +1,5 @@
-//! This node's clock beside the voters' clocks, and the stamps for proposals. `watching::clock` takes the readings.
+//! Compares this node's clock with the voters' clocks, and timestamps proposals. `watching::clock` collects
+//! the readings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,12 +9,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-/// Furthest that the clock of a node that stamps may be from the voters' median.
+/// Maximum offset from the voters' median at which a node may timestamp proposals.
 pub(crate) const OFFSET_MS_MAX: u64 = 5_000;
-/// How long a stamp waits for a comparison of the voters' clocks.
+/// How long a proposal waits for a comparison of the voters' clocks before it is timestamped.
 const STAMP_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// Unix time in ms by this machine's clock.
+/// Unix time in ms according to this machine's clock.
 fn wall_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
 }
@@ -27,8 +28,7 @@ pub(crate) struct Reading {
 }
 
 impl Reading {
-    /// Returns the time that the clock shows now, provided that nobody has set it since the
-    /// reading.
+    /// Extrapolates the reading to the current time, assuming that the clock hasn't been adjusted since.
     pub(crate) fn now_ms(self) -> u64 {
         self.wall_ms + self.at.elapsed().as_millis() as u64
     }
@@ -37,13 +37,13 @@ impl Reading {
 /// The median of the voters' clocks, against which this node checks its own clock.
 #[derive(Debug)]
 pub(crate) struct Clocks {
-    /// The lower median of the last round in which a quorum told its time.
+    /// The lower median of the last round in which a quorum reported its time.
     median: Mutex<Option<Reading>>,
     /// Voters whose clocks were too far from the median.
     wrong: Mutex<BTreeSet<u64>>,
-    /// Rounds in which a quorum answered.
+    /// Number of rounds in which a quorum responded.
     rounds: watch::Sender<u64>,
-    /// Asks for a round at once.
+    /// Requests an immediate round.
     pub(crate) needed: Notify,
     last_stamp_ms: AtomicU64,
     /// The offset that a test adds to this node's clock.
@@ -79,23 +79,23 @@ impl Clocks {
         self.planted_ms.store(late_ms, Ordering::Relaxed);
     }
 
-    /// How much this node's clock is ahead of the median, ms; `None` before a quorum has told its time.
+    /// How far this node's clock is ahead of the median, in ms; `None` until a quorum has reported its time.
     pub(crate) fn offset_ms(&self) -> Option<i64> {
         let median = *self.median.lock().unwrap_or_else(PoisonError::into_inner);
         Some(self.now_ms().cast_signed().wrapping_sub(median?.now_ms().cast_signed()))
     }
 
-    /// Whether a voter's clock was too far from the median when it was last asked.
+    /// Whether a voter's clock was too far from the median when it was last queried.
     pub(crate) fn is_wrong(&self, node: u64) -> bool {
         self.wrong.lock().unwrap_or_else(PoisonError::into_inner).contains(&node)
     }
 
-    /// Checks that this node's clock is fit to stamp proposals. Compares clocks with the voters
-    /// first if that was never done, or if the local clock seems to have jumped: the voters' clocks
-    /// may have jumped too.
+    /// Checks that this node's clock is accurate enough to timestamp proposals. First compares it with the
+    /// voters' clocks if that has never been done, or if the local clock appears to have jumped, because the
+    /// voters' clocks may have jumped too.
     ///
     /// # Errors
-    /// A sentence that says how far the clock is from the median.
+    /// A message that reports how far the clock is from the median.
     async fn check(&self) -> Result<(), String> {
         let asked = *self.rounds.borrow() > 0;
         if asked && self.wrong_by().is_none() {
@@ -103,31 +103,31 @@ impl Clocks {
         }
         let mut rounds = self.rounds.subscribe();
         self.needed.notify_one();
-        // A quorum has just voted for this leader and will answer soon. Without a quorum nothing
+        // A quorum has just voted for this leader and will respond soon. Without a quorum nothing
         // could be committed anyway.
         if tokio::time::timeout(STAMP_TIMEOUT, rounds.changed()).await.is_err() {
-            tracing::warn!("no quorum said in time what time it is");
+            tracing::warn!("timed out waiting for clock readings from a quorum");
         }
         self.problem().map_or(Ok(()), Err)
     }
 
-    /// Returns the stamp for a new proposal, in Unix ms. Stamps never decrease, even if the clock
-    /// is set back.
+    /// Returns the timestamp for a new proposal, in Unix ms. Timestamps never decrease, even if the clock
+    /// moves backward.
     ///
     /// # Errors
-    /// This node's clock is wrong: nothing may be proposed here.
+    /// This node's clock is wrong, so it must not propose anything.
     pub(crate) async fn stamp(&self) -> Result<u64, String> {
         self.check().await?;
         let now_ms = self.now_ms();
         Ok(self.last_stamp_ms.fetch_max(now_ms, Ordering::Relaxed).max(now_ms))
     }
 
-    /// Describes the clock's error, if too large for stamping proposals.
+    /// Describes the clock's offset if it is too large to timestamp proposals.
     pub(crate) fn problem(&self) -> Option<String> {
         self.wrong_by().map(describe)
     }
 
-    /// Returns the clock's offset if beyond the tolerance.
+    /// Returns the clock's offset if it exceeds the tolerance.
     fn wrong_by(&self) -> Option<i64> {
         self.offset_ms().filter(|offset_ms| offset_ms.unsigned_abs() > OFFSET_MS_MAX)
     }
@@ -152,8 +152,8 @@ impl Clocks {
     }
 }
 
-/// Returns the median. Of two middle values the earlier is taken, so that the result is a real
-/// clock's reading.
+/// Returns the median. For an even count, returns the lower of the two middle values, so that the result is
+/// an actual clock reading.
 fn lower_median(mut times: Vec<u64>) -> u64 {
     times.sort_unstable();
     times.get(times.len().saturating_sub(1) / 2).copied().unwrap_or_default()
@@ -162,8 +162,8 @@ fn lower_median(mut times: Vec<u64>) -> u64 {
 pub(crate) fn describe(offset_ms: i64) -> String {
     let way = if offset_ms > 0 { "ahead of" } else { "behind" };
     format!(
-        "this node's clock is {} s {way} the median of the voters' clocks, {} s is the limit; set it right, \
-         and have it follow a time server",
+        "this node's clock is {} s {way} the median of the voters' clocks, and the limit is {} s; correct \
+         the clock and synchronize it with a time server",
         offset_ms.unsigned_abs() / 1_000,
         OFFSET_MS_MAX / 1_000
     )
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn the_median_is_always_some_nodes_own_time() {
+    fn median_is_always_an_actual_reading() {
         assert_eq!(lower_median(vec![30, 10, 20]), 20);
         assert_eq!(lower_median(vec![40, 10, 30, 20]), 20);
         assert_eq!(lower_median(vec![20, 10]), 10);
@@ -188,14 +188,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_is_too_far_from_the_median_is_wrong_and_the_others_are_not() {
+    async fn only_clocks_too_far_from_the_median_are_flagged() {
         let clocks = Clocks::new();
         let now_ms = clocks.now_ms();
         let at = Instant::now();
         let told = readings(at, &[(1, now_ms), (2, now_ms + 60_000), (3, now_ms + 2_000)]);
         assert!(clocks.take(3, &told));
         assert_eq!([1, 2, 3].map(|node| clocks.is_wrong(node)), [false, true, false]);
-        // This node's clock is the first one's.
+        // This node's clock matches that of node 1.
         assert!((1_000..=2_500).contains(&clocks.offset_ms().unwrap().unsigned_abs()));
         assert_eq!(clocks.check().await, Ok(()));
         clocks.plant(Duration::from_secs(60));
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn nobody_is_judged_where_no_quorum_tells_its_time() {
+    async fn no_clock_is_flagged_without_a_quorum_of_readings() {
         let clocks = Clocks::new();
         let far = clocks.now_ms() + 3_600_000;
         let told = readings(Instant::now(), &[(2, far)]);
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_first_stamp_waits_for_a_round_and_a_jump_of_all_clocks_is_none() {
+    async fn first_timestamp_waits_for_a_round_and_tolerates_a_jump_of_all_clocks() {
         let clocks = Arc::new(Clocks::new());
         let stamping = clocks.clone();
         let stamped = tokio::spawn(async move { stamping.stamp().await });

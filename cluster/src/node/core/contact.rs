@@ -1,13 +1,13 @@
-//! When this node last heard of a leader.
+//! Tracks when this node last heard from a leader.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// The times of the leader's last heartbeats, by the monotonic clock.
+/// The times of the leader's latest heartbeats, on the monotonic clock.
 ///
-/// Consensus processes a heartbeat only after earlier writes are on disk. Arrival and processing
-/// are therefore noted apart: a node with a slow disk is in touch with its leader, but doesn't know
-/// the leader's newest commit yet.
+/// Raft processes a heartbeat only after earlier writes are on disk, so arrival and processing are tracked
+/// separately. A node with a slow disk can be in contact with its leader without yet knowing the leader's
+/// latest commit index.
 pub(crate) struct LeaderContact {
     start: Instant,
     heard: Moment,
@@ -16,7 +16,7 @@ pub(crate) struct LeaderContact {
     committed: AtomicU64,
 }
 
-/// Milliseconds from the start, plus one; 0 means never.
+/// Milliseconds since startup, plus one; 0 means never.
 #[derive(Default)]
 struct Moment(AtomicU64);
 
@@ -30,23 +30,23 @@ impl LeaderContact {
         }
     }
 
-    /// Notes a leader's sign of life that arrived at `when`.
+    /// Records that a message from a leader arrived at `when`.
     pub(crate) fn heard(&self, when: Instant) {
         let elapsed_ms = when.saturating_duration_since(self.start).as_millis() as u64;
         self.heard.0.fetch_max(elapsed_ms + 1, Ordering::Relaxed);
     }
 
-    /// Notes that consensus has processed a leader's message, and the commit index in that message.
+    /// Records that Raft has processed a leader's message, along with the commit index in that message.
     pub(crate) fn taken_in(&self, when: Instant, committed: u64) {
         self.heard(when);
-        // The index is stored first, so that a reader who sees the new time also sees what was
+        // The index is stored first, so that a reader that sees the new time also sees what was
         // committed by then.
         self.committed.fetch_max(committed, Ordering::Release);
         let elapsed_ms = when.saturating_duration_since(self.start).as_millis() as u64;
         self.taken_in.0.fetch_max(elapsed_ms + 1, Ordering::Release);
     }
 
-    /// How long ago the last sign of life arrived; `None` if there was none.
+    /// Time since the last message from a leader arrived; `None` if none has.
     pub(crate) fn age(&self) -> Option<Duration> {
         self.age_of(&self.heard)
     }
@@ -70,7 +70,7 @@ mod tests {
     use super::LeaderContact;
 
     #[test]
-    fn age_counts_from_the_newest_sign_of_life() {
+    fn age_is_measured_from_the_latest_contact() {
         let contact = LeaderContact::new();
         assert_eq!(contact.age(), None);
         let now = Instant::now();
@@ -80,12 +80,12 @@ mod tests {
     }
 
     #[test]
-    fn what_a_leader_said_is_known_once_consensus_has_taken_it_in() {
+    fn commit_index_is_known_only_after_raft_processes_the_message() {
         let contact = LeaderContact::new();
         contact.heard(Instant::now());
         assert_eq!(contact.known(), None);
         contact.taken_in(Instant::now(), 7);
         contact.taken_in(Instant::now(), 5);
-        assert_eq!(contact.known().expect("taken in").1, 7);
+        assert_eq!(contact.known().expect("processed").1, 7);
     }
 }

@@ -1,4 +1,5 @@
-//! Holds consensus back until the other members have confirmed this node's disk. `watching::confirmation` asks them.
+//! Blocks participation in consensus until the other members have confirmed that this node's disk wasn't
+//! rolled back. `watching::confirmation` queries them.
 
 use std::sync::Arc;
 
@@ -33,7 +34,7 @@ impl ConfirmedDisk {
     /// Resolves when the disk is confirmed.
     ///
     /// # Errors
-    /// The disk was set back in time.
+    /// The disk was rolled back.
     pub(crate) async fn confirmed(&self) -> Result<(), Status> {
         if self.is_confirmed() {
             return Ok(());
@@ -42,7 +43,7 @@ impl ConfirmedDisk {
         let known = standing.wait_for(|standing| *standing != Standing::Asking).await;
         match known.map(|standing| *standing) {
             Ok(Standing::Confirmed) => Ok(()),
-            _ => Err(out_of_service("its disk was set back in time")),
+            _ => Err(out_of_service("its disk was rolled back")),
         }
     }
 

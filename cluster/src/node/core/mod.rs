@@ -1,4 +1,5 @@
-//! What every activity of a node builds on: consensus, store, peers, identity and health. The core knows no activity.
+//! The state shared by all of a node's subsystems: consensus, store, peers, identity and health. The core
+//! doesn't depend on any subsystem.
 
 pub(super) mod clocks;
 pub(super) mod contact;
@@ -25,15 +26,15 @@ use clocks::Clocks;
 use contact::LeaderContact;
 use disk::ConfirmedDisk;
 
-/// Pause between two lookups of the leader. A change of leader cuts the pause short.
+/// Delay between leader lookups. A leader change cuts the delay short.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(25);
-/// The reason given to waiting callers once consensus has ended on this node.
-pub(super) const ENDING: &str = "this node is ending";
+/// The reason returned to waiting callers once Raft has shut down on this node.
+pub(super) const ENDING: &str = "this node is shutting down";
 
-/// Consensus on this node.
+/// This node's Raft instance.
 pub(crate) type Raft = openraft::Raft<TypeConfig, Machine>;
 
-/// The parts of a node that all activities share.
+/// The parts of a node that all subsystems share.
 pub(crate) struct Core {
     pub(crate) raft: Raft,
     pub(crate) store: Store,
@@ -49,9 +50,9 @@ pub(crate) struct Core {
     pub(crate) clocks: Arc<Clocks>,
     /// Whether the other nodes have confirmed this one's disk.
     pub(crate) disk: ConfirmedDisk,
-    /// When this node's build began to run.
+    /// When this node's process started.
     pub(crate) started: std::time::Instant,
-    /// Made at this start; tells two processes with one data directory apart.
+    /// Generated at startup. Distinguishes two processes that run with the same data directory.
     pub(crate) boot_id: u64,
 }
 
@@ -73,7 +74,7 @@ impl Core {
         self.raft.server_metrics().borrow_watched().membership_config.clone()
     }
 
-    /// The members' ids, voters and learners, for the simulation.
+    /// The IDs of all voters and learners, for the simulation.
     #[cfg(test)]
     pub(crate) fn member_ids(&self) -> std::collections::BTreeSet<u64> {
         let metrics = self.raft.server_metrics();
@@ -91,26 +92,26 @@ impl Core {
         }
     }
 
-    /// Why this node is out of service for good.
+    /// Why this node is permanently out of service, if it is.
     pub(crate) fn damaged(&self) -> Option<String> {
         self.health.detail(AlarmCode::Damaged)
     }
 
-    /// Allows campaigns exactly while this node is fit to lead. Called whenever an alarm changes
-    /// the node's fitness.
+    /// Enables elections only while this node is eligible to lead. Called whenever an alarm changes the
+    /// node's eligibility.
     pub(crate) fn mind_campaigns(&self) {
         self.raft.runtime_config().elect(self.health.may_lead() && self.disk.is_confirmed());
     }
 
-    /// How long ago a leader was heard of; on the leader, when a quorum last answered it.
+    /// Time since this node last heard from a leader; on the leader, time since the last quorum ack.
     pub(crate) fn leader_age(&self) -> Option<Duration> {
-        // A deposed leader hears its successor before the new term is on disk, so both ages count.
+        // A deposed leader hears from its successor before the new term is on disk, so consider both ages.
         let ages = [self.quorum_age(), self.contact.age()];
         ages.into_iter().flatten().min()
     }
 
-    /// Returns how long ago this node last knew every commit, and the index that must be applied to
-    /// reflect these commits.
+    /// Returns how long ago this node last knew of every commit, and the index that must be applied to
+    /// reflect those commits.
     pub(crate) fn known_commits(&self) -> Option<(Duration, u64)> {
         self.quorum_age()
             .filter(|_| self.has_applied_all())
@@ -118,7 +119,7 @@ impl Core {
             .or_else(|| self.contact.known())
     }
 
-    /// Whether this node leads and has applied every acknowledged write. The claim of its epoch
+    /// Whether this node is the leader and has applied every acknowledged write. Its epoch claim
     /// follows all entries of earlier terms, and later writes are acknowledged only after the
     /// leader has applied them.
     fn has_applied_all(&self) -> bool {
@@ -126,12 +127,12 @@ impl Core {
         matches!(*self.leadership.borrow(), Leadership::Leader { term, .. } if term == current)
     }
 
-    /// Whether a leader was heard lately, so that this node can learn the outcome of its proposals.
+    /// Whether this node has recently heard from a leader, and so can learn the outcome of its proposals.
     pub(crate) fn is_in_touch(&self) -> bool {
         self.leader_age().is_some_and(|age| age <= self.timing.election_timeout_max)
     }
 
-    /// How long ago a quorum answered this leader; `None` for followers, and before the first answers.
+    /// Time since a quorum last acknowledged this leader; `None` on followers and before the first acks.
     fn quorum_age(&self) -> Option<Duration> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -147,7 +148,7 @@ impl Core {
         Some(acknowledged.into_inner().elapsed())
     }
 
-    /// Records a quorum's last answer as contact with a leader, so that this node still has a
+    /// Records the last quorum ack as contact with a leader, so that this node still has a
     /// recent contact right after losing leadership.
     pub(crate) fn note_quorum(&self) {
         let answered = self.quorum_age().and_then(|age| std::time::Instant::now().checked_sub(age));
@@ -159,7 +160,8 @@ impl Core {
     }
 }
 
-/// The core, for an activity that starts a task. A clone keeps the whole node alive and shows only the core.
+/// A handle to the core for subsystems that spawn tasks. A clone keeps the whole node alive but exposes only
+/// the core.
 #[derive(Clone)]
 pub(crate) struct SharedCore(pub(super) Arc<dyn AsRef<Core> + Send + Sync>);
 

@@ -1,16 +1,17 @@
-//! How the first members become a cluster, exactly once.
+//! Bootstraps a cluster from its initial members, exactly once.
 //!
 //! ```text
 //!  smallest address        others
-//!  Identify ─────────────► who are you?   until all have answered and know the token
-//!  mints the cluster id, writes it down
-//!  Adopt ────────────────► write it down  a node of another cluster refuses, and all of it ends
+//!  Identify ─────────────► identity       until all have responded and know the token
+//!  generates and persists the cluster ID
+//!  Adopt ────────────────► persist the ID a node from another cluster rejects it, aborting the bootstrap
 //!  initialize (the membership is the first log entry)
-//!  elected ──────────────► the log arrives by Raft
+//!  elected ──────────────► Raft replicates the log
 //! ```
 //!
-//! Each step is durable before the next and can be repeated, so a crash anywhere resumes. Two
-//! bootstraps can't make two clusters of the same nodes: a node writes down one cluster id, once.
+//! Each step is idempotent and is durable before the next one starts, so the bootstrap resumes after a crash
+//! at any point. Two bootstraps can't form two clusters from the same nodes, because a node persists only one
+//! cluster ID, once.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,12 +29,12 @@ use crate::node::versions::Versions;
 use crate::raft::Member;
 use crate::transport::tls::PeerCertificates;
 
-/// Pause between two rounds of asking; a node that isn't up yet is the normal case.
+/// Delay between polling rounds. It is normal for a node not to be up yet.
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
-/// The reason for waiting is logged once in this many rounds.
+/// The reason for waiting is logged once every this many rounds.
 const ROUNDS_PER_LOG: u32 = 25;
 
-/// Makes a cluster together with the other first members.
+/// Bootstraps a cluster together with the other initial members.
 pub(crate) struct Bootstrap<'a> {
     pub(crate) core: &'a Core,
     pub(crate) readiness: &'a Readiness,
@@ -43,36 +44,36 @@ pub(crate) struct Bootstrap<'a> {
     pub(crate) config: &'a MembershipConfig,
 }
 
-/// Where the other first members are.
+/// How to find the other initial members.
 pub(crate) enum Seeds {
-    /// The first members are listed by address.
+    /// The initial members are listed by address.
     Listed {
         others: Vec<String>,
-        /// The address of the node that begins the bootstrap, where that is another node.
+        /// The address of the node that initiates the bootstrap, if that is another node.
         begins: Option<String>,
     },
-    /// The first members are found by resolving DNS names.
+    /// The initial members are discovered by resolving DNS names.
     Named { names: Vec<String>, expect: usize },
 }
 
-/// How a bootstrap ended.
+/// The outcome of a bootstrap.
 pub(super) enum Ending {
     /// The cluster exists, with this node in it.
     Made,
-    /// The cluster exists without this node, which must ask its members to be taken in.
+    /// The cluster exists without this node, which must send a join request to its members.
     Join(Vec<String>),
 }
 
-/// The result of asking the other first members once.
+/// The result of polling the other initial members once.
 enum Round {
-    /// These are the first members, and all have agreed.
+    /// These are the initial members, and all have agreed.
     Agreed(BTreeMap<u64, Member>),
-    /// The bootstrap must try again. The text completes "the bootstrap waits for".
+    /// The bootstrap must retry. The text completes "bootstrap is waiting for".
     Missing(String),
     Join(Vec<String>),
 }
 
-/// The first members without duplicates, smallest first.
+/// Returns the initial members, sorted and deduplicated.
 ///
 /// # Errors
 /// This node's own address isn't among them.
@@ -84,45 +85,45 @@ pub(super) fn first_members(peers: &[String], own: &str) -> Result<Vec<String>, 
         return Ok(sorted);
     }
     Err(StartError::Bootstrap(format!(
-        "this node's peer address {own} is not among the initial peers {}; name it there exactly so",
+        "this node's peer address {own} is not among the initial peers {}; list it there verbatim",
         sorted.join(", ")
     )))
 }
 
-/// Mints a cluster id.
+/// Generates a cluster ID.
 ///
 /// # Errors
-/// The system gives no random numbers.
+/// The system's random number generator failed.
 fn mint() -> Result<[u8; 16], StartError> {
     let mut id = [0; 16];
     getrandom::fill(&mut id).map_err(|error| StartError::Bootstrap(error.to_string()))?;
     Ok(id)
 }
 
-/// Makes a cluster of this node alone, or finishes doing so.
+/// Bootstraps a single-node cluster, or completes an interrupted attempt.
 ///
-/// The log is initialised before the cluster id is stored. A node with an id and no log counts as
-/// adopted, and would wait for the other founders.
+/// The log is initialized before the cluster ID is stored. A node with an ID but no log counts as
+/// adopted, and would wait for the other initial members.
 pub(crate) async fn alone(core: &Core) -> Result<(), StartError> {
     if core.cluster_id().is_some() {
         return Ok(());
     }
     initialize(core, BTreeMap::from([(core.node_id().0, core.member.clone())])).await?;
     adopt_here(core, mint()?).await?;
-    tracing::info!("made a cluster of one node");
+    tracing::info!("bootstrapped a single-node cluster");
     Ok(())
 }
 
 impl Bootstrap<'_> {
-    /// Makes the cluster, or finds it made.
+    /// Bootstraps the cluster, or discovers that it already exists.
     ///
     /// # Errors
-    /// A first member belongs to another cluster, there are more than expected, or the disk failed.
-    /// Nothing cures that by waiting.
+    /// An initial member belongs to another cluster, there are more nodes than expected, or the disk failed.
+    /// Retrying doesn't fix any of these.
     pub(super) async fn run(&self, seeds: Seeds) -> Result<Ending, StartError> {
         let mut rounds = 0;
         loop {
-            // Another node may have founded the cluster, or added this node.
+            // Another node may have bootstrapped the cluster, or added this node.
             if self.core.raft.is_initialized().await.unwrap_or(false) {
                 return Ok(Ending::Made);
             }
@@ -130,12 +131,12 @@ impl Bootstrap<'_> {
                 Round::Agreed(members) => {
                     let count = members.len();
                     initialize(self.core, members).await?;
-                    tracing::info!(members = count, "initialised the cluster");
+                    tracing::info!(members = count, "initialized the cluster");
                     return Ok(Ending::Made);
                 }
                 Round::Join(addresses) => return Ok(Ending::Join(addresses)),
                 Round::Missing(missing) => {
-                    let waits_for = format!("the bootstrap waits for {missing}");
+                    let waits_for = format!("bootstrap is waiting for {missing}");
                     if rounds % ROUNDS_PER_LOG == 0 {
                         tracing::info!("{waits_for}");
                     }
@@ -162,21 +163,21 @@ impl Bootstrap<'_> {
                 self.agree(listed.collect(), false).await
             }
             Seeds::Listed { others, begins: Some(begins) } => {
-                // Another node runs the bootstrap, but any node that answers may tell of an
+                // Another node runs the bootstrap, but any node that responds may report an
                 // existing cluster.
                 for node in self.ask_any(others).await {
                     if let Some(ending) = self.existing(&node, false)? {
                         return Ok(ending);
                     }
                 }
-                Ok(Round::Missing(format!("{begins}, which begins it")))
+                Ok(Round::Missing(format!("{begins} to initiate it")))
             }
             Seeds::Named { names, expect } => self.named(names, *expect).await,
         }
     }
 
-    /// Asks every node that the names lead to; begins where all are there and this node is the
-    /// first.
+    /// Queries every node that the names resolve to. Initiates the bootstrap if all nodes are present and this
+    /// node is the first.
     async fn named(&self, names: &[String], expect: usize) -> Result<Round, StartError> {
         let addresses = match resolve(names).await {
             Ok(addresses) => addresses,
@@ -187,7 +188,7 @@ impl Bootstrap<'_> {
         }
         let own = self.core.node_id().0;
         let mut nodes: BTreeMap<u64, Found> = BTreeMap::new();
-        // Failures are kept by address family, because a name may also resolve in a family on which
+        // Failures are tracked per address family, because a name may also resolve in a family on which
         // no node listens.
         let mut missing: [Option<String>; 2] = [None, None];
         let asked = addresses
@@ -216,8 +217,8 @@ impl Bootstrap<'_> {
         }
         if nodes.len() > expect {
             return Err(StartError::Bootstrap(format!(
-                "the names {} lead to {} new nodes, {expect} are expected; no cluster was made. Take \
-                 nodes away, or set PEAT_EXPECT to their number on all",
+                "the names {} resolve to {} new nodes, but {expect} are expected; no cluster was created. \
+                 Remove the extra nodes, or set PEAT_EXPECT to the actual count on every node",
                 names.join(", "),
                 nodes.len()
             )));
@@ -229,31 +230,32 @@ impl Bootstrap<'_> {
         if !heard(false) && !heard(true) {
             let missing = missing.into_iter().flatten().next();
             return Ok(Round::Missing(
-                missing.unwrap_or_else(|| "the names to lead anywhere".into()),
+                missing.unwrap_or_else(|| "the names to resolve".into()),
             ));
         }
         if nodes.len() < expect || !nodes.contains_key(&own) {
             let found = nodes.len();
             let names = names.join(", ");
             let own_is_there =
-                if nodes.contains_key(&own) { "" } else { ", this one not among them" };
+                if nodes.contains_key(&own) { "" } else { ", not including this node" };
             return Ok(Round::Missing(format!(
-                "{expect} nodes: the names {names} lead to {found}{own_is_there}"
+                "{expect} nodes: the names {names} resolve to {found}{own_is_there}"
             )));
         }
         if let Some((first, node)) = nodes.first_key_value()
             && *first != own
         {
-            return Ok(Round::Missing(format!("{}, which begins it", node.member.peer_address)));
+            return Ok(Round::Missing(format!("{} to initiate it", node.member.peer_address)));
         }
         nodes.remove(&own);
         self.agree(nodes.into_values().collect(), true).await
     }
 
-    /// Returns the other founders where all have answered and this node begins; else what the bootstrap waits for.
+    /// Returns the other initial members if all have responded and this node is the initiator. Otherwise
+    /// returns what the bootstrap is waiting for.
     ///
-    /// The same node begins however many founders there are, so two nodes that were told different numbers can't
-    /// make two clusters.
+    /// The same node initiates regardless of the number of initial members, so two nodes that are configured
+    /// with different counts can't form two clusters.
     fn other_founders(
         &self,
         founders: Founders,
@@ -268,11 +270,11 @@ impl Bootstrap<'_> {
             let mut named = nodes.values().filter(|node| node.member.name == *name);
             match (named.next(), named.next()) {
                 (Some(node), None) => found.push(node.clone()),
-                (Some(_), Some(_)) => return Err(format!("one of two nodes called {name} to end")),
+                (Some(_), Some(_)) => return Err(format!("one of two nodes named {name} to exit")),
                 (None, _) => {
                     return Err(format!(
-                        "{name}: all of {} must run at once (podManagementPolicy: Parallel) and be found before \
-                         they are ready (publishNotReadyAddresses: true)",
+                        "{name}: all of {} must run concurrently (podManagementPolicy: Parallel) and be resolvable \
+                         before they are ready (publishNotReadyAddresses: true)",
                         names.join(", ")
                     ));
                 }
@@ -280,8 +282,8 @@ impl Bootstrap<'_> {
         }
         match found.split_first() {
             Some((first, others)) if first.node_id == self.core.node_id().0 => Ok(others.to_vec()),
-            Some((first, _)) => Err(format!("{}, which begins it", first.member.name)),
-            None => Err("a first member to be named".to_owned()),
+            Some((first, _)) => Err(format!("{} to initiate it", first.member.name)),
+            None => Err("an initial member to be named".to_owned()),
         }
     }
 
@@ -295,11 +297,11 @@ impl Bootstrap<'_> {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// Decides how to go on if `node` belongs to a cluster that runs without this node.
+    /// Decides how to proceed if `node` belongs to a cluster that is running without this node.
     ///
-    /// Nodes that are found by name belong together, so this node asks to join. A list names the
-    /// first members only: a node at a member's address has lost its disk and asks to join too,
-    /// while any other node is refused.
+    /// Nodes discovered through DNS belong together, so this node requests to join. A static list contains
+    /// only the initial members: a node at a member's address has lost its disk and also requests to join,
+    /// while any other node is rejected.
     fn existing(&self, node: &Found, named: bool) -> Result<Option<Round>, StartError> {
         let own = self.core.node_id().0;
         if node.node_id == own
@@ -315,9 +317,9 @@ impl Bootstrap<'_> {
         let lost = node.members.iter().find(|(_, member)| member.peer_address == *address);
         if let Some((id, _)) = lost {
             tracing::warn!(
-                "this node's data directory is new, but its address {address} is that of member \
-                 {id:016x}: that one's disk is lost. This node joins as a learner; when it has caught \
-                 up, give it the lost one's place: peat-gateway cluster promote {:016x} --replaces \
+                "this node's data directory is new, but its address {address} belongs to member \
+                 {id:016x}, whose disk is lost. This node is joining as a learner; once it has caught \
+                 up, replace the lost member: peat-gateway cluster promote {:016x} --replaces \
                  {id:016x}",
                 own
             );
@@ -330,22 +332,23 @@ impl Bootstrap<'_> {
         Ok(Some(Round::Join(addresses)))
     }
 
-    /// Has all first members store the same cluster id.
+    /// Makes all initial members store the same cluster ID.
     async fn agree(&self, found: Vec<Found>, named: bool) -> Result<Round, StartError> {
         for node in &found {
             if let Some(ending) = self.existing(node, named)? {
                 return Ok(ending);
             }
         }
-        // A cluster has taken this node in, and its log hasn't arrived. A first entry written here would contradict it.
+        // A cluster has admitted this node, but its log hasn't arrived yet. A first entry written here would
+        // conflict with it.
         if found.iter().any(|node| !node.members.is_empty()) {
             return Ok(Round::Missing("the log from the leader".to_owned()));
         }
         let cluster_id = match self.core.cluster_id() {
             Some(known) => known,
             None => {
-                // Another node has a cluster id and this node has none: this node's disk was lost,
-                // or the list is wrong. Either way a second cluster must not be made.
+                // Another node has a cluster ID and this node doesn't: either this node's disk was lost
+                // or the list is wrong. In both cases, a second cluster must not be created.
                 if let Some(node) = found.iter().find(|node| node.cluster_id.is_some()) {
                     return Err(foreign(node, None));
                 }
@@ -374,7 +377,7 @@ impl Bootstrap<'_> {
             }
             if members.insert(node.node_id, node.member).is_some() {
                 return Err(StartError::Bootstrap(format!(
-                    "two of the initial peers lead to node {:016x}, one is {}",
+                    "two of the initial peers point to node {:016x}; one of them is {}",
                     node.node_id, node.address
                 )));
             }
@@ -408,7 +411,7 @@ pub(super) async fn adopt_here(core: &Core, cluster_id: [u8; 16]) -> Result<[u8;
 
 async fn initialize(core: &Core, members: BTreeMap<u64, Member>) -> Result<(), StartError> {
     match core.raft.initialize(members).await {
-        // `NotAllowed` means that consensus was already initialised, before a crash.
+        // `NotAllowed` means that Raft was already initialized before a crash.
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
         Err(error) => Err(StartError::Bootstrap(error.to_string())),
     }
@@ -423,9 +426,9 @@ fn foreign(node: &Found, ours: Option<[u8; 16]>) -> StartError {
             hex::encode(ours)
         ),
         None => format!(
-            "the node at {} belongs to cluster {theirs} already and this node to none: its data \
-             directory is new. If it is to be a member there, start it with PEAT_JOIN={} instead of a \
-             list of first members",
+            "the node at {} already belongs to cluster {theirs}, but this node's data directory is \
+             new. To add this node to that cluster, start it with PEAT_JOIN={} instead of a \
+             list of initial members",
             node.address, node.address
         ),
     })
@@ -436,7 +439,7 @@ mod tests {
     use super::first_members;
 
     #[test]
-    fn first_members_are_sorted_once_and_include_this_node() {
+    fn initial_members_are_sorted_deduplicated_and_include_this_node() {
         let peers: Vec<String> = ["b:1", "a:1", "b:1"].map(str::to_owned).to_vec();
         assert_eq!(first_members(&peers, "b:1").expect("listed"), ["a:1", "b:1"]);
         assert!(first_members(&peers, "c:1").is_err());

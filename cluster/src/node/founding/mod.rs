@@ -1,11 +1,11 @@
-//! How a node with a new data directory gets its cluster.
+//! How a node with a new data directory bootstraps or joins a cluster.
 //!
 //! ```text
 //!  PEAT_BOOTSTRAP=wait   waits for an operator: cluster init, cluster join, or cluster add elsewhere
-//!  PEAT_JOIN             asks members to be taken in
-//!  PEAT_DISCOVER         expect-N: all whom the names lead to must be new
-//!  PEAT_INITIAL_PEERS    all on the list must be new
-//!  nothing               a cluster of one
+//!  PEAT_JOIN             sends a join request to existing members
+//!  PEAT_DISCOVER         expect-N: all nodes that the names resolve to must be new
+//!  PEAT_INITIAL_PEERS    all listed nodes must be new
+//!  nothing               a single-node cluster
 //! ```
 
 pub(super) mod bootstrap;
@@ -28,12 +28,12 @@ use crate::membership::{Founders, MembershipError, code};
 use crate::wire::stored::member_to_stored;
 use bootstrap::{Bootstrap, Ending, Seeds};
 
-/// Pause between two rounds of asking to be taken in.
+/// Delay between rounds of join requests.
 const JOIN_PAUSE: Duration = Duration::from_millis(500);
-/// The reason for waiting is logged once in this many rounds.
+/// The reason for waiting is logged once every this many rounds.
 const ROUNDS_PER_LOG: u32 = 10;
 
-/// The configured way in which a new node gets its cluster.
+/// How a new node is configured to bootstrap or join its cluster.
 pub(super) enum Founding {
     Alone,
     Together(Seeds),
@@ -85,7 +85,7 @@ impl Founding {
     }
 }
 
-/// Founds or joins in the background; a failure that waiting can't cure ends the node.
+/// Bootstraps or joins in the background. A permanent failure shuts the node down.
 pub(super) async fn run(
     founding: Founding,
     founder: Founder<'_>,
@@ -105,13 +105,13 @@ pub(super) async fn run(
     tokio::select! {
         () = shutdown.cancelled() => {}
         done = work => if let Err(error) = done {
-            tracing::error!(%error, "this node can't become part of a cluster");
+            tracing::error!(%error, "failed to bootstrap or join a cluster");
             failure.send_replace(Some(error.to_string()));
         }
     }
 }
 
-/// Founds or joins a cluster for a new node.
+/// Bootstraps or joins a cluster for a new node.
 pub(crate) struct Founder<'a> {
     pub(crate) core: &'a Core,
     pub(crate) readiness: &'a Readiness,
@@ -123,7 +123,7 @@ pub(crate) struct Founder<'a> {
 }
 
 impl Founder<'_> {
-    /// Asks members to take this node in, until one has and the log arrives.
+    /// Sends join requests until a member has admitted this node and the log arrives.
     async fn join_cluster(&self, addresses: &[String]) -> Result<(), StartError> {
         let mut rounds = 0;
         while !self.core.raft.is_initialized().await.unwrap_or(false) {
@@ -131,7 +131,7 @@ impl Founder<'_> {
                 Ok(()) => "the log from the leader".to_owned(),
                 Err(missing) => missing,
             };
-            let waits_for = format!("this node waits for {missing}");
+            let waits_for = format!("this node is waiting for {missing}");
             if rounds % ROUNDS_PER_LOG == 0 {
                 tracing::info!("{waits_for}");
             }
@@ -142,9 +142,9 @@ impl Founder<'_> {
         Ok(())
     }
 
-    /// Asks each address once; the inner error says what is missing.
+    /// Sends a join request to each address once. The inner error describes what is missing.
     async fn ask_to_join(&self, addresses: &[String]) -> Result<Result<(), String>, StartError> {
-        // A member's answer says more than the silence at another address.
+        // A member's response is more informative than a failure to reach another address.
         let (mut answered, mut missing) = (None, String::new());
         for address in addresses {
             let found = match self.introductions.identify(address).await {
@@ -159,14 +159,14 @@ impl Founder<'_> {
                 continue;
             }
             let Some(cluster_id) = found.cluster_id.filter(|_| !found.members.is_empty()) else {
-                missing = format!("{address}, which belongs to no cluster yet");
+                missing = format!("{address}, which doesn't belong to a cluster yet");
                 continue;
             };
             let own = bootstrap::adopt_here(self.core, cluster_id).await?;
             if own != cluster_id {
                 return Err(StartError::Bootstrap(format!(
-                    "this data directory belongs to cluster {}, the node at {address} to cluster {}; \
-                     empty it to join that one, or correct PEAT_JOIN",
+                    "this data directory belongs to cluster {}, but the node at {address} belongs to cluster {}; \
+                     empty the directory to join that cluster, or correct PEAT_JOIN",
                     hex::encode(own),
                     hex::encode(cluster_id)
                 )));
@@ -189,8 +189,8 @@ impl Founder<'_> {
         Ok(Err(answered.unwrap_or_else(|| self.without_members(missing))))
     }
 
-    /// Says what is missing where no member answers. The last member may have ended while this node was joining, and
-    /// then the orchestrator knows what an operator can do.
+    /// Describes what is missing when no member responds. The last member may have exited while this node was
+    /// joining, in which case the orchestrator knows what an operator can do.
     fn without_members(&self, missing: String) -> String {
         let orchestrator = self.bootstrap.config.orchestrator.as_ref();
         match orchestrator.map(|founders| founders.borrow().clone()) {
@@ -199,7 +199,7 @@ impl Founder<'_> {
         }
     }
 
-    /// Makes the cluster that the configuration describes, on an operator's word.
+    /// Bootstraps the configured cluster at an operator's request.
     pub(crate) async fn found_cluster(&self, timeout: Duration) -> Result<(), MembershipError> {
         self.check_waiting().await?;
         let made = async {
@@ -217,7 +217,7 @@ impl Founder<'_> {
         self.operators_word(made, timeout).await
     }
 
-    /// Joins a cluster on an operator's word.
+    /// Joins a cluster at an operator's request.
     pub(crate) async fn join_on_order(
         &self,
         addresses: &[String],
@@ -236,13 +236,13 @@ impl Founder<'_> {
             RefusalKind::Conflict,
             code::ALREADY_IN_A_CLUSTER,
             format!(
-                "this node belongs to cluster {cluster}; to take it elsewhere, remove it there and \
+                "this node belongs to cluster {cluster}; to move it, remove it from that cluster and \
                  start it with an empty data directory"
             ),
         ))
     }
 
-    /// Puts a time limit on an operator's order. Progress is durable, so the order can be repeated.
+    /// Applies a timeout to an operator's request. Progress is durable, so the request can be retried.
     async fn operators_word(
         &self,
         work: impl Future<Output = Result<(), StartError>>,
@@ -261,7 +261,7 @@ impl Founder<'_> {
             Err(_) => Err(MembershipError::Unavailable(
                 ready(self.core, self.readiness, self.apply_lag_max)
                     .err()
-                    .unwrap_or_else(|| "the time ran out".to_owned()),
+                    .unwrap_or_else(|| "timed out".to_owned()),
             )),
         }
     }

@@ -1,13 +1,14 @@
-//! Members say that they run, and where. This finds out which nodes were removed, copied, or moved.
+//! Members periodically announce that they are running, and at which address. This detects nodes that were
+//! removed, copied or moved.
 //!
 //! ```text
-//!  member ──"I am 7, started as b1, at host:7400"──► leader ─┬─ removed?  told so; writes it down, ends
-//!                                                            ├─ 7 runs as b0 elsewhere?  refused, ends
-//!                                                            └─ other address?  the membership follows
+//!  member ──"I am 7, boot ID b1, at host:7400"──► leader ─┬─ removed?  member persists that and exits
+//!                                                         ├─ 7 runs as b0 elsewhere?  rejected, exits
+//!                                                         └─ new address?  the membership is updated
 //! ```
 //!
-//! The leader doesn't guess from times, but calls the member's known address. A node that answers
-//! there with the same id and another start is a second process with a copy of the data directory.
+//! The leader doesn't rely on timing; it calls the member's known address. If a node responds there with the
+//! same ID and a different boot ID, a second process is running with a copy of the data directory.
 
 use std::time::Duration;
 
@@ -24,14 +25,14 @@ use crate::node::core::Core;
 use crate::node::departure::Exit;
 use crate::raft::Member;
 
-/// The pause between two announcements while the leader is heard of.
+/// Interval between announcements while this node is in contact with the leader.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The time between announcements while no leader is heard: this node may have been removed.
+/// Interval between announcements without leader contact, when this node may have been removed.
 const INTERVAL_ALONE: Duration = Duration::from_millis(500);
-/// How long one announcement may take.
+/// Timeout for one announcement.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Tells the leader that this node runs, and acts on the answer.
+/// Announces this node to the leader, and acts on the response.
 pub(crate) struct Announcer<'a> {
     pub(crate) core: &'a Core,
     pub(crate) orders: Orders,
@@ -92,12 +93,12 @@ impl Announcer<'_> {
             code::DUPLICATE_NODE => {
                 self.exit.note_duplicate(refusal.detail);
             }
-            _ => tracing::warn!(reason = refusal.detail, "the leader refuses this node"),
+            _ => tracing::warn!(reason = refusal.detail, "the leader rejected this node"),
         }
     }
 }
 
-/// Announces this node as long as it runs.
+/// Announces this node periodically until shutdown.
 pub(crate) async fn run(announcer: Announcer<'_>, shutdown: CancellationToken) {
     let mut turn = 0;
     loop {
@@ -118,7 +119,7 @@ pub(crate) async fn run(announcer: Announcer<'_>, shutdown: CancellationToken) {
     }
 }
 
-/// Returns this node's announcement: its ids, name and addresses.
+/// Returns this node's announcement: its IDs, name and addresses.
 fn announced(core: &Core) -> Announced {
     Announced { node_id: core.node_id().0, member: core.member.clone(), boot_id: core.boot_id }
 }

@@ -1,5 +1,5 @@
-//! What every change has in common: one at a time, recorded first, made on the membership it was
-//! checked against.
+//! The steps common to all membership changes. Changes run one at a time, are recorded first, and apply only
+//! to the membership that they were validated against.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -25,23 +25,23 @@ use crate::raft::{Member, StoredMembership, TypeConfig};
 use crate::status::Leadership;
 use crate::transport::admission::Retired;
 
-/// How long recording a change may take before its outcome counts as unknown.
+/// Timeout for recording a change, after which its outcome is unknown.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A change of members in openraft's terms.
+/// A membership change in openraft's terms.
 pub(super) type Changes = ChangeMembers<u64, Member>;
 
-/// A change that was checked.
+/// A validated change.
 pub(super) struct Plan {
     /// The audit record, which is committed before the change is made.
     pub(super) record: MembershipChange,
-    /// The change that consensus makes once the record is committed.
+    /// The change that Raft makes once the record is committed.
     pub(super) changes: Changes,
-    /// The node that the change is about.
+    /// The node that the change targets.
     pub(super) node: u64,
 }
 
-/// The leadership and the membership that a change is checked against.
+/// The leadership and the membership that a change is validated against.
 pub(super) struct Standing {
     pub(super) fence: Fence,
     pub(super) leader: CommittedLeaderIdOf<TypeConfig>,
@@ -70,14 +70,14 @@ impl Standing {
     }
 }
 
-/// What a node keeps between changes of members.
+/// State that a node keeps between membership changes.
 pub(crate) struct MembershipState {
     pub(crate) config: MembershipConfig,
-    /// Held by the one change of members that this leader makes.
+    /// Held during a membership change, so that this leader makes only one at a time.
     pub(super) changing: tokio::sync::Mutex<()>,
     /// Removed nodes that have left the membership.
     pub(crate) retired: Arc<Retired>,
-    /// The boot id of each member's process that has passed this leader's check for duplicates.
+    /// The boot ID of each member's process that has passed this leader's duplicate check.
     pub(super) boots: Mutex<BTreeMap<u64, u64>>,
 }
 
@@ -92,7 +92,7 @@ impl MembershipState {
     }
 }
 
-/// Checks and makes changes of members, on the leader.
+/// Validates and executes membership changes on the leader.
 pub(crate) struct Members<'a> {
     pub(crate) core: &'a Core,
     pub(crate) state: &'a MembershipState,
@@ -102,8 +102,8 @@ pub(crate) struct Members<'a> {
 }
 
 impl Members<'_> {
-    /// Returns the current leadership and membership, or the answer for the caller where this node
-    /// can't make a change now.
+    /// Returns the current leadership and membership, or the response for the caller if this node
+    /// currently can't make a change.
     pub(super) async fn standing(&self) -> Result<Standing, Answer> {
         let not_leader = || Answer::NotLeader(self.core.leader().map(|leader| leader.0));
         let Leadership::Leader { term, epoch } = *self.core.leadership.borrow() else {
@@ -155,7 +155,7 @@ impl Members<'_> {
     }
 
     /// Records a plan and makes the change, unless the membership has changed since the plan was
-    /// checked.
+    /// validated.
     pub(super) async fn make(
         &self,
         standing: &Standing,
@@ -163,7 +163,7 @@ impl Members<'_> {
         plan: Plan,
         deadline: Instant,
     ) -> Result<MembershipChanged, Answer> {
-        tracing::info!(change = ?plan.record, by = actor.principal, "the members change");
+        tracing::info!(change = ?plan.record, by = actor.principal, "changing membership");
         let index = self.record(standing, actor, plan.record).await?;
         let conditions = [
             Precondition::CommittedLeaderId { committed_leader_id: standing.leader },
@@ -180,20 +180,20 @@ impl Members<'_> {
             }),
             Ok(Err(error)) => Err(after_recording(error)),
             Err(_) => Err(Answer::Unknown(
-                "the time ran out before a quorum agreed; the change may still be made".to_owned(),
+                "timed out waiting for a quorum; the change may still take effect".to_owned(),
             )),
         }
     }
 }
 
-/// Translates a failure of consensus that came after the change was recorded.
+/// Translates a Raft error that occurred after the change was recorded.
 fn after_recording(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Answer {
     match error {
-        // Consensus wrote nothing. A removal is decided all the same, and made by the next leader.
+        // Raft wrote nothing. A recorded removal is final regardless, and the next leader completes it.
         RaftError::APIError(ClientWriteError::ChangeMembershipError(
             error @ ChangeMembershipError::InProgress(_),
         )) => Answer::Nothing(error.to_string()),
-        error => Answer::Unknown(format!("the change was recorded, then: {error}")),
+        error => Answer::Unknown(format!("error after the change was recorded: {error}")),
     }
 }
 

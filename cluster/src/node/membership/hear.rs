@@ -1,4 +1,4 @@
-//! What the leader makes of a member's announcement: the member may be removed, copied or moved.
+//! The leader's handling of an announcement, which detects removed, copied and moved members.
 
 use std::collections::BTreeMap;
 use std::sync::PoisonError;
@@ -14,7 +14,7 @@ use crate::membership::code;
 use crate::raft::Member;
 
 impl Members<'_> {
-    /// Checks a member's announcement. Returns a plan where the member's name or addresses have
+    /// Validates a member's announcement. Returns a plan if the member's name or addresses have
     /// changed.
     pub(super) async fn hear(
         &self,
@@ -28,7 +28,7 @@ impl Members<'_> {
                 RefusalKind::Conflict,
                 code::NOT_A_MEMBER,
                 format!(
-                    "node {} is no member of this cluster; let it join: peat-gateway cluster join",
+                    "node {} is not a member of this cluster; to add it, run: peat-gateway cluster join",
                     NodeId(node)
                 ),
             ));
@@ -48,7 +48,7 @@ impl Members<'_> {
         }))
     }
 
-    /// Refuses the later of two processes with one id.
+    /// Rejects the later of two processes with the same ID.
     async fn check_not_copied(&self, announced: &Announced, known: &Member) -> Result<(), Answer> {
         let node = announced.node_id;
         if node == self.core.node_id().0 {
@@ -68,8 +68,8 @@ impl Members<'_> {
         Ok(())
     }
 
-    /// Refuses a process that runs from a copy of the leader's data directory. Such a process takes
-    /// itself for the leader, and so never announces itself to the real leader.
+    /// Rejects a process that runs from a copy of the leader's data directory. Such a process considers
+    /// itself the leader, and so never announces itself to the real leader.
     pub(super) async fn check_is_not_leaders_copy(
         &self,
         announced: &Announced,
@@ -84,10 +84,10 @@ impl Members<'_> {
         }
     }
 
-    /// Refuses a process while another one with its id runs at the address that is known.
+    /// Rejects a process if another one with the same ID is running at the member's known address.
     async fn check_gone(&self, announced: &Announced, known: &Member) -> Result<(), Answer> {
         let node = announced.node_id;
-        // Where nobody answers, or another node does, the earlier process is gone.
+        // If there is no response, or a different node responds, the earlier process is gone.
         if let Ok(found) = self.introductions.identify(&known.peer_address).await
             && found.node_id == node
             && found.boot_id != announced.boot_id
@@ -96,7 +96,7 @@ impl Members<'_> {
                 node = %NodeId(node),
                 known = known.peer_address,
                 other = announced.member.peer_address,
-                "two processes run with copies of one data directory; the later one is refused"
+                "two processes are running with copies of one data directory; rejecting the later one"
             );
             return Err(duplicate(node, &known.peer_address));
         }

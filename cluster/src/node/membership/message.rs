@@ -1,4 +1,4 @@
-//! Orders and answers as messages between nodes.
+//! Wire encoding of membership requests and responses.
 
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ pub(super) fn to_wire(request: &Request, timeout: Duration) -> proto::Membership
 
 pub(super) fn from_wire(message: proto::MembershipRequest) -> Result<Request, String> {
     let node = |id: u64| (id != 0).then_some(NodeId(id));
-    let order = match message.order.ok_or("the message has no order that this build knows")? {
+    let order = match message.order.ok_or("the request type is unknown to this build")? {
         Wire::Add(add) => Order::Asked(MembershipOrder::Add {
             peer_address: add.peer_address,
             learner_only: add.learner_only,
@@ -123,11 +123,11 @@ pub(crate) fn answer_from_wire(response: proto::MembershipResponse) -> Answer {
         }
         Some(Wire::Refused(bytes)) => match codec::decode(&bytes) {
             Ok(refusal) => Answer::Refused(refusal),
-            Err(error) => Answer::Unknown(format!("could not read the leader's answer: {error}")),
+            Err(error) => Answer::Unknown(format!("could not read the leader's response: {error}")),
         },
         Some(Wire::Unavailable(reason)) => Answer::Nothing(reason),
         Some(Wire::Unknown(reason)) => Answer::Unknown(reason),
-        None => Answer::Unknown("the leader's answer is empty".to_owned()),
+        None => Answer::Unknown("the leader's response is empty".to_owned()),
     }
 }
 
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn conditions_and_reasons_arrive_as_they_were_given() {
+    fn preconditions_and_reasons_survive_a_round_trip() {
         for (forced, expected) in
             [(None, None), (Some(String::new()), Some(0)), (Some("lost".to_owned()), Some(7))]
         {

@@ -1,19 +1,19 @@
-//! Changing the cluster's members: ordered at any node, done by the leader, one at a time.
+//! Membership changes. Any node accepts a request, and the leader executes requests one at a time.
 //!
 //! ```text
-//!  order ──► any node ──► leader: check ─► record (audit, retired ids) ─► consensus: joint ─► uniform
-//!                            │                                                 ▲
-//!                            └── reconcile: finishes what a leader left ───────┘
-//!                                           promotes learners that have caught up
+//!  request ──► any node ──► leader: validate ─► record (audit, retired IDs) ─► Raft: joint ─► uniform
+//!                              │                                                 ▲
+//!                              └── reconcile: completes interrupted changes ─────┘
+//!                                             promotes learners that have caught up
 //!  every member ──announce──► leader: removed? copied? moved?
 //! ```
 //!
-//! * [`change`]: the steps common to all changes. [`plan`]: each order's checks and effects.
-//! * [`announce`]: members report their start and addresses. [`reconcile`]: the leader's unprompted
+//! * [`change`]: the steps common to all changes. [`plan`]: each request's validation and effects.
+//! * [`announce`]: members report their boot ID and addresses. [`reconcile`]: the leader's automatic
 //!   changes.
-//! * [`watch`]: keeps addresses and removed ids at hand. * [`message`]: orders between nodes.
-//! * [`order`]: orders and answers. * [`route`]: the way to the leader.
-//! * [`hear`]: the leader's side of an announcement. * [`refusals`]: why a node is not taken in.
+//! * [`watch`]: caches addresses and removed IDs. [`message`]: the wire encoding of requests.
+//! * [`order`]: request and response types. [`route`]: forwarding to the leader.
+//! * [`hear`]: the leader's side of an announcement. [`refusals`]: why a node is not admitted.
 
 pub(super) mod announce;
 pub(super) mod change;
@@ -34,7 +34,7 @@ use peat_gateway_state::query;
 use super::core::Core;
 use crate::membership::{MembershipConfig, MembershipView};
 
-/// The members as this node knows them.
+/// Returns this node's view of the membership.
 pub(crate) fn membership_view(core: &Core) -> MembershipView {
     let membership = core.membership();
     let removed = query::removed_nodes(&core.store.view());
@@ -48,9 +48,9 @@ pub(crate) fn membership_view(core: &Core) -> MembershipView {
     }
 }
 
-/// Keeps an orchestrated node from being ready without a vote.
+/// Prevents an orchestrated node from reporting ready until it is a voter.
 ///
-/// An orchestrator stops the next node once this node is ready, and a learner doesn't make up for that node's vote.
+/// An orchestrator stops the next node once this node is ready, and a learner can't replace that node's vote.
 pub(crate) fn check_counts_for_quorum(
     core: &Core,
     config: &MembershipConfig,
@@ -62,6 +62,6 @@ pub(crate) fn check_counts_for_quorum(
     let voter_sets = membership.membership().get_joint_config();
     match voter_sets.iter().all(|voters| voters.contains(&core.node_id().0)) {
         true => Ok(()),
-        false => Err("this node has no vote yet; it gets one when it has caught up".to_owned()),
+        false => Err("this node is not a voter yet; it is promoted once it catches up".to_owned()),
     }
 }

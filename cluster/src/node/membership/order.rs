@@ -1,4 +1,4 @@
-//! What the leader is asked to do about members, and what the leader answers.
+//! Membership requests to the leader, and its responses.
 
 use peat_gateway_state::Actor;
 use peat_gateway_state::outcome::Refusal;
@@ -6,18 +6,18 @@ use peat_gateway_state::outcome::Refusal;
 use crate::membership::{MembershipChanged, MembershipOrder};
 use crate::raft::Member;
 
-/// What the leader is asked to do.
+/// The operation that the leader should perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
-    /// An operator's order.
+    /// An operator's request.
     Asked(MembershipOrder),
-    /// A new node asks to be taken in.
+    /// A new node's request to join.
     Join(Announced),
-    /// A member reports its start and its addresses.
+    /// A member reports its boot ID and addresses.
     Announce(Announced),
 }
 
-/// The ids, name and addresses that a node reports to the leader.
+/// The IDs, name and addresses that a node reports to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Announced {
     pub(crate) node_id: u64,
@@ -25,25 +25,25 @@ pub(crate) struct Announced {
     pub(crate) boot_id: u64,
 }
 
-/// An order, and the caller that gave it.
+/// An operation, and the caller that requested it.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub(crate) order: Order,
     pub(crate) actor: Actor,
-    /// Refuse unless this is the log index of the membership.
+    /// If set, the request is rejected unless this is the log index of the current membership.
     pub(crate) expected: Option<u64>,
 }
 
-/// The result of one attempt to give an order to a leader.
+/// The result of one attempt to send a request to a leader.
 #[derive(Clone, Debug)]
 pub(crate) enum Answer {
     Changed(MembershipChanged),
-    /// Nothing happened: the node doesn't lead. Holds the leader that the node knows of.
+    /// No effect: the node isn't the leader. Contains the leader that the node knows of.
     NotLeader(Option<u64>),
-    /// Nothing happened, and the same order would be refused again.
+    /// No effect, and the same request would be rejected again.
     Refused(Refusal),
-    /// Nothing happened, for now.
+    /// No effect, but a retry may succeed.
     Nothing(String),
-    /// The order may have been carried out.
+    /// The request may have been executed.
     Unknown(String),
 }

@@ -1,4 +1,4 @@
-//! The checks and effects of each kind of membership order.
+//! The validation and effects of each kind of membership request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,9 +18,9 @@ use crate::membership::{CAUGHT_UP_ENTRIES_MAX, MembershipChanged, MembershipOrde
 use crate::node::transfer::{TransferError, transfer_leadership};
 use crate::raft::Member;
 
-/// How long a transfer of leadership may take, whether ordered or made before the leader's removal.
+/// Timeout for a leadership transfer, whether requested by an operator or done before removing the leader.
 const HAND_ON_TIMEOUT: Duration = Duration::from_secs(3);
-/// Longest reason of a forced removal, bytes.
+/// Maximum length of the reason for a forced removal, in bytes.
 const REASON_BYTES_MAX: usize = 256;
 
 impl Members<'_> {
@@ -30,7 +30,7 @@ impl Members<'_> {
         deadline: Instant,
     ) -> Result<MembershipChanged, Answer> {
         let one = tokio::time::timeout_at(deadline, self.state.changing.lock()).await;
-        let _one = one.map_err(|_| Answer::Nothing("another change is under way".to_owned()))?;
+        let _one = one.map_err(|_| Answer::Nothing("another change is in progress".to_owned()))?;
         let standing = self.standing().await?;
         if let Some(expected) = request.expected
             && expected != standing.index()
@@ -39,19 +39,19 @@ impl Members<'_> {
                 RefusalKind::PreconditionFailed,
                 state_code::PRECONDITION_FAILED,
                 format!(
-                    "the membership is {}, not {expected}; look at it again: peat-gateway cluster \
+                    "the membership is {}, not {expected}; check its current state: peat-gateway cluster \
                      status",
                     standing.index()
                 ),
             )));
         }
         if standing.is_joint() {
-            return Err(Answer::Nothing("an earlier change is being finished".to_owned()));
+            return Err(Answer::Nothing("an earlier change is still in progress".to_owned()));
         }
         self.carry_out(request.order, &standing, &request.actor, deadline).await
     }
 
-    /// Checks an order against the membership, and carries it out.
+    /// Validates a request against the membership, and executes it.
     async fn carry_out(
         &self,
         order: Order,
@@ -120,7 +120,7 @@ impl Members<'_> {
         Ok(adding(found.node_id, member))
     }
 
-    /// Plans a node's request to join; `Err` with the node's id if already a member.
+    /// Plans a node's join request. The inner `Err` contains the node's ID if it is already a member.
     async fn plan_join(
         &self,
         standing: &Standing,
@@ -142,7 +142,7 @@ impl Members<'_> {
     ) -> Result<Plan, Answer> {
         member_or_refuse(standing, node)?;
         if !standing.is_learner(node) {
-            let detail = format!("node {} has a vote already", NodeId(node));
+            let detail = format!("node {} is already a voter", NodeId(node));
             return Err(refused(RefusalKind::Conflict, code::NOT_A_LEARNER, detail));
         }
         self.check_caught_up(node)?;
@@ -168,7 +168,7 @@ impl Members<'_> {
         })
     }
 
-    /// Refuses a learner that lacks too many entries.
+    /// Rejects a learner that lags too far behind.
     fn check_caught_up(&self, node: u64) -> Result<(), Answer> {
         let lag = self.lag_of(node);
         if lag.is_some_and(|lag| lag < CAUGHT_UP_ENTRIES_MAX) {
@@ -179,14 +179,14 @@ impl Members<'_> {
             RefusalKind::Conflict,
             code::NOT_CAUGHT_UP,
             format!(
-                "node {} lacks {lacks}, a voter may lack {CAUGHT_UP_ENTRIES_MAX}; wait until it has \
+                "node {} lags by {lacks}, and the limit for a voter is {CAUGHT_UP_ENTRIES_MAX}; wait until it has \
                  caught up: peat-gateway cluster status",
                 NodeId(node)
             ),
         ))
     }
 
-    /// Entries that a node lacks, as this leader knows it; `None` where nothing is known.
+    /// Returns a node's lag in entries as seen by this leader; `None` if it is unknown.
     pub(super) fn lag_of(&self, node: u64) -> Option<u64> {
         let metrics = self.core.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -213,13 +213,13 @@ impl Members<'_> {
         let mut voters = standing.voters();
         if voters.remove(&node) {
             if voters.is_empty() {
-                let detail = "the last voter can't be removed: the cluster would be gone";
+                let detail = "the last voter can't be removed: that would destroy the cluster";
                 return Err(refused(RefusalKind::Conflict, code::LAST_VOTER, detail));
             }
             if forced.is_none() {
                 check_quorum(self.core, standing, &voters).await.map_err(|error| {
                     let detail = format!(
-                        "{error}; bring voters back first, or force it: peat-gateway cluster remove \
+                        "{error}; restore voters first, or force the removal: peat-gateway cluster remove \
                          {} --force --reason WHY",
                         NodeId(node)
                     );
@@ -243,9 +243,9 @@ impl Members<'_> {
         }
         match transfer_leadership(self.core, None, HAND_ON_TIMEOUT).await {
             Ok(leader) => Err(Answer::NotLeader(Some(leader.0))),
-            // No voter could take over. Consensus can remove a leader without a transfer.
+            // No voter could take over. Raft can remove a leader without a transfer.
             Err(error) => {
-                tracing::warn!(%error, "this leader is removed without handing leadership on");
+                tracing::warn!(%error, "removing the leader without transferring leadership");
                 Ok(())
             }
         }
@@ -264,12 +264,12 @@ impl Members<'_> {
                 return Ok(unchanged(standing, to.0));
             }
             if !standing.voters().contains(&to.0) {
-                let detail = format!("node {to} has no vote, so it can't lead; promote it first");
+                let detail = format!("node {to} is not a voter, so it can't lead; promote it first");
                 return Err(refused(RefusalKind::Conflict, code::NOT_A_VOTER, detail));
             }
         }
         if standing.voters().len() == 1 {
-            let detail = "no other node has a vote, so leadership stays here";
+            let detail = "there is no other voter to transfer leadership to";
             return Err(refused(RefusalKind::Conflict, code::NOT_A_VOTER, detail));
         }
         let index = self.record(standing, actor, MembershipChange::Transfer { to }).await?;

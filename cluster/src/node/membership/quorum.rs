@@ -1,4 +1,4 @@
-//! Whether the voters that answer now would be a quorum.
+//! Checks whether the currently reachable voters would form a quorum.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,13 +9,13 @@ use super::change::Standing;
 use crate::node::core::Core;
 use crate::node::status;
 
-/// A voter that doesn't answer within this time counts as down.
+/// A voter that doesn't respond within this time is considered down.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Checks that a majority of a planned set of voters is reachable.
 ///
 /// # Errors
-/// The voters that answer are no majority.
+/// The reachable voters are not a majority.
 pub(super) async fn check_quorum(
     core: &Core,
     standing: &Standing,
@@ -36,8 +36,8 @@ pub(super) async fn check_quorum(
         return Ok(());
     }
     Err(format!(
-        "of the {} voters that would be left {answering} answer, {needed} are needed: the cluster \
-         would stand still",
+        "of the {} remaining voters, only {answering} responded and a quorum requires {needed}: the \
+         cluster would become unavailable",
         voters.len()
     ))
 }

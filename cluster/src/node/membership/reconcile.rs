@@ -1,8 +1,8 @@
-//! The leader's unprompted work: finishing an earlier leader's changes, and promoting learners.
+//! The leader's background reconciliation: completes an earlier leader's changes and promotes learners.
 //!
-//! A joint membership needs two quorums for everything, so none may stay: a leader that finds a
-//! committed one makes it uniform. A removal counts as decided with its record; a leader that finds
-//! a removed node among the members makes the change. (Raft §6)
+//! A joint membership requires two quorums for everything, so it must not persist: a leader that finds a
+//! committed one makes it uniform. A removal is final once it is recorded, so a leader that finds
+//! a removed node among the members completes the change. (Raft §6)
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,24 +24,24 @@ use crate::status::Leadership;
 
 /// How often the leader checks for unfinished changes and for learners to promote.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// Pause after a failed attempt.
+/// Delay after a failed attempt.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
-/// How long one change may take before it is looked at again.
+/// Timeout for one change, after which it is reevaluated.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
-/// A learner that answered no heartbeat for this many election timeouts is not caught up.
+/// A learner that hasn't acknowledged a heartbeat for this many election timeouts is not caught up.
 const SILENT_TIMEOUTS: u32 = 4;
 
-/// Since when each learner has been caught up.
+/// The time at which each learner caught up.
 type CaughtUp = BTreeMap<u64, Instant>;
 
-/// Looks after the members while this node leads, until `shutdown`.
+/// Reconciles the membership whenever this node is the leader, until `shutdown`.
 pub(crate) async fn run(members: Members<'_>, shutdown: CancellationToken) {
     let mut caught_up = CaughtUp::new();
     loop {
         let pause = match members.look_after(&mut caught_up).await {
             Ok(()) => INTERVAL,
             Err(answer) => {
-                tracing::info!(?answer, "could not finish a change of members yet");
+                tracing::info!(?answer, "could not complete a membership change; retrying");
                 FAILURE_PAUSE
             }
         };
@@ -59,7 +59,7 @@ impl Members<'_> {
             return Ok(());
         }
         self.note_caught_up(caught_up);
-        // An order is under way. The next round sees its result.
+        // A request is in flight. The next round sees its result.
         let Ok(_one) = self.state.changing.try_lock() else { return Ok(()) };
         let Ok(standing) = self.standing().await else { return Ok(()) };
         let plan = match self.unfinished(&standing).await {
@@ -74,7 +74,7 @@ impl Members<'_> {
     }
 
     /// Plans the rest of an unfinished change. A removal waits until a majority of the remaining
-    /// voters answers, because the cluster would otherwise stop.
+    /// voters is reachable, because the cluster would otherwise become unavailable.
     async fn unfinished(&self, standing: &Standing) -> Option<Plan> {
         if standing.is_joint() {
             let changes = Changes::AddVoterIds(BTreeSet::new());
@@ -106,7 +106,7 @@ impl Members<'_> {
         })
     }
 
-    /// Notes since when each learner that may be promoted has been caught up.
+    /// Tracks how long each promotable learner has been caught up.
     fn note_caught_up(&self, caught_up: &mut CaughtUp) {
         let metrics = self.core.raft.metrics().borrow_watched().clone();
         let (Some(replication), Some(heartbeat)) = (metrics.replication, metrics.heartbeat) else {
@@ -124,7 +124,7 @@ impl Members<'_> {
             let lacks_little =
                 matched.is_some_and(|id| last.saturating_sub(id.index) < CAUGHT_UP_ENTRIES_MAX);
             let answers = answered.is_some_and(|at| at.into_inner().elapsed() < silent);
-            // A learner at a lost member's address isn't promoted until an operator orders the
+            // A learner at a lost member's address isn't promoted until an operator requests the
             // replacement.
             let stands_in = membership
                 .nodes()

@@ -1,4 +1,4 @@
-//! The checks that keep a node from becoming a member, or from moving.
+//! The checks that a node must pass to become a member or change its address.
 
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::outcome::{Refusal, RefusalKind, code as state_code};
@@ -14,20 +14,20 @@ pub(super) fn refused(kind: RefusalKind, code: &str, detail: impl Into<String>) 
 }
 
 impl Members<'_> {
-    /// Refuses a node that is a member or was one.
+    /// Rejects a current or former member.
     pub(super) fn check_newcomer(&self, standing: &Standing, node: u64) -> Result<(), Answer> {
         self.check_not_removed(node)?;
         if standing.member(node).is_some() {
-            let detail = format!("node {} is a member already", NodeId(node));
+            let detail = format!("node {} is already a member", NodeId(node));
             return Err(refused(RefusalKind::Conflict, code::ALREADY_MEMBER, detail));
         }
         Ok(())
     }
 
-    /// Refuses a node whose build is too old for the cluster, or too new.
+    /// Rejects a node whose build is too old or too new for the cluster.
     pub(super) fn check_version(&self, found: &Found) -> Result<(), Answer> {
         self.versions.admits_version(found.versions).map_err(|why| {
-            let detail = format!("could not take in the node at {}: {why}", found.address);
+            let detail = format!("could not add the node at {}: {why}", found.address);
             refused(RefusalKind::Conflict, code::UNSUPPORTED_VERSION, detail)
         })
     }
@@ -40,15 +40,15 @@ impl Members<'_> {
                 RefusalKind::Conflict,
                 state_code::NODE_REMOVED,
                 format!(
-                    "node {} was removed and can't come back under its id; empty its data directory \
-                     and let it join as a new node: peat-gateway cluster join",
+                    "node {} was removed and can't rejoin with the same ID; empty its data directory \
+                     and join it as a new node: peat-gateway cluster join",
                     NodeId(node)
                 ),
             )),
         }
     }
 
-    /// Refuses a node that isn't found at the address that it names.
+    /// Rejects a node that isn't reachable at its advertised address.
     pub(super) async fn check_reachable(&self, node: &Announced) -> Result<(), Answer> {
         let address = &node.member.peer_address;
         let why = match self.introductions.identify(address).await {
@@ -58,14 +58,14 @@ impl Members<'_> {
             Ok(found) if found.node_id == node.node_id => {
                 return Err(duplicate(node.node_id, address));
             }
-            Ok(found) => format!("{address}: node {} answers there", NodeId(found.node_id)),
+            Ok(found) => format!("{address}: node {} responded instead", NodeId(found.node_id)),
             Err(why) => why,
         };
         Err(refused(
             RefusalKind::Conflict,
             code::UNREACHABLE_NODE,
             format!(
-                "the leader can't find node {} at its peer address {why}; correct PEAT_PEER_ADDRESS",
+                "the leader can't reach node {} at its peer address {why}; correct PEAT_PEER_ADDRESS",
                 NodeId(node.node_id)
             ),
         ))
@@ -92,14 +92,14 @@ pub(super) fn check_cluster(
     ))
 }
 
-/// The refusal of a second process with the same id.
+/// Returns the rejection for a second process with the same ID.
 pub(super) fn duplicate(node: u64, address: &str) -> Answer {
     refused(
         RefusalKind::Conflict,
         code::DUPLICATE_NODE,
         format!(
-            "node {} runs at {address} already: this data directory is a copy. Stop this process, \
-             empty its data directory, and let it join as a new node: peat-gateway cluster join",
+            "node {} is already running at {address}: this data directory is a copy. Stop this process, \
+             empty its data directory, and join it as a new node: peat-gateway cluster join",
             NodeId(node)
         ),
     )

@@ -1,4 +1,4 @@
-//! Takes an order from any node to the leader.
+//! Routes a membership request from any node to the leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,23 +14,23 @@ use super::order::{Announced, Answer, Order, Request};
 use crate::membership::{MembershipChanged, MembershipError};
 use crate::node::find_leader::{FindLeader, LeaderFinder};
 
-/// Most time that another node's order may ask for; more is cut to this.
+/// Maximum timeout for a forwarded request. Longer timeouts are clamped to this.
 const ORDER_TIMEOUT_MAX: Duration = Duration::from_secs(60);
-/// Pause before an order that did nothing is tried again.
+/// Delay before retrying a request that had no effect.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// How long the leader may take to take a new node in.
+/// How long the leader may take to admit a new node.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Owns the state that a change of members needs.
+/// Owns the state that a membership change needs.
 pub(crate) trait HasMembers: Send + Sync {
     fn members(&self) -> Members<'_>;
 }
 
-/// Takes orders to the leader. Shares ownership of the node, because a change outlives its caller.
+/// Routes requests to the leader. Shares ownership of the node, because a change can outlive its caller.
 pub(crate) struct Orders(pub(crate) Arc<dyn HasMembers>);
 
 impl Orders {
-    /// Carries an order out: here if this node leads, else at the leader.
+    /// Executes a request locally if this node is the leader, or else forwards it to the leader.
     pub(crate) async fn change_members(
         &self,
         request: Request,
@@ -42,7 +42,7 @@ impl Orders {
                 Answer::Changed(changed) => return Ok(changed),
                 Answer::Refused(refusal) => return Err(MembershipError::Refused(refusal)),
                 Answer::Unknown(reason) => return Err(MembershipError::Unknown(reason)),
-                Answer::NotLeader(_) => "the node asked leads no more".to_owned(),
+                Answer::NotLeader(_) => "the target node is no longer the leader".to_owned(),
                 Answer::Nothing(reason) => reason,
             };
             if Instant::now() + RETRY_PAUSE >= deadline {
@@ -68,17 +68,17 @@ impl Orders {
         };
         match tokio::time::timeout_at(deadline, ask).await {
             Ok(Ok(answer)) => answer_from_wire(answer.into_inner()),
-            // Admission refuses a call before the order is read. After any other failure the order
-            // may have been carried out.
+            // Admission rejects a call before the request is read. After any other failure, the request
+            // may have been executed.
             Ok(Err(status)) if status.code() == tonic::Code::FailedPrecondition => {
                 Answer::Nothing(status.message().to_owned())
             }
-            Ok(Err(status)) => Answer::Unknown(format!("the leader's answer was lost: {status}")),
-            Err(_) => Answer::Unknown("the time ran out before the leader answered".to_owned()),
+            Ok(Err(status)) => Answer::Unknown(format!("the leader's response was lost: {status}")),
+            Err(_) => Answer::Unknown("timed out waiting for the leader's response".to_owned()),
         }
     }
 
-    /// Carries out an order that another node forwarded. The order is never forwarded again.
+    /// Executes a request that another node forwarded. The request is never forwarded again.
     pub(crate) async fn change_members_here(
         &self,
         message: proto::MembershipRequest,
@@ -88,7 +88,7 @@ impl Orders {
         let request = message::from_wire(message)?;
         if let Order::Announce(announced) = &request.order {
             if announced.node_id != from {
-                return Err("a node announces itself only".to_owned());
+                return Err("a node may only announce itself".to_owned());
             }
             if let Err(refused) = self.0.members().check_is_not_leaders_copy(announced).await {
                 return Ok(message::answer_to_wire(refused));
@@ -98,7 +98,7 @@ impl Orders {
         Ok(message::answer_to_wire(answer))
     }
 
-    /// Passes a new node's wish to join on to the leader.
+    /// Forwards a new node's join request to the leader.
     pub(crate) async fn join_here(
         &self,
         joins: Announced,
@@ -120,7 +120,7 @@ impl Orders {
         message::answer_to_wire(answer)
     }
 
-    /// Carries an order out if this node leads. Goes on when the caller is gone.
+    /// Executes a request if this node is the leader. Continues even if the caller goes away.
     pub(super) async fn change_here(&self, request: Request, deadline: Instant) -> Answer {
         let node = self.0.clone();
         let changing =
@@ -128,7 +128,7 @@ impl Orders {
         match changing.await {
             Ok(Ok(changed)) => Answer::Changed(changed),
             Ok(Err(answer)) => answer,
-            Err(error) => Answer::Unknown(format!("the change ended early: {error}")),
+            Err(error) => Answer::Unknown(format!("the change was aborted: {error}")),
         }
     }
 }

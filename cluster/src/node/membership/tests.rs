@@ -1,4 +1,4 @@
-//! The next leader finishes a membership change that its predecessor left half-done.
+//! Tests that the next leader completes a membership change that its predecessor left unfinished.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -16,9 +16,9 @@ use crate::handle::Leadership;
 use crate::membership::MembershipConfig;
 use crate::node::Node;
 
-/// How long a condition may take on a busy machine.
+/// Timeout for a condition, allowing for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How long a joint membership may stay once there is a leader.
+/// How long a joint membership may persist once there is a leader.
 const JOINT_MAX: Duration = Duration::from_secs(10);
 
 struct Three {
@@ -63,7 +63,7 @@ impl Three {
         three
     }
 
-    /// Waits for a node that leads with an epoch.
+    /// Waits for a leader that has claimed its epoch.
     async fn leader(&self) -> usize {
         let leads = |node: &Option<Node>| {
             node.as_ref().is_some_and(|node| {
@@ -75,7 +75,7 @@ impl Three {
             if let Some(place) = self.nodes.iter().position(leads) {
                 return place;
             }
-            assert!(Instant::now() < end, "no node leads");
+            assert!(Instant::now() < end, "no leader was elected");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
@@ -84,7 +84,7 @@ impl Three {
         self.nodes[place].as_ref().unwrap()
     }
 
-    /// The standing of the leader, once its membership is committed.
+    /// Returns the leader's membership context, once its membership is committed.
     async fn standing(&self, leader: usize) -> Standing {
         let end = Instant::now() + PATIENCE;
         loop {
@@ -107,7 +107,7 @@ impl Three {
         }
     }
 
-    /// Waits until the membership that a leader knows has these voters and no others, in one set.
+    /// Waits until the leader's membership is uniform and has exactly these voters.
     async fn wait_uniform(&self, voters: &BTreeSet<u64>, limit: Duration) {
         let end = Instant::now() + limit;
         loop {
@@ -124,7 +124,7 @@ impl Three {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn joint_membership_that_a_dead_leader_left_is_finished_by_the_next() {
+async fn next_leader_completes_joint_membership_left_by_a_dead_leader() {
     let mut three = Three::start().await;
     let leader = three.leader().await;
     let standing = three.standing(leader).await;
@@ -153,7 +153,7 @@ async fn joint_membership_that_a_dead_leader_left_is_finished_by_the_next() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn removal_that_was_recorded_is_made_by_the_next_leader_once_a_quorum_would_stay() {
+async fn next_leader_completes_recorded_removal_once_a_quorum_would_remain() {
     let mut three = Three::start().await;
     let leader = three.leader().await;
     let standing = three.standing(leader).await;
@@ -168,7 +168,7 @@ async fn removal_that_was_recorded_is_made_by_the_next_leader_once_a_quorum_woul
     let own = parts.core.node_id().0;
     drop(parts);
 
-    // Without the dead leader the remaining voters are no quorum, so the removal must wait.
+    // Without the dead leader, the remaining voters don't form a quorum, so the removal must wait.
     let next = three.leader().await;
     tokio::time::sleep(Duration::from_secs(2)).await;
     let membership = three.node(next).parts.core.membership();

@@ -1,4 +1,4 @@
-//! Keeps at hand what every call needs: where the members are, and whose calls are refused.
+//! Caches what every call needs: the members' addresses, and the removed nodes whose calls are rejected.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use tokio_util::sync::CancellationToken;
 use crate::node::core::Core;
 use crate::transport::admission::Retired;
 
-/// How often the applied state is checked. A new membership is seen at once.
+/// How often the applied state is polled. A new membership is noticed immediately.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// Follows the membership and the removed nodes until `shutdown`.
+/// Tracks the membership and the removed nodes until `shutdown`.
 pub(crate) async fn run(core: &Core, retired: &Retired, shutdown: CancellationToken) {
     let mut metrics = core.raft.server_metrics();
     let mut seen = None;
@@ -36,13 +36,13 @@ pub(crate) async fn run(core: &Core, retired: &Retired, shutdown: CancellationTo
 
 fn follow_membership(core: &Core, retired: &Retired) {
     for (node, member) in core.membership().nodes() {
-        // Registers the newest address, which openraft's long-lived clients look up for each call.
+        // Registers the latest address, which openraft's long-lived clients look up for each call.
         core.peers.peer(*node, &member.peer_address);
     }
     let view = core.store.view();
     match query::removed_nodes(&view) {
-        // A retired node that is still a member is being removed, and its calls are needed until
-        // then.
+        // A retired node that is still a member is in the process of being removed, and its calls are
+        // needed until that completes.
         Ok(removed) => {
             let members: BTreeSet<u64> = view.members().collect();
             let gone = removed.iter().map(|node| node.node.0);

@@ -19,7 +19,7 @@ use crate::store::Store;
 use crate::transport::commits::Told;
 use crate::transport::peers::Peers;
 
-/// How long the voters may be silent before consensus itself is asked to confirm, which takes a heartbeat.
+/// How long to wait for the voters before falling back to openraft's confirmation, which takes a heartbeat.
 const PATIENCE: Duration = Duration::from_millis(50);
 
 /// The parts of a node from which a leader derives its term and read index.
@@ -33,8 +33,8 @@ pub(crate) struct Standing {
     pub(crate) told: Told,
 }
 
-/// The term and read index of a leader that has applied an entry of its own term and has voted for
-/// no later candidate.
+/// The term and read index of a leader that has applied an entry from its own term and hasn't voted for
+/// a candidate in a later term.
 #[derive(Clone, Copy)]
 pub(super) struct Position {
     term: u64,
@@ -45,20 +45,20 @@ pub(super) struct Position {
 }
 
 impl Position {
-    /// Whether a node with this vote has promised nothing to a later leader.
+    /// Whether this vote is still for this leader and term, so that its owner hasn't voted for a later leader.
     pub(super) fn stands(&self, vote: &Vote) -> bool {
         vote.leader_id.term == self.term && vote.leader_id.voted_for == self.node_id
     }
 }
 
 impl Standing {
-    /// This node's newest vote, including a vote that is still being written.
+    /// This node's latest vote, including one that is still being persisted.
     pub(super) fn vote(&self) -> Option<Vote> {
         self.store.promised_vote()
     }
 
-    /// Returns this leader's position; `None` if the node doesn't lead, has applied no entry of its
-    /// term yet, or has promised its vote for a later term.
+    /// Returns this leader's position. Returns `None` if the node isn't the leader, hasn't applied an entry
+    /// from its term yet, or has voted in a later term.
     pub(super) fn position(&self) -> Option<Position> {
         let Leadership::Leader { term, .. } = *self.leadership.borrow() else { return None };
         let index = self.store.applied_index().max(self.told.index());
@@ -74,12 +74,12 @@ impl Standing {
         (position.stands(vote) && self.is_quorum(&confirmed)).then_some(position.index)
     }
 
-    /// Notes that a read on another node waits for this index, so that the commit is sent at once.
+    /// Records that a read on another node is waiting for this index, so that the commit is sent immediately.
     pub(super) fn needed_elsewhere(&self, index: u64) {
         self.told.need(index);
     }
 
-    /// Whether these nodes are a majority of the voters; of both sets, while they are being changed.
+    /// Whether these nodes are a majority of the voters, or of both voter sets during a membership change.
     pub(super) fn is_quorum(&self, nodes: &BTreeSet<u64>) -> bool {
         #[cfg(any(test, feature = "mutants"))]
         if planted(Bug::LeaderUnconfirmed) {
@@ -93,7 +93,7 @@ impl Standing {
         !sets.is_empty() && sets.iter().all(majority)
     }
 
-    /// Returns the ids and peer addresses of the other voters.
+    /// Returns the IDs and peer addresses of the other voters.
     pub(super) fn others(&self) -> Vec<(u64, String)> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -105,7 +105,7 @@ impl Standing {
     }
 }
 
-/// Has a quorum confirm that this node leads.
+/// Confirms this node's leadership with a quorum.
 pub(super) struct Confirm {
     standing: Arc<Standing>,
     voters: Voters,
@@ -116,7 +116,7 @@ impl Confirm {
         Self { voters: Voters::new(standing.peers.clone()), standing }
     }
 
-    /// Asks the other voters until a quorum has confirmed; `None` where this node doesn't lead.
+    /// Queries the other voters until a quorum has confirmed. Returns `None` if this node isn't the leader.
     async fn by_votes(standing: &Standing, voters: &mut Voters) -> Option<u64> {
         let position = standing.position()?;
         let mut confirmed = BTreeSet::from([standing.node_id]);

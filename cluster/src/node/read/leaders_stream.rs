@@ -1,4 +1,4 @@
-//! Asks the leader for the read index over one long-lived stream, one question at a time.
+//! Requests the read index from the leader over one long-lived stream, one request at a time.
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ use crate::node::find_leader::FindLeader;
 use crate::transport::peers::Peer;
 use crate::wire::stored::vote_to_stored;
 
-/// Asks the current leader, this node or another, for the read index.
+/// Requests the read index from the current leader, which may be this node.
 pub(super) struct Ask<L> {
     leader: L,
     standing: Arc<Standing>,
-    /// The rounds that confirm the read index while this node itself leads.
+    /// The rounds that confirm the read index while this node is the leader.
     here: Rounds,
     stream: Option<Stream>,
     number: u64,
@@ -36,7 +36,7 @@ impl<L> Ask<L> {
         Self { leader, standing, here, stream: None, number: 0 }
     }
 
-    /// Asks on the kept stream, or on a new one.
+    /// Sends a request on the cached stream, or opens a new one.
     async fn on_stream(&mut self, leader: Arc<Peer>) -> Result<Result<u64, String>, Status> {
         let kept = self.stream.take().filter(|stream| Arc::ptr_eq(&stream.peer, &leader));
         let mut stream = match kept {
@@ -49,8 +49,8 @@ impl<L> Ask<L> {
             }
         };
         self.number += 1;
-        // The vote must be read after all reads of this round have arrived, or the answer could be
-        // too old for some.
+        // The vote must be read after all reads in this round have arrived, or the response could be
+        // too old for some of them.
         let vote = self.standing.vote().as_ref().map(vote_to_stored);
         let question = proto::ReadQuestion { number: self.number, vote };
         let closed = || Status::unavailable("the leader closed the stream");
@@ -62,7 +62,7 @@ impl<L> Ask<L> {
             }
         };
         self.stream = Some(stream);
-        Ok(answer.answer.map_or_else(|| Err("the leader's answer is empty".to_owned()), index))
+        Ok(answer.answer.map_or_else(|| Err("the leader's response is empty".to_owned()), index))
     }
 }
 
@@ -73,7 +73,7 @@ impl<L: FindLeader> Question for Ask<L> {
         };
         let had_stream = self.stream.is_some();
         let answer = match self.on_stream(leader.clone()).await {
-            // The old stream may have ended long ago; that says nothing of the leader.
+            // The cached stream may have closed long ago, which implies nothing about the leader.
             Err(_) if had_stream => self.on_stream(leader).await,
             answer => answer,
         };
@@ -85,9 +85,9 @@ fn index(answer: proto::ReadIndexResponse) -> Result<u64, String> {
     match answer.result {
         Some(proto::read_index_response::Result::Index(index)) => Ok(index),
         Some(proto::read_index_response::Result::NotLeader(_)) => {
-            Err("the node asked leads no more".to_owned())
+            Err("the target node is no longer the leader".to_owned())
         }
         Some(proto::read_index_response::Result::Unavailable(reason)) => Err(reason),
-        None => Err("the leader's answer is empty".to_owned()),
+        None => Err("the leader's response is empty".to_owned()),
     }
 }

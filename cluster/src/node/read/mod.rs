@@ -1,25 +1,24 @@
-//! Linearizable reads: one question to the leader for all reads that wait, answered at once where the asker
-//! and the leader are a quorum.
+//! Linearizable reads. All waiting reads share one request to the leader, which responds immediately if the
+//! requesting node and the leader form a quorum.
 //!
 //! ```text
-//!  reads a b c ──► round 1: "the index? I stand by your term" ──► leader: so do I, that is a quorum: 90
+//!  reads a b c ──► round 1: "read index? I voted for your term" ──► leader: so did I, a quorum: 90
 //!  reads   d e ─── wait ─► round 2 …          a b c wait for 90, then read ◄──┘
 //!
-//!  the leader's own reads, and larger clusters: the leader asks the other voters which term they stand by
+//!  the leader's own reads, and larger clusters: the leader queries the other voters for their current vote
 //! ```
 //!
-//! A read may use only a round that began after the read arrived: an older round's index may lack a
-//! write that was acknowledged before the read (Raft §6.4). The same holds for the questions of nodes.
+//! A read may use only a round that started after the read arrived, because an older round's index may miss a
+//! write that was acknowledged before the read (Raft §6.4). The same applies to requests from other nodes.
 //!
-//! *Why that is enough.* A voter that stands by term 7 after the read arrived has promised its vote
-//! to no later candidate before. Where a quorum does, no later leader was elected before the read
-//! arrived, so every write that was acknowledged by then was committed under term 7 or an older
-//! one. The leader of term 7 has applied an entry of its own term, and hence all older entries, and
-//! is the first to know each commit of term 7. The read index is the higher of the leader's applied
-//! index and the commit index sent to followers: a follower may be ahead in applying, and a client
-//! may already have read there.
+//! *Why that is sufficient.* A voter whose vote is still for term 7 after the read arrived had not voted for a
+//! later candidate before that. If this holds for a quorum, no later leader was elected before the read
+//! arrived, so every write acknowledged by then was committed in term 7 or earlier. The leader of term 7 has
+//! applied an entry from its own term, and hence all older entries, and is the first to know of each commit in
+//! term 7. The read index is the higher of the leader's applied index and the commit index sent to followers,
+//! because a follower may have applied further than the leader, and a client may already have read from it.
 //!
-//! Leases are never used: a restarted follower forgets a lease, but not its vote.
+//! Leases are never used, because a restarted follower loses its lease but keeps its vote.
 
 mod leader;
 mod leaders_stream;
@@ -49,7 +48,7 @@ pub(crate) struct ReadRounds {
 }
 
 impl ReadRounds {
-    /// Starts the rounds; they end when all clones are gone.
+    /// Starts the rounds, which stop when all clones are dropped.
     pub(crate) fn start(standing: Standing, leader: impl FindLeader) -> Self {
         let standing = Arc::new(standing);
         let confirmations = Rounds::start(Confirm::new(standing.clone()));
@@ -60,24 +59,24 @@ impl ReadRounds {
     /// Returns an index that contains every write acknowledged before this call.
     ///
     /// # Errors
-    /// No leader confirmed an index in time. The caller may try again.
+    /// No leader confirmed an index in time. The caller may retry.
     pub(crate) async fn index(&self, deadline: Instant) -> Result<u64, String> {
         self.reads.index(deadline).await
     }
 
-    /// Returns the read index where this node leads; the question is never passed on to another
+    /// Returns the read index if this node is the leader. The request is never forwarded to another
     /// leader.
     ///
     /// # Errors
-    /// This node doesn't lead, or no quorum confirmed it.
+    /// This node isn't the leader, or no quorum confirmed its leadership.
     pub(crate) async fn index_as_leader(&self) -> Result<u64, String> {
         self.confirmations.index(Instant::now() + ROUND_TIMEOUT).await
     }
 
-    /// Returns the read index for another node, whose vote counts towards the confirming quorum.
+    /// Returns the read index for another node, whose vote counts toward the confirming quorum.
     ///
     /// # Errors
-    /// This node doesn't lead, or no quorum confirmed it.
+    /// This node isn't the leader, or no quorum confirmed its leadership.
     pub(crate) async fn index_for(
         &self,
         asker: u64,

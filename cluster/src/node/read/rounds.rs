@@ -1,4 +1,4 @@
-//! Rounds of reads: one question is under way at a time, on behalf of all waiting reads.
+//! Batches reads into rounds: one request is in flight at a time, on behalf of all waiting reads.
 
 use std::future::Future;
 use std::time::Duration;
@@ -6,36 +6,36 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-/// Reads, or questions of nodes, that may wait for a round; a further one is refused.
+/// Maximum number of local reads or peer requests waiting for a round. Further ones are rejected.
 const READS_MAX: usize = 65_536;
-/// How long one round may take; its reads then try again until their own time is up.
+/// Timeout for one round. Its reads then retry until their own deadlines.
 pub(super) const ROUND_TIMEOUT: Duration = Duration::from_millis(700);
 
 type Answer = oneshot::Sender<Result<u64, String>>;
 
 /// The source of a round's read index.
 pub(super) trait Question: Send + 'static {
-    /// Asks for an index that contains every write acknowledged before this call. The future is
+    /// Requests an index that contains every write acknowledged before this call. The future is
     /// dropped after [`ROUND_TIMEOUT`].
     fn ask(&mut self) -> impl Future<Output = Result<u64, String>> + Send;
 }
 
-/// Shares one question among all waiting reads. A read that arrives during a question gets the
-/// answer to the next.
+/// Shares one request among all waiting reads. A read that arrives while a request is in flight gets the
+/// result of the next one.
 #[derive(Clone)]
 pub(super) struct Rounds {
     waiting: mpsc::Sender<Answer>,
 }
 
 impl Rounds {
-    /// Starts the rounds; they end when all clones are gone.
+    /// Starts the rounds, which stop when all clones are dropped.
     pub(super) fn start(mut question: impl Question) -> Self {
         let (sender, mut waiting) = mpsc::channel::<Answer>(READS_MAX);
         tokio::spawn(async move {
             let mut batch = Vec::new();
             while waiting.recv_many(&mut batch, READS_MAX).await > 0 {
                 let round = tokio::time::timeout(ROUND_TIMEOUT, question.ask());
-                let index = round.await.unwrap_or_else(|_| Err("no answer in time".to_owned()));
+                let index = round.await.unwrap_or_else(|_| Err("request timed out".to_owned()));
                 for read in batch.drain(..) {
                     read.send(index.clone()).ok();
                 }
@@ -44,17 +44,17 @@ impl Rounds {
         Self { waiting: sender }
     }
 
-    /// Returns the index of a round that began after this call.
+    /// Returns the index from a round that started after this call.
     ///
     /// # Errors
-    /// The round failed, the deadline passed, or too many reads wait. The caller may try again.
+    /// The round failed, the deadline passed, or too many reads are waiting. The caller may retry.
     pub(super) async fn index(&self, deadline: Instant) -> Result<u64, String> {
         let (answer, index) = oneshot::channel();
         self.waiting.try_send(answer).map_err(|_| "too many reads are waiting".to_owned())?;
         match tokio::time::timeout_at(deadline, index).await {
             Ok(Ok(index)) => index,
-            Ok(Err(_)) => Err("this node is ending".to_owned()),
-            Err(_) => Err("the time ran out".to_owned()),
+            Ok(Err(_)) => Err("this node is shutting down".to_owned()),
+            Err(_) => Err("timed out".to_owned()),
         }
     }
 }
@@ -69,7 +69,7 @@ mod tests {
 
     use super::{Question, Rounds};
 
-    /// Answers with the question's number, once the test permits.
+    /// Responds with the request's sequence number, once the test permits.
     struct Numbered {
         answers: Arc<Semaphore>,
         asked: watch::Sender<u64>,
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_asks_while_a_question_is_under_way_gets_the_answer_of_the_next_and_all_of_them_the_same()
+    async fn reads_that_arrive_during_a_request_all_share_the_result_of_the_next()
      {
         let (answers, mut asked) = (Arc::new(Semaphore::new(0)), watch::channel(0));
         let rounds = Rounds::start(Numbered { answers: answers.clone(), asked: asked.0 });
@@ -97,7 +97,7 @@ mod tests {
         };
         let first = ask();
         asked.1.wait_for(|asked| *asked == 1).await.unwrap();
-        // The first question is under way: its answer may be too old for a read that comes now.
+        // The first request is in flight, so its result may be too old for a read that arrives now.
         let later: Vec<_> = (0..50).map(|_| ask()).collect();
         while rounds.waiting.max_capacity() - rounds.waiting.capacity() < later.len() {
             tokio::task::yield_now().await;

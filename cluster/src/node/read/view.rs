@@ -1,4 +1,4 @@
-//! Waits until this node's state is as new as a read asks.
+//! Waits until this node's state is as fresh as a read requires.
 
 use std::time::Duration;
 
@@ -40,12 +40,12 @@ pub(crate) async fn read(
         }
     }
     wait_applied(core, demanded, deadline).await?;
-    // Check again, because damage may have been found during the wait.
+    // Check again, because corruption may have been detected during the wait.
     check_in_service(core)?;
     Ok(core.store.view())
 }
 
-/// Asks rounds for the newest index until one answers or the time is up.
+/// Requests the latest index, retrying until a round succeeds or the deadline passes.
 async fn newest_index(
     core: &Core,
     rounds: &ReadRounds,
@@ -90,7 +90,7 @@ fn check_in_service(core: &Core) -> Result<(), ReadIndexError> {
     }
 }
 
-/// Returns the reason if this node leads but is damaged or has a stalled disk.
+/// Returns the reason if this node is the leader but has corrupt data or a stalled disk.
 fn stuck_leader(core: &Core) -> Option<String> {
     let reason = core.health.unfit()?;
     (core.leader() == Some(core.node_id())).then_some(reason)

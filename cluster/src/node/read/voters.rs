@@ -1,5 +1,5 @@
-//! Asks the other voters for their votes, over one long-lived stream to each and one question at a
-//! time.
+//! Queries the other voters for their current votes, over one long-lived stream per voter and one request at
+//! a time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use crate::raft::Vote;
 use crate::transport::peers::{Peer, Peers};
 use crate::wire::stored::vote_from_stored;
 
-/// How long a voter may take to open a stream or to answer; then its stream is opened again.
+/// Timeout for a voter to open a stream or respond, after which its stream is reopened.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
-/// The pause after a failure. A read that waits for a confirmation has turned to consensus by then.
+/// Delay after a failure. By then, a read that is waiting for confirmation has fallen back to openraft.
 const FAILURE_PAUSE: Duration = Duration::from_millis(50);
-/// Most unread answers. A voter's task waits while the queue is full.
+/// Maximum number of unread responses. A voter's task waits while the queue is full.
 const ANSWERS_MAX: usize = 64;
 
 /// The vote that a voter reported.
@@ -29,10 +29,10 @@ pub(super) struct Confirmed {
     pub(super) vote: Vote,
 }
 
-/// The voters that this leader asks.
+/// The voters that this leader queries.
 pub(super) struct Voters {
     peers: Arc<Peers>,
-    /// The number of the newest question.
+    /// The sequence number of the latest request.
     asked: watch::Sender<u64>,
     answers: mpsc::Receiver<(u64, Confirmed)>,
     answered: mpsc::Sender<(u64, Confirmed)>,
@@ -45,7 +45,7 @@ impl Voters {
         Self { peers, asked: watch::Sender::new(0), answers, answered, tasks: BTreeMap::new() }
     }
 
-    /// Asks these nodes, and no others any more; returns the question's number.
+    /// Queries these nodes, stops querying any others, and returns the request's sequence number.
     pub(super) fn ask(&mut self, voters: &[(u64, String)]) -> u64 {
         self.tasks.retain(|node, (address, task)| {
             !task.is_finished() && voters.iter().any(|(n, a)| n == node && a == address)
@@ -61,11 +61,11 @@ impl Voters {
         *self.asked.borrow()
     }
 
-    /// The next answer to this question.
+    /// Returns the next response to the request with this sequence number.
     pub(super) async fn next(&mut self, number: u64) -> Option<Confirmed> {
         loop {
             let (answers, confirmed) = self.answers.recv().await?;
-            // An answer to an earlier question may predate the read, and so confirms nothing.
+            // A response to an earlier request may predate the read, and so confirms nothing.
             if answers == number {
                 return Some(confirmed);
             }
@@ -78,13 +78,13 @@ struct Stream {
     answers: Streaming<proto::ConfirmAnswer>,
 }
 
-/// Sends the newest question to one voter. Questions that were superseded meanwhile are skipped.
+/// Sends the latest request to one voter. Requests that were superseded in the meantime are skipped.
 async fn run(
     peer: Arc<Peer>,
     mut asked: watch::Receiver<u64>,
     answered: mpsc::Sender<(u64, Confirmed)>,
 ) {
-    // The question for which this task was started must be sent too.
+    // The request for which this task was started must be sent too.
     asked.mark_changed();
     let mut stream = None;
     while asked.changed().await.is_ok() {
@@ -99,10 +99,10 @@ async fn run(
                 continue;
             }
             Ok(Err(status)) => status,
-            Err(_) => Status::deadline_exceeded("the voter didn't answer"),
+            Err(_) => Status::deadline_exceeded("the voter didn't respond"),
         };
         stream = None;
-        tracing::debug!(node = format!("{:016x}", peer.node_id()), %status, "a voter can't be asked");
+        tracing::debug!(node = format!("{:016x}", peer.node_id()), %status, "could not query voter");
         tokio::time::sleep(FAILURE_PAUSE).await;
     }
 }
@@ -118,12 +118,12 @@ async fn ask(peer: &Peer, kept: &mut Option<Stream>, number: u64) -> Result<Vote
         }
     };
     let question = proto::ConfirmQuestion { number };
-    let closed = || Status::unavailable("the stream has ended");
+    let closed = || Status::unavailable("the stream is closed");
     stream.questions.send(question).await.map_err(|_| closed())?;
     loop {
         let answer = stream.answers.next().await.ok_or_else(closed)??;
         if answer.number == number {
-            let vote = answer.vote.ok_or_else(|| Status::internal("the answer has no vote"))?;
+            let vote = answer.vote.ok_or_else(|| Status::internal("the response has no vote"))?;
             return Ok(vote_from_stored(&vote));
         }
     }

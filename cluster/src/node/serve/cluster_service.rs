@@ -20,7 +20,7 @@ use crate::transport::token::{TokenKey, proves};
 use crate::wire::stored::member_to_stored;
 use crate::wire::versions::versions_to_wire;
 
-/// Answers other nodes.
+/// Handles non-Raft RPCs from other nodes.
 pub(crate) struct ClusterService {
     pub(crate) parts: Arc<Parts>,
     pub(crate) admission: Admission,
@@ -68,10 +68,10 @@ impl Cluster for ClusterService {
         }
         let identity = self.parts.core.identity.clone();
         if asked.node_id != identity.node_id() {
-            return Err(Status::failed_precondition("another node is meant"));
+            return Err(Status::failed_precondition("the request is for another node"));
         }
         let cluster_id = <[u8; 16]>::try_from(asked.cluster_id.as_ref())
-            .map_err(|_| Status::invalid_argument("a cluster id has 16 bytes"))?;
+            .map_err(|_| Status::invalid_argument("a cluster ID must be 16 bytes"))?;
         let store = self.parts.core.store.clone();
         let belongs_to = blocking(move || identity.adopt(&store, cluster_id))
             .await
@@ -188,7 +188,7 @@ impl Cluster for ClusterService {
     ) -> Result<Response<proto::StateHashesResponse>, Status> {
         self.admission.check(request.metadata())?;
         if let Some(reason) = self.parts.core.damaged() {
-            // A damaged node's hashes would count against healthy nodes.
+            // A corrupt node's hashes would count against healthy nodes.
             return Err(out_of_service(&reason));
         }
         Ok(Response::new(consistency::answer(self.parts.core.store.state_hashes())))

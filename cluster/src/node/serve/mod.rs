@@ -1,4 +1,4 @@
-//! Answers other nodes: `raft_service` takes the messages of consensus, `cluster_service` all others.
+//! Serves other nodes: `raft_service` handles Raft messages, and `cluster_service` handles everything else.
 
 mod cluster_service;
 mod proposals;
@@ -24,9 +24,9 @@ use crate::transport::{MESSAGE_BYTES_MAX, listener};
 use cluster_service::ClusterService;
 use raft_service::RaftService;
 
-/// HTTP/2 window: bytes under way that this node hasn't taken yet.
+/// HTTP/2 flow control window: the number of in-flight bytes that this node hasn't consumed yet.
 const WINDOW_BYTES: u32 = 4 << 20;
-/// A quiet connection is asked for a sign of life this often, and closed without one.
+/// Keepalive interval and timeout. An idle connection is pinged this often, and closed if it doesn't reply.
 const KEEPALIVE: Duration = Duration::from_secs(2);
 
 pub(super) fn serve(
@@ -71,7 +71,7 @@ pub(super) fn serve(
     let stopped = shutdown.clone().cancelled_owned();
     tokio::spawn(async move {
         if let Err(error) = router.serve_with_incoming_shutdown(connections, stopped).await {
-            tracing::error!(error = %chain(&error), "the peer listener ended");
+            tracing::error!(error = %chain(&error), "the peer listener failed");
         }
     })
 }

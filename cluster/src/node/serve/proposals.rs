@@ -1,17 +1,17 @@
-//! Streams on which other nodes forward proposals, and how a leaving node ends them.
+//! Streams on which other nodes forward proposals, and how a stopping node drains them.
 //!
 //! ```text
-//!  other node ── 7 8 9 10 11 ──►  read: 7 8 9 │ leaving: 10 and 11 stay unread
-//!             ◄── answers to 7 9 8, then "closing, 9 was the last" ── end of the stream
-//!  other node: nothing happened to 10 and 11, so they go to the next leader; it closes its side, and
-//!              only then is the connection cut
+//!  other node ── 7 8 9 10 11 ──►  read: 7 8 9 │ stopping: 10 and 11 stay unread
+//!             ◄── responses to 7 9 8, then "closing, 9 was the last" ── end of the stream
+//!  other node: 10 and 11 had no effect, so they go to the next leader; it closes its side, and
+//!              only then is the connection dropped
 //! ```
 //!
-//! Without the last message the other side would have to call 10 and 11 unknown. A build that doesn't
-//! know the message passes it over and does just that.
+//! Without the closing message, the other node would have to report 10 and 11 as unknown outcomes. A build
+//! that doesn't know the message ignores it and does exactly that.
 //!
-//! Answers may take long: a sync that takes a second is no reason to call an outcome unknown. While
-//! answers are outstanding and this node hears a leader, the stream carries signs of life.
+//! Responses can be slow, and a sync that takes a second is no reason to report an unknown outcome. While
+//! responses are outstanding and this node is in contact with a leader, the stream carries keepalives.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,23 +30,23 @@ use crate::node::parts::Parts;
 use crate::node::write::forward;
 use crate::node::write::streams::ProposalStreams;
 
-/// Most answers queued for one node's connection. No proposal is read while the queue is full.
+/// Maximum number of responses queued for one node's connection. No proposals are read while it is full.
 const ANSWER_BUFFER: usize = 1_024;
-/// Most time that a forwarded proposal may ask for; more is cut to this.
+/// Maximum timeout for a forwarded proposal. Longer timeouts are clamped to this.
 const PROPOSE_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
-/// The pause between two signs of life where no answer is ready.
+/// Interval between keepalives while no response is ready.
 const SIGN_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Answers on their way to another node.
+/// The stream of responses to another node.
 pub(crate) type ProposalAnswers = ReceiverStream<Result<proto::ProposeResponse, Status>>;
 
-/// Serves one stream. It ends with the connection, or when this node leaves.
+/// Serves one stream until the connection closes or this node stops.
 ///
-/// How many proposals are under way is bounded by the sender, and by the lane to consensus.
+/// The number of in-flight proposals is bounded by the sender and by the proposal lane.
 ///
 /// # Errors
-/// `Unavailable` where this node is leaving: nothing was read.
+/// `Unavailable` if this node is stopping, in which case nothing was read.
 pub(crate) fn serve<S>(
     streams: &ProposalStreams,
     parts: &Arc<Parts>,
@@ -56,7 +56,7 @@ where
     S: Stream<Item = Result<proto::ProposeRequest, Status>> + Send + Unpin + 'static,
 {
     if streams.leaving.is_cancelled() {
-        return Err(Status::unavailable("this node is leaving and takes no more proposals"));
+        return Err(Status::unavailable("this node is stopping and no longer accepts proposals"));
     }
     let (answers, outgoing) = mpsc::channel(ANSWER_BUFFER);
     streams.open.spawn(run(parts.clone(), proposals, answers, streams.leaving.clone()));
@@ -72,7 +72,7 @@ async fn run<S>(
     S: Stream<Item = Result<proto::ProposeRequest, Status>> + Unpin,
 {
     // Proposals are polled here. Separate tasks would be woken one by one, and each would wake the
-    // connection for a single answer.
+    // connection for a single response.
     let mut under_way = FuturesUnordered::new();
     let mut signs = tokio::time::interval(SIGN_INTERVAL);
     let mut last_read = 0;
@@ -81,7 +81,7 @@ async fn run<S>(
             biased;
             () = leaving.cancelled() => break true,
             Some(answer) = next_answer(&parts.core, &mut under_way, &mut signs) => {
-                // The other side may be gone; it then counts the outcome as unknown.
+                // The other node may be gone, in which case it treats the outcome as unknown.
                 answers.send(Ok(answer)).await.ok();
                 continue;
             }
@@ -100,14 +100,14 @@ async fn run<S>(
         }
         answers.send(Ok(forward::closing(last_read))).await.ok();
         drop(answers);
-        // Cutting the connection now could lose the last message. The other node closes its side
-        // once it has that message or sees the stream end; proposals that come before then are
+        // Dropping the connection now could lose the closing message. The other node closes its side
+        // once it receives that message or sees the stream end. Proposals that arrive before then are
         // ignored.
         while let Some(Ok(_)) = proposals.next().await {}
     }
 }
 
-/// Waits for an answer, or until it is time for a sign of life; `None` where nothing is under way. Cancel-safe.
+/// Waits for a response, or until a keepalive is due. Returns `None` if nothing is in flight. Cancel-safe.
 async fn next_answer(
     core: &Core,
     under_way: &mut FuturesUnordered<impl Future<Output = proto::ProposeResponse>>,

@@ -1,4 +1,4 @@
-//! Questions about linearizable reads, as a node answers them.
+//! Handles the read index and confirmation requests behind linearizable reads.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use crate::node::parts::Parts;
 use crate::transport::admission::out_of_service;
 use crate::wire::stored::vote_to_stored;
 
-/// Answers on their way to another node, in the order of its questions.
+/// The stream of responses to another node, in request order.
 pub(crate) type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// Answers one question for the index, where this node leads.
+/// Handles one read index request. Returns an index only if this node is the leader.
 ///
 /// # Errors
 /// This node is out of service.
@@ -41,7 +41,7 @@ async fn read_index(
     Ok(proto::ReadIndexResponse { result: Some(result) })
 }
 
-/// Answers a node's questions for the index.
+/// Handles a node's stream of read index requests.
 pub(crate) fn read_indexes<S>(
     parts: Arc<Parts>,
     from: u64,
@@ -60,7 +60,7 @@ where
     }))
 }
 
-/// Answers a leader's questions for this voter's current vote.
+/// Handles a leader's requests for this voter's current vote.
 pub(crate) fn confirm<S>(parts: Arc<Parts>, questions: S) -> Answers<proto::ConfirmAnswer>
 where
     S: Stream<Item = Result<proto::ConfirmQuestion, Status>> + Send + 'static,
@@ -68,7 +68,7 @@ where
     Box::pin(questions.map(move |question| {
         let proto::ConfirmQuestion { number } = question?;
         if let Some(reason) = parts.core.damaged() {
-            // A damaged node's vote must not confirm a read.
+            // A corrupt node's vote must not confirm a read.
             return Err(out_of_service(&reason));
         }
         let vote = parts.core.store.promised_vote();

@@ -1,4 +1,4 @@
-//! Raft's calls as a node receives them.
+//! Handles incoming Raft RPCs.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -20,14 +20,14 @@ use crate::transport::{admission, snapshot};
 use crate::wire::rpc;
 use crate::wire::stored::InvalidMessage;
 
-/// Hands calls to openraft. Callers were admitted by the interceptor.
+/// Passes calls to openraft. The interceptor has already admitted the caller.
 pub(crate) struct RaftService {
     pub(crate) raft: openraft::Raft<TypeConfig, Machine>,
     pub(crate) store: Store,
     pub(crate) contact: Arc<LeaderContact>,
     pub(crate) lost_leader: LostLeader,
     pub(crate) promises: Promises,
-    /// Until the other nodes have confirmed this one's disk, calls wait.
+    /// Calls wait until the other nodes have confirmed this node's disk.
     pub(crate) disk: ConfirmedDisk,
 }
 
@@ -42,7 +42,7 @@ impl Raft for RaftService {
         let append = rpc::append_from_wire(request.get_ref()).map_err(invalid)?;
         self.promises.leads(&append.vote);
         let (previous, last) = rpc::append_range(&append);
-        // Heartbeats come this way, so this is where a leader's sign of life is seen.
+        // Heartbeats arrive through this RPC, so leader contact is recorded here.
         if self.store.promised_vote().is_none_or(|promised| append.vote >= promised) {
             self.contact.heard(arrived);
         }
@@ -70,7 +70,7 @@ impl Raft for RaftService {
         self.disk.confirmed().await?;
         let watched =
             admission::caller(request.metadata()).map(|node| self.lost_leader.watch(node));
-        // A message that can't be read ends the stream; the leader opens another and tries again.
+        // An undecodable message closes the stream. The leader opens another one and retries.
         let promises = self.promises.clone();
         let appends = request
             .into_inner()
@@ -129,11 +129,11 @@ impl Raft for RaftService {
     }
 }
 
-/// Hands appends to consensus and answers them, both in their order.
+/// Passes appends to Raft and returns the responses, both in order.
 ///
-/// Futures of our own would spare a task, but not keep the order: futures that tokio's budget stops
-/// are woken in reverse order. A follower that gets appends out of order denies entries which it
-/// has already acknowledged, and the leader has to take that for a loss of data.
+/// Polling our own futures would save a task but wouldn't preserve the order: futures that yield because of
+/// tokio's budget are woken in reverse order. A follower that receives appends out of order rejects entries
+/// that it has already acknowledged, which the leader must interpret as data loss.
 fn in_order(
     raft: &openraft::Raft<TypeConfig, Machine>,
     appends: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static,
@@ -148,9 +148,9 @@ fn invalid(error: InvalidMessage) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
-/// Returns the status for a call that fails because consensus has ended on this node.
+/// Returns the status for a call that fails because Raft has shut down on this node.
 fn ended(error: impl std::fmt::Display) -> Status {
-    Status::unavailable(format!("consensus ended on this node: {error}"))
+    Status::unavailable(format!("consensus stopped on this node: {error}"))
 }
 
 #[cfg(test)]
@@ -167,11 +167,11 @@ mod tests {
     use crate::transport::peers::Peers;
     use crate::wire::stored::log_id;
 
-    /// More than tokio lets a task do in one go.
+    /// Exceeds tokio's cooperative scheduling budget.
     const BURST: u64 = 1_000;
 
     #[tokio::test]
-    async fn a_burst_of_appends_reaches_consensus_in_its_order() {
+    async fn burst_of_appends_reaches_raft_in_order() {
         let directory = tempfile::tempdir().unwrap();
         let store = Store::open(directory.path()).unwrap().store;
         let peers = Peers::new(Arc::new(Identity::new(1, Some([7; 16]))), None);
@@ -184,7 +184,7 @@ mod tests {
             entries: vec![Entry { log_id: log_id(1, index), payload: EntryPayload::Blank }],
             leader_commit: None,
         });
-        // Through a channel, as from a connection: taking them out costs of the budget too.
+        // Use a channel, as a connection does, because receiving from it also consumes the budget.
         let (sender, waiting) = mpsc::channel(BURST as usize);
         appends.for_each(|append| sender.try_send(append).unwrap());
         drop(sender);

@@ -12,7 +12,7 @@ use crate::handle::Consistency;
 use crate::support::{Cluster, TIMEOUT, has, wait, write};
 use crate::transport::snapshot;
 
-/// How many log entries a node keeps, and how many it applies between two snapshots.
+/// The number of log entries that a node retains, which is also the number applied between snapshots.
 const KEPT: u64 = 20;
 
 fn forgets_soon(config: &mut ClusterConfig) {
@@ -26,8 +26,8 @@ async fn write_many(cluster: &Cluster, through: usize, name: &str) {
     }
 }
 
-/// A cluster in which the node at the returned place is sent a snapshot, whose rows are loaded once the returned guard
-/// is dropped.
+/// Returns a cluster in which the node at the returned index is receiving a snapshot. The snapshot's rows are
+/// loaded once the returned guard is dropped.
 async fn one_that_loads() -> (Cluster, usize, impl Sized + Send) {
     let mut cluster = Cluster::of_three_with(forgets_soon).await;
     let behind = cluster.follower().await;
@@ -39,9 +39,9 @@ async fn one_that_loads() -> (Cluster, usize, impl Sized + Send) {
     for other in others {
         let log = cluster.handle(other).parts.core.store.clone();
         let first = || if log.log_bounds().0 > KEPT { Ok(()) } else { Err(log.log_bounds()) };
-        wait("the node has forgotten entries", first).await;
+        wait("the node has purged entries", first).await;
     }
-    // The node starts alone, so that no snapshot arrives before loading is held.
+    // The node starts alone, so that no snapshot arrives before loading is paused.
     others.into_iter().for_each(|other| cluster.kill(other));
     cluster.start(behind).await;
     let hold = cluster.handle(behind).parts.core.store.hold_loading().await;
@@ -58,19 +58,19 @@ async fn one_that_loads() -> (Cluster, usize, impl Sized + Send) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn node_that_was_away_for_longer_than_the_log_is_kept_has_what_it_never_applied() {
+async fn node_that_was_down_past_log_retention_catches_up_from_a_snapshot() {
     let (cluster, behind, hold) = one_that_loads().await;
     drop(hold);
     cluster.wait_agreement().await;
     let node = cluster.handle(behind);
     let applied = node.storage_counts().applied_entries;
-    assert!(applied < 4 * KEPT, "{applied} entries were applied: no snapshot came");
+    assert!(applied < 4 * KEPT, "{applied} entries were applied: no snapshot was received");
     let view = node.local_view();
     assert!((0..4 * KEPT).all(|number| has(&view, &format!("before-{number}"))));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn one_snapshot_is_enough_however_much_is_written_meanwhile() {
+async fn one_snapshot_suffices_despite_concurrent_writes() {
     let (cluster, behind, hold) = one_that_loads().await;
     let leader = cluster.leader().await;
     write_many(&cluster, leader, "meanwhile").await;
@@ -80,7 +80,7 @@ async fn one_snapshot_is_enough_however_much_is_written_meanwhile() {
     // Once no follower needs old entries, the log is purged again.
     write_many(&cluster, leader, "after").await;
     let log = cluster.handle(leader).parts.core.store.clone();
-    wait("the leader has forgotten entries", || match log.log_bounds() {
+    wait("the leader has purged entries", || match log.log_bounds() {
         (first, last) if last - first <= 3 * KEPT => Ok(()),
         bounds => Err(bounds),
     })
@@ -92,7 +92,7 @@ async fn node_that_loads_a_snapshot_votes() {
     let (mut cluster, behind, hold) = one_that_loads().await;
     let leader = cluster.leader().await;
     cluster.kill(leader);
-    // Two nodes are left. The node that loads a snapshot can vote, but can't take entries.
+    // Two nodes are left. The node that is loading a snapshot can vote, but can't accept entries.
     let survivor = 3 - leader - behind;
     let parts = cluster.handle(survivor).parts;
     wait("the other node leads", || {
@@ -110,7 +110,7 @@ async fn node_that_loads_a_snapshot_votes() {
 const STALL: Duration = Duration::from_secs(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn sender_of_a_snapshot_waits_for_as_long_as_loading_it_takes() {
+async fn snapshot_sender_waits_until_loading_completes() {
     let cluster = Cluster::of_three().await;
     let (leader, to) = (cluster.leader().await, cluster.follower().await);
     write(&cluster.handle(leader), "before").await.unwrap();
@@ -129,20 +129,20 @@ async fn sender_of_a_snapshot_waits_for_as_long_as_loading_it_takes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn node_that_has_much_to_apply_is_not_ready_and_answers_no_read_that_must_be_new() {
+async fn node_with_high_apply_lag_is_not_ready_and_rejects_reads_that_require_fresh_state() {
     let cluster = Cluster::of_three_with(|config| config.writes.apply_lag_max = KEPT).await;
     let leader = cluster.leader().await;
     let behind = cluster.handle(cluster.follower().await);
     let store = behind.parts.core.store.clone();
     let hold = store.hold_apply();
     write_many(&cluster, leader, "org").await;
-    wait("the node says so", || match behind.ready() {
+    wait("the node reports its lag", || match behind.ready() {
         Err(reason) if reason.contains("not applied here yet") => Ok(()),
         other => Err(other),
     })
     .await;
     let mut new = Consistency { stale: true, max_staleness: Some(TIMEOUT), min_index: 0 };
-    // Reads know of the lag from the next heartbeat on.
+    // Reads become aware of the lag with the next heartbeat.
     let refused = tokio::time::timeout(TIMEOUT, async {
         loop {
             match behind.read(new, Duration::from_millis(100)).await {

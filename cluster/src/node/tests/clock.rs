@@ -14,7 +14,7 @@ fn plant(handle: &Handle, late: Duration) {
     handle.parts.core.clocks.plant(late);
 }
 
-/// Retries a write until a leader accepts it. The refused attempts had no effect.
+/// Retries a write until a leader accepts it. The rejected attempts had no effect.
 async fn write_patiently(handle: &Handle, name: &str) {
     let end = std::time::Instant::now() + PATIENCE;
     while let Err(error) = write(handle, name).await {
@@ -23,13 +23,13 @@ async fn write_patiently(handle: &Handle, name: &str) {
     }
 }
 
-/// The newest stamp that was applied on a node.
+/// Returns the latest timestamp applied on a node.
 fn newest_stamp(handle: &Handle) -> u64 {
     query::clock(&handle.local_view()).unwrap().now
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn leader_whose_clock_jumps_stamps_nothing_and_hands_leadership_on() {
+async fn leader_whose_clock_jumps_timestamps_nothing_and_transfers_leadership() {
     let cluster = Cluster::of_three().await;
     let wrong = cluster.leader().await;
     let handle = cluster.handle(wrong);
@@ -46,7 +46,7 @@ async fn leader_whose_clock_jumps_stamps_nothing_and_hands_leadership_on() {
     alarms_seen(&cluster.handle(new), &handle, &["clock_wrong"]).await;
     let offset_ms = handle.health().clock_offset_ms.unwrap();
     assert!((half_an_hour_ms..4_000_000).contains(&offset_ms.unsigned_abs()), "{offset_ms}");
-    assert_eq!(handle.ready(), Ok(()), "it follows and serves");
+    assert_eq!(handle.ready(), Ok(()), "the node still follows and serves");
 
     plant(&handle, Duration::ZERO);
     alarms_are(&handle, &[]).await;
@@ -58,7 +58,7 @@ async fn leader_whose_clock_jumps_stamps_nothing_and_hands_leadership_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn follower_whose_clock_is_wrong_leaves_it_to_the_others_to_lead() {
+async fn follower_with_a_wrong_clock_does_not_become_leader() {
     let mut cluster = Cluster::of_three().await;
     let leader = cluster.leader().await;
     let (wrong, right) = ((leader + 1) % 3, (leader + 2) % 3);

@@ -17,7 +17,7 @@ fn scrubs_often(config: &mut ClusterConfig) {
     config.timing.storage.scrub_interval = Duration::from_millis(200);
 }
 
-/// Checks that a node serves nothing, and that its data directory is refused at the next start.
+/// Checks that a node serves nothing, and that its data directory is rejected on the next start.
 async fn is_out_of_service(cluster: &mut Cluster, place: usize, because: &str) {
     let handle = cluster.handle(place);
     alarms_are(&handle, &["damaged"]).await;
@@ -34,7 +34,7 @@ async fn is_out_of_service(cluster: &mut Cluster, place: usize, because: &str) {
     let end = std::time::Instant::now() + super::PATIENCE;
     let refused = loop {
         match Node::start(cluster.configs[place].clone()).await {
-            Ok(_) => panic!("a directory out of service was opened"),
+            Ok(_) => panic!("an out-of-service directory was opened"),
             Err(StartError::DataDirectory { reason, .. }) if reason.contains("out of service") => {
                 break reason;
             }
@@ -77,7 +77,7 @@ async fn leader_whose_state_differs_stops_leading() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn without_a_majority_all_nodes_say_that_they_differ_and_go_on() {
+async fn without_a_majority_all_nodes_report_divergence_and_continue() {
     let mut cluster = Cluster::of_three_with(compares_often).await;
     let wrong = cluster.follower().await;
     cluster.wait_agreement().await;
@@ -95,13 +95,13 @@ async fn without_a_majority_all_nodes_say_that_they_differ_and_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn rows_that_nobody_wrote_are_found_by_the_scrub() {
+async fn scrub_detects_rows_that_were_never_written() {
     let mut cluster = Cluster::of_three_with(scrubs_often).await;
     let damaged = cluster.follower().await;
     write(&cluster.handle(damaged), "before").await.unwrap();
     cluster.wait_agreement().await;
     let handle = cluster.handle(damaged);
-    wait("a pass was made", || match handle.health() {
+    wait("a scrub pass has completed", || match handle.health() {
         health if health.scrubs > 0 && health.scrubbed_rows > 0 => Ok(()),
         health => Err(format!("{health:?}")),
     })
@@ -115,7 +115,7 @@ async fn rows_that_nobody_wrote_are_found_by_the_scrub() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn nodes_that_are_well_compare_equal_while_writes_go_on() {
+async fn healthy_nodes_compare_equal_during_writes() {
     let cluster = Cluster::of_three_with(compares_often).await;
     let leader = cluster.leader().await;
     let handle = cluster.handle(leader);
@@ -124,7 +124,7 @@ async fn nodes_that_are_well_compare_equal_while_writes_go_on() {
     }
     let applied = handle.local_status().applied_index;
     for handle in cluster.running() {
-        wait("states were compared at the newest index", || match handle.health() {
+        wait("states were compared at the latest index", || match handle.health() {
             health if health.compared_index >= applied => Ok(()),
             health => Err((health.compared_index, health.comparisons)),
         })

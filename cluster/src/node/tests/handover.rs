@@ -7,11 +7,11 @@ use crate::membership::MembershipOrder;
 use crate::support::{Cluster, has, wait, write};
 
 const CHANGES: usize = 10;
-/// Pause between two looks at a node. A proxy looks less often.
+/// Interval between readiness checks of a node. A proxy checks less often.
 const LOOK_PAUSE: Duration = Duration::from_micros(200);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn every_node_stays_ready_and_takes_writes_while_leadership_is_handed_on() {
+async fn every_node_stays_ready_and_accepts_writes_during_leadership_transfer() {
     let cluster = Cluster::of_three().await;
     let mut leader = cluster.leader().await;
     write(&cluster.handle(leader), "before").await.unwrap();
@@ -45,7 +45,7 @@ async fn every_node_stays_ready_and_takes_writes_while_leadership_is_handed_on()
 const SLOW: Duration = Duration::from_millis(2_500);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_slow_node_that_leads_no_more_still_answers_what_was_forwarded_to_it() {
+async fn slow_former_leader_still_responds_to_forwarded_proposals() {
     for slow_disk in [false, true] {
         let cluster = Cluster::of_three().await;
         let slow = cluster.leader().await;

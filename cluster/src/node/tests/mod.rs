@@ -1,5 +1,5 @@
-//! A node whose disk or data fails among healthy nodes. These tests aren't in `cluster/tests`,
-//! because planting the faults needs the crate's private parts.
+//! Tests of a node whose disk or data fails while the other nodes are healthy. They aren't in
+//! `cluster/tests`, because injecting the faults requires the crate's private items.
 
 mod behind;
 mod clock;
@@ -14,14 +14,14 @@ use std::time::Duration;
 use crate::handle::{Handle, Leadership};
 use crate::support::{Cluster, wait};
 
-/// How long a condition may take on a busy machine.
+/// Timeout for a condition, allowing for a busy machine.
 const PATIENCE: Duration = crate::support::PATIENCE;
 
 fn leads(handle: &Handle) -> bool {
     matches!(*handle.leadership().borrow(), Leadership::Leader { .. })
 }
 
-/// Waits until another node than the one at `place` leads; returns its place.
+/// Waits until a node other than the one at `place` is the leader, and returns its index.
 async fn other_leads(cluster: &Cluster, place: usize) -> usize {
     wait("another node leads", || {
         (0..cluster.nodes.len())
@@ -37,7 +37,7 @@ fn codes(handle: &Handle) -> Vec<String> {
     handle.local_status().alarms.into_iter().map(|alarm| alarm.code).collect()
 }
 
-/// Waits until a node's alarms are these.
+/// Waits until a node has exactly these alarms.
 async fn alarms_are(handle: &Handle, wanted: &[&str]) {
     wait(&format!("the alarms are {wanted:?}"), || {
         let codes = codes(handle);

@@ -18,14 +18,14 @@ fn plant(handle: &Handle, space: Space) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn leader_that_is_short_of_space_hands_on_while_others_have_some() {
+async fn leader_low_on_space_transfers_leadership_to_a_node_with_space() {
     let cluster = Cluster::of_three_with(|_| {}).await;
     let short = cluster.leader().await;
     let handle = cluster.handle(short);
     plant(&handle, FULL);
     let new = other_leads(&cluster, short).await;
     write(&cluster.handle(new), "written").await.unwrap();
-    // A single follower that is short of space still forwards writes, and the leader sees its alarm.
+    // A single follower that is low on space still forwards writes, and the leader sees its alarm.
     write(&handle, "through-the-short-one").await.unwrap();
     alarms_seen(&cluster.handle(new), &handle, &["no_space"]).await;
     assert_eq!(handle.ready(), Ok(()), "it can serve");
@@ -34,7 +34,7 @@ async fn leader_that_is_short_of_space_hands_on_while_others_have_some() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn writes_are_refused_where_no_quorum_has_space_and_taken_again_when_it_has() {
+async fn writes_are_rejected_until_a_quorum_has_space() {
     let cluster = Cluster::of_three_with(|_| {}).await;
     write(&cluster.handle(0), "before").await.unwrap();
     for place in 0..2 {
@@ -42,7 +42,7 @@ async fn writes_are_refused_where_no_quorum_has_space_and_taken_again_when_it_ha
     }
     let mut number = 0;
     for place in 0..3 {
-        // The leader asks the others from time to time, so the refusal may take a while.
+        // The leader polls the other nodes periodically, so the rejection may take a while.
         let end = std::time::Instant::now() + super::PATIENCE;
         loop {
             number += 1;
@@ -57,12 +57,12 @@ async fn writes_are_refused_where_no_quorum_has_space_and_taken_again_when_it_ha
         }
     }
     let view = cluster.handle(2).read(Default::default(), TIMEOUT).await.unwrap();
-    assert!(has(&view, "before"), "reads go on");
+    assert!(has(&view, "before"), "reads continue");
     let org_id = OrgId::parse("before").unwrap();
     let delete =
         Command::DeleteOrganization(DeleteOrganization { org_id, expected_revision: None });
     let deleted = cluster.handle(2).propose(&Envelope::new(actor(), delete), TIMEOUT).await;
-    assert!(!matches!(deleted.unwrap().outcome, Outcome::Refused(_)), "what makes room is taken");
+    assert!(!matches!(deleted.unwrap().outcome, Outcome::Refused(_)), "deletions are accepted");
     for place in 0..2 {
         plant(&cluster.handle(place), ROOMY);
     }
@@ -75,7 +75,7 @@ async fn writes_are_refused_where_no_quorum_has_space_and_taken_again_when_it_ha
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn log_is_purged_by_its_bytes_long_before_its_number_of_entries() {
+async fn log_is_purged_by_size_before_reaching_the_entry_limit() {
     const BYTES_MAX: u64 = 8 << 10;
     let cluster =
         Cluster::of_three_with(|config| config.timing.storage.log_bytes_max = BYTES_MAX).await;

@@ -10,7 +10,7 @@ fn quick_watchdog(config: &mut ClusterConfig) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn leader_with_a_stuck_disk_stops_leading_and_serves_again_when_it_moves() {
+async fn leader_with_a_stalled_disk_steps_down_and_serves_again_after_recovery() {
     let cluster = Cluster::of_three_with(quick_watchdog).await;
     let stuck = cluster.leader().await;
     let handle = cluster.handle(stuck);
@@ -18,15 +18,15 @@ async fn leader_with_a_stuck_disk_stops_leading_and_serves_again_when_it_moves()
 
     let store = handle.parts.core.store.clone();
     let hold = store.syncs().hold();
-    // Something must be written, or no sync is under way.
+    // A write is needed to have a sync in flight.
     write(&cluster.handle((stuck + 1) % 3), "meanwhile").await.ok();
-    wait("the node says that its disk is stuck", || match handle.ready() {
+    wait("the node reports a stalled disk", || match handle.ready() {
         Err(reason) if reason.contains("a sync of the data directory") => Ok(()),
         other => Err(other),
     })
     .await;
     let new = other_leads(&cluster, stuck).await;
-    assert!(!leads(&handle), "a node that isn't fit does no leader work");
+    assert!(!leads(&handle), "an unhealthy node does no leader work");
     let through_other = write(&cluster.handle(new), "after").await.unwrap();
     alarms_seen(&cluster.handle(new), &handle, &["disk_stalled"]).await;
 
@@ -40,7 +40,7 @@ async fn leader_with_a_stuck_disk_stops_leading_and_serves_again_when_it_moves()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn follower_with_a_slow_disk_is_in_touch_with_its_leader() {
+async fn follower_with_a_slow_disk_stays_in_contact_with_its_leader() {
     let cluster = Cluster::of_three().await;
     let leader = cluster.leader().await;
     let slow = cluster.handle(cluster.follower().await);
@@ -58,7 +58,7 @@ async fn follower_with_a_slow_disk_is_in_touch_with_its_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn follower_with_a_stuck_disk_changes_nothing_for_the_others() {
+async fn follower_with_a_stalled_disk_does_not_affect_other_nodes() {
     let cluster = Cluster::of_three_with(quick_watchdog).await;
     let leader = cluster.leader().await;
     let stuck = cluster.follower().await;
@@ -75,5 +75,5 @@ async fn follower_with_a_stuck_disk_changes_nothing_for_the_others() {
     drop(hold);
     cluster.wait_ready().await;
     cluster.wait_agreement().await;
-    assert_eq!(cluster.handle(leader).local_status().term, term, "nobody campaigned");
+    assert_eq!(cluster.handle(leader).local_status().term, term, "no election was held");
 }

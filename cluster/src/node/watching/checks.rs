@@ -1,4 +1,4 @@
-//! The counters of the watchers, and the report for metrics and probes.
+//! The counters that the health monitors update, and the report for metrics and probes.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub(crate) struct Checks {
     pub(super) log_bytes: AtomicU64,
     free_bytes: AtomicU64,
     total_bytes: AtomicU64,
-    /// A test's replacement for the measured space.
+    /// Overrides the measured space in tests.
     #[cfg(test)]
     planted_space: std::sync::Mutex<Option<Space>>,
 }
@@ -33,20 +33,20 @@ pub struct NodeHealth {
     pub alarms: Vec<Alarm>,
     /// How long syncs of the write-ahead log took.
     pub syncs: SyncTimes,
-    /// How long the current sync has taken so far; `None` while no sync runs.
+    /// How long the in-flight sync has taken so far; `None` if no sync is in flight.
     pub sync_under_way: Option<Duration>,
     /// Size and free space of the data directory's file system; zeros until first measured.
     pub space: Space,
-    /// Bytes of log entries.
+    /// Total size of the log entries, in bytes.
     pub log_bytes: u64,
-    /// Comparisons of state hashes that confirmed this node's state at an index that another node
-    /// knew too.
+    /// Number of state hash comparisons that confirmed this node's state at an index that another node
+    /// also reported.
     pub comparisons: u64,
-    /// The newest index at which states were compared and found equal.
+    /// The latest index at which states were compared and found equal.
     pub compared_index: u64,
-    /// Scrub passes that read all stored data and found no damage.
+    /// Number of scrub passes that read all stored data and found no corruption.
     pub scrubs: u64,
-    /// Scrub passes that found damage or could not read.
+    /// Number of scrub passes that found corruption or failed to read.
     pub scrub_failures: u64,
     /// Rows read by successful scrub passes.
     pub scrubbed_rows: u64,
@@ -54,13 +54,13 @@ pub struct NodeHealth {
     pub scrubbed_bytes: u64,
     /// How long the last successful scrub pass took.
     pub scrub_duration: Duration,
-    /// How much this node's clock is ahead of the median of the voters' clocks, ms; `None` before a quorum told
-    /// its time.
+    /// How far this node's clock is ahead of the median of the voters' clocks, in ms; `None` until a quorum
+    /// has reported its time.
     pub clock_offset_ms: Option<i64>,
 }
 
 impl Checks {
-    /// From now on the file system has this much space, as far as this node knows.
+    /// Overrides the file system space that this node sees.
     #[cfg(test)]
     pub(crate) fn plant_space(&self, space: Space) {
         *self.planted_space.lock().unwrap() = Some(space);

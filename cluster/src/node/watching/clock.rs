@@ -1,13 +1,13 @@
 //! Compares the voters' wall clocks. Consensus itself never reads the wall clock.
 //!
 //! ```text
-//!  every node ──"what time is it?"──► the voters, every 2 s, and at once where its own clock seems to jump
-//!       └─► the lower median of what they say, carried on by the monotonic clock
-//!  own clock further from that than 5 s ─► alarm `clock_wrong`: stamps nothing, doesn't campaign,
-//!                                          hands leadership on
+//!  every node ──reads the clocks of──► the voters, every 2 s, and immediately if its own clock jumps
+//!       └─► the lower median of the readings, extrapolated with the monotonic clock
+//!  own clock more than 5 s from that ─► alarm `clock_wrong`: timestamps nothing, doesn't campaign,
+//!                                       transfers leadership
 //! ```
 //!
-//! Stamps never decrease, so one wrong clock would otherwise expire everything at once, and then
+//! Timestamps never decrease, so a single wrong clock would otherwise expire everything immediately, and then
 //! nothing for a long time. See ADR 0022.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,13 +25,13 @@ use crate::node::transfer::stop_leading;
 
 /// The offset at which the alarm clears. The gap to the limit keeps the alarm from flapping.
 const OFFSET_MS_CLEAR: u64 = 4_000;
-/// The pause between two rounds of asking.
+/// Interval between polling rounds.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The pause between rounds while no quorum has answered, or where a clock was set during a round.
+/// Delay before retrying if no quorum responded, or if the clock was stepped during a round.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// How long a voter may take to answer. A reading is off by at most half this time.
+/// Timeout for a voter's response. A reading is off by at most half this time.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
-/// The wall clock counts as set when its progress differs this much from the monotonic clock's.
+/// The wall clock counts as stepped if its progress differs this much from the monotonic clock's.
 const STEP_MS: u64 = 1_000;
 
 /// Compares clocks until `shutdown`.
@@ -51,7 +51,7 @@ pub(crate) async fn run(core: &SharedCore, shutdown: CancellationToken) {
     }
 }
 
-/// Asks all voters for their time. Returns whether a quorum answered.
+/// Queries all voters for their time. Returns whether a quorum responded.
 async fn compare_clocks(core: &Core) -> bool {
     let membership = core.membership();
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
@@ -62,7 +62,7 @@ async fn compare_clocks(core: &Core) -> bool {
         let peer = core.peers.peer(*node, &member.peer_address);
         let sent = Instant::now();
         let answer = tokio::time::timeout(ANSWER_TIMEOUT, status::ask(&peer)).await.ok()?.ok()?;
-        // The voter read its clock during the call, so the call's middle is off by half a round
+        // The voter read its clock during the call, so the call's midpoint is off by half a round
         // trip at most.
         let at = sent + sent.elapsed() / 2;
         Some((*node, Reading { wall_ms: answer.clock_ms, at }))
@@ -71,8 +71,8 @@ async fn compare_clocks(core: &Core) -> bool {
         join_all(asked).await.into_iter().flatten().collect();
     let now = Reading { wall_ms: core.clocks.now_ms(), at: Instant::now() };
     if now.wall_ms.abs_diff(begin.now_ms()) > STEP_MS {
-        // Other nodes' clocks may have been set at the same moment, for example by a common host.
-        tracing::info!("this node's clock was set while clocks were compared; comparing again");
+        // Other nodes' clocks may have been stepped at the same moment, for example by a shared host.
+        tracing::info!("this node's clock was stepped during a clock comparison; retrying");
         return false;
     }
     if voters.contains(&own) {
@@ -81,7 +81,7 @@ async fn compare_clocks(core: &Core) -> bool {
     core.clocks.take(voters.len(), &readings)
 }
 
-/// Raises or clears the alarm; a leader whose clock is wrong hands leadership on.
+/// Raises or clears the alarm. A leader with a wrong clock transfers leadership.
 fn judge_clock(core: &SharedCore) {
     let offset_ms = core.clocks.offset_ms();
     let distance_ms = offset_ms.map_or(0, i64::unsigned_abs);
@@ -89,7 +89,7 @@ fn judge_clock(core: &SharedCore) {
         core.health.raise(AlarmCode::ClockWrong, describe(offset_ms));
         core.mind_campaigns();
         if core.leader() == Some(core.node_id()) {
-            // Not waited for: the next round may show that the clock is right again.
+            // Not awaited, because the next round may show that the clock is correct again.
             tokio::spawn(stop_leading(core.clone()));
         }
     } else if core.health.has(AlarmCode::ClockWrong) && distance_ms <= OFFSET_MS_CLEAR {

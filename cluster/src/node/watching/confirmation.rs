@@ -1,16 +1,16 @@
-//! Has the other nodes confirm, at each start, that this node's disk still has the votes and
+//! At each startup, confirms with the other nodes that this node's disk still has the votes and
 //! entries that the node acknowledged.
 //!
 //! ```text
-//!  start ─► every member: what did I promise you?
-//!             all remember no more than there is here ─────────► votes, follows, campaigns
-//!             one remembers more: the disk was set back in time ─► out of service, for good
-//!             one doesn't answer ──► after a while the others' word counts, if they are a majority;
-//!                                    where the data directory is a copy, everybody's word is needed
+//!  start ─► every member: which votes and acks did I send you?
+//!             none recorded more than this disk has ──────────► votes, follows, campaigns
+//!             one recorded more: the disk was rolled back ────► permanently out of service
+//!             one doesn't respond ──► after a timeout the others suffice, if they are a majority;
+//!                                     if the data directory is a copy, every member must confirm
 //! ```
 //!
-//! A node can't detect a rollback alone, because an old copy of a disk is consistent in itself. The
-//! question is repeated now and then, because a virtual machine can be set back while running.
+//! A node can't detect a rollback on its own, because an old copy of a disk is internally consistent. The
+//! check is repeated periodically, because a virtual machine can be rolled back while it is running.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -34,42 +34,42 @@ use crate::store::PromisesFile;
 use crate::transport::promises::Promises;
 use crate::wire::stored::log_id_from_stored;
 
-/// How long a start waits for a member that doesn't answer.
+/// How long startup waits for an unresponsive member.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
-/// How long one answer may take.
+/// Timeout for one response.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Pause between two rounds of questions at the start.
+/// Interval between polling rounds at startup.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
-/// Pause between two rounds of questions later.
+/// Interval between polling rounds after the disk is confirmed.
 const LATER_PAUSE: Duration = Duration::from_secs(10);
-/// How often new promises of the other nodes are written to disk.
+/// How often new votes and acks from other nodes are persisted.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What one member answered.
+/// One member's response.
 enum Answer {
-    /// No answer; the member may be down.
+    /// No response; the member may be down.
     Silence,
-    /// The member knows of nothing that this node's disk lacks.
+    /// The member has recorded nothing that is missing from this node's disk.
     Confirms,
-    /// The member remembers a promise that this node's disk doesn't have.
+    /// The member has recorded a vote or ack that is missing from this node's disk.
     Knows(Promise),
 }
 
-/// Names the silent members that a copied data directory waits for.
+/// Lists the unresponsive members that a node with a copied data directory is waiting for.
 fn describe(silent: &[&Member]) -> String {
     let named = silent.iter().map(|member| format!("{} at {}", member.name, member.peer_address));
     format!(
-        "this data directory is a copy, and may be an old one: this node takes part once every member has \
-         confirmed that nothing is missing in it, and these don't answer: {}. Start them; where one is lost for \
-         good and the copy is the newest, delete the file promises in the data directory and start this node again",
+        "this data directory is a copy, and may be outdated: this node participates once every member has \
+         confirmed that no data is missing from it, and these are not responding: {}. Start them; if one is permanently \
+         lost and this copy is the latest, delete the file promises in the data directory and restart this node",
         named.collect::<Vec<_>>().join(", ")
     )
 }
 
-/// This node's disk was set back in time.
+/// This node's disk was rolled back.
 struct SetBack;
 
-/// Asks the other members to confirm this node's disk.
+/// Confirms this node's disk with the other members.
 pub(crate) struct Confirmation<'a> {
     pub(crate) core: &'a SharedCore,
     pub(crate) readiness: &'a Readiness,
@@ -77,7 +77,7 @@ pub(crate) struct Confirmation<'a> {
 }
 
 impl Confirmation<'_> {
-    /// Asks until the disk is confirmed, and now and then from then on.
+    /// Polls the members until the disk is confirmed, and periodically after that.
     pub(crate) async fn ask(&self, is_copy: bool) {
         let begun = Instant::now();
         let mut confirmed_by = BTreeSet::new();
@@ -93,7 +93,7 @@ impl Confirmation<'_> {
                 .filter(|(node, _)| !confirmed_by.contains(node))
                 .map(|(_, member)| member)
                 .collect();
-            // Learners count too: a learner may have become a voter while this node was down, and this node hears
+            // Learners count too: a learner may have become a voter while this node was down, and this node learns
             // of the promotion only after its disk is confirmed.
             let is_enough = confirmed_by.len() + 1 >= quorum;
             if silent.is_empty() || !is_copy && is_enough && begun.elapsed() >= SILENCE_MAX {
@@ -116,7 +116,7 @@ impl Confirmation<'_> {
         }
     }
 
-    /// The other members, and how many voters are a majority.
+    /// Returns the other members and the quorum size.
     fn others(&self) -> (Vec<(u64, Member)>, usize) {
         let metrics = self.core.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -127,8 +127,8 @@ impl Confirmation<'_> {
         (others.collect(), metrics.membership_config.voter_ids().count() / 2 + 1)
     }
 
-    /// Asks the members for this node's recorded promises, and notes which members confirm its
-    /// disk.
+    /// Queries the members for the votes and acks that they recorded from this node, and tracks which members
+    /// confirm its disk.
     async fn ask_all(
         &self,
         members: &[&(u64, Member)],
@@ -164,7 +164,7 @@ impl Confirmation<'_> {
         };
         let promise = match asking.await {
             Ok(answer) => answer.into_inner().promise,
-            // The member runs an older build that records no promises.
+            // The member runs an older build that doesn't record votes and acks.
             Err(status) if status.code() == Code::Unimplemented => None,
             Err(status) => {
                 self.exit.note_removal(self.core, &status).await;
@@ -175,7 +175,7 @@ impl Confirmation<'_> {
             term: promise.term,
             acknowledged: promise.acknowledged.as_ref().map(log_id_from_stored),
         });
-        // The local state is read after the answer, so that promises made meanwhile are included.
+        // Local state is read after the response, so that it includes votes and acks sent in the meantime.
         match promise {
             Some(promise) if promise.is_forgotten(&self.core.store.promise()) => {
                 Answer::Knows(promise)
@@ -188,7 +188,7 @@ impl Confirmation<'_> {
         let here = self.core.store.promise();
         let entry = |promise: &Promise| promise.acknowledged.map_or(0, |id| id.index);
         format!(
-            "its disk was set back in time: {} at {} knows that this node had log entry {} in term {}, and the \
+            "its disk was rolled back: {} at {} recorded that this node had log entry {} in term {}, but the \
              data directory ends with entry {} in term {}. It is an old copy, or the machine was restored",
             member.name,
             member.peer_address,
@@ -200,7 +200,7 @@ impl Confirmation<'_> {
     }
 }
 
-/// Writes the other nodes' promises to disk until `shutdown`.
+/// Persists the other nodes' votes and acks until `shutdown`.
 pub(crate) async fn write(
     disk: &ConfirmedDisk,
     promises: &Promises,
@@ -219,8 +219,8 @@ pub(crate) async fn write(
             let file = file.clone();
             let written = blocking(move || file.write(promises)).await;
             if let Ok(Err(error)) = written {
-                // The log is on the same disk, and its failures end the node.
-                tracing::warn!(%error, "could not write down what the other nodes have promised");
+                // The log is on the same disk, and a log failure shuts the node down.
+                tracing::warn!(%error, "could not persist the other nodes' votes and acks");
             }
         }
         let pause = tokio::time::sleep(WRITE_INTERVAL);

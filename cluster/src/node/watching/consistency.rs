@@ -1,8 +1,8 @@
-//! Comparing the nodes' states: equal index, equal hash (INV-10).
+//! Checks that nodes at the same index have the same state hash (INV-10).
 //!
 //! Each node fetches the other nodes' state hashes and compares at equal indexes. No leader is
-//! needed, and a node judges only itself: if a majority of voters contradicts it, the node leaves
-//! service. Without a majority, every node reports the difference and scrubs its own data, which
+//! needed, and a node evaluates only itself: if a majority of voters disagrees with it, the node goes out of
+//! service. Without a majority, every node reports the divergence and scrubs its own data, which
 //! exposes a faulty disk.
 
 use std::collections::BTreeMap;
@@ -23,18 +23,18 @@ use crate::health::AlarmCode;
 use crate::node::core::SharedCore;
 use crate::transport::peers::Peer;
 
-/// How long the other nodes may take to answer.
+/// Timeout for the other nodes' responses.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The hashes that a node knows, by index.
+/// A node's state hashes, by index.
 type Hashes = BTreeMap<u64, Hash32>;
 
-/// What a comparison says of this node.
+/// The result of a comparison for this node.
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
-    /// The hashes are equal at all common indexes; holds the newest such index.
+    /// The hashes are equal at all common indexes. Contains the highest such index.
     Equal(Option<u64>),
-    /// The majority has another hash at this index.
+    /// The majority has a different hash at this index.
     Wrong { index: u64, own: Hash32, majority: Hash32 },
     /// Hashes differ at this index, and no hash has a majority.
     Undecided { index: u64 },
@@ -72,7 +72,7 @@ async fn compare(core: &SharedCore, checks: &Checks, scrub: &ScrubTrigger) {
         }
     });
     let mut known: BTreeMap<u64, Hashes> = join_all(asked).await.into_iter().flatten().collect();
-    // The local hashes are read last, so that they reach as far as the other nodes' answers.
+    // The local hashes are read last, so that they extend as far as the other nodes' responses.
     known.insert(own_id, core.store.state_hashes().into_iter().collect());
     match judge(own_id, &known, &voters) {
         Verdict::Equal(index) => {
@@ -84,7 +84,7 @@ async fn compare(core: &SharedCore, checks: &Checks, scrub: &ScrubTrigger) {
         }
         Verdict::Wrong { index, own, majority } => {
             let reason = format!(
-                "its state at index {index} has the hash {own}, the majority of the voters has {majority}"
+                "its state at index {index} has the hash {own}, but the majority of the voters has {majority}"
             );
             take_out_of_service(core, reason).await;
         }
@@ -92,8 +92,8 @@ async fn compare(core: &SharedCore, checks: &Checks, scrub: &ScrubTrigger) {
             core.health.raise(
                 AlarmCode::StateDiffers,
                 format!(
-                    "the nodes' states differ at index {index}, and no majority of voters says which is right; \
-                     stop the writes, keep all data directories, and ask for help"
+                    "the nodes' states differ at index {index}, and no majority of voters agrees on one; \
+                     stop writing, preserve all data directories, and ask for help"
                 ),
             );
             scrub.now();
@@ -121,7 +121,7 @@ fn judge(own: u64, known: &BTreeMap<u64, Hashes>, voters: &[u64]) -> Verdict {
             said.iter().filter(|(node, other)| voters.contains(node) && other == hash).count()
         };
         match said.iter().map(|(_, hash)| hash).find(|hash| votes(hash) >= quorum) {
-            // Another node is wrong, and will find that out in its own comparison.
+            // Another node has diverged, and will detect that in its own comparison.
             Some(majority) if majority == my_hash => newest_equal = newest_equal.or(Some(*index)),
             Some(majority) => {
                 return Verdict::Wrong { index: *index, own: *my_hash, majority: *majority };
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn node_that_two_of_three_contradict_is_wrong_and_the_two_are_not() {
+    fn only_the_node_that_disagrees_with_the_majority_is_flagged() {
         let known = said(&[(1, &[(10, 1), (20, 2)]), (2, &[(20, 9)]), (3, &[(20, 2), (30, 3)])]);
         assert!(matches!(judge(2, &known, &[1, 2, 3]), Verdict::Wrong { index: 20, .. }));
         assert_eq!(judge(1, &known, &[1, 2, 3]), Verdict::Equal(Some(20)));
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_majority_nobody_is_judged_and_all_say_so() {
+    fn without_a_majority_every_node_reports_undecided() {
         let known = said(&[(1, &[(20, 1)]), (2, &[(20, 9)])]);
         for node in [1, 2] {
             assert_eq!(judge(node, &known, &[1, 2, 3]), Verdict::Undecided { index: 20 });
@@ -181,14 +181,14 @@ mod tests {
     }
 
     #[test]
-    fn learners_are_judged_but_have_no_voice() {
+    fn learners_are_checked_but_do_not_count_toward_a_majority() {
         let known = said(&[(1, &[(20, 1)]), (4, &[(20, 9)]), (5, &[(20, 9)]), (2, &[(20, 1)])]);
         assert!(matches!(judge(4, &known, &[1, 2, 3]), Verdict::Wrong { index: 20, .. }));
         assert_eq!(judge(1, &known, &[1, 2, 3]), Verdict::Equal(Some(20)));
     }
 
     #[test]
-    fn indexes_that_only_one_node_knows_say_nothing() {
+    fn indexes_reported_by_only_one_node_are_ignored() {
         let known = said(&[(1, &[(10, 1)]), (2, &[(11, 2)]), (3, &[])]);
         assert_eq!(judge(1, &known, &[1, 2, 3]), Verdict::Equal(None));
     }

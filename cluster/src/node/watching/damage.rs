@@ -1,4 +1,4 @@
-//! Takes a node with damaged data out of service.
+//! Takes a node with corrupt data out of service.
 
 use tokio_util::sync::CancellationToken;
 
@@ -7,7 +7,7 @@ use crate::health::AlarmCode;
 use crate::node::core::SharedCore;
 use crate::node::transfer::stop_leading;
 
-/// Takes the node out of service when a reader meets damage.
+/// Takes the node out of service when a reader encounters corruption.
 pub(crate) async fn run(core: &SharedCore, shutdown: CancellationToken) {
     let mut damage = core.store.damage();
     let met = tokio::select! {
@@ -19,14 +19,14 @@ pub(crate) async fn run(core: &SharedCore, shutdown: CancellationToken) {
     }
 }
 
-/// Takes this node out of service for good: it serves no reads, takes no proposals, neither votes nor
-/// leads, and its data directory is marked so that no later start uses it.
+/// Permanently takes this node out of service: it serves no reads, accepts no proposals, and neither votes nor
+/// leads. Its data directory is marked so that it is never opened again.
 pub(super) async fn take_out_of_service(core: &SharedCore, what: String) {
     if core.health.has(AlarmCode::Damaged) {
         return;
     }
     let what = core.store.with_repair(&what);
-    // Stop answering first, because marking the directory waits for the disk.
+    // Stop serving first, because marking the directory blocks on the disk.
     core.health.raise(AlarmCode::Damaged, what.clone());
     core.mind_campaigns();
     tokio::spawn(stop_leading(core.clone()));

@@ -1,9 +1,9 @@
-//! Keeps the log below a number of bytes, whatever the number of entries.
+//! Limits the size of the log in bytes, regardless of the number of entries.
 //!
 //! openraft bounds the log by a number of entries, so large entries could fill a disk. When the log
-//! exceeds its bound in bytes, a snapshot is made and the log is purged down to half of the bound.
+//! exceeds its size limit, a snapshot is taken and the log is purged down to half of the limit.
 //! A follower that still needs purged entries gets the snapshot. While a snapshot is being sent,
-//! the bound grows by the snapshot's size.
+//! the limit is raised by the snapshot's size.
 //!
 //! When appends pause, this task also writes the committed position to the log.
 
@@ -17,15 +17,15 @@ use super::checks::Checks;
 use crate::health::AlarmCode;
 use crate::node::core::Core;
 
-/// The pause between two checks of the log's size.
+/// Interval between checks of the log's size.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
-/// Remembered sizes; when there are more, every other one is forgotten.
+/// Maximum number of size samples. Above it, every other sample is dropped.
 const MARKS_MAX: usize = 4_096;
 
 /// Cumulative sizes of the log in bytes, sampled at some indexes.
 #[derive(Debug, Default)]
 struct Sizes {
-    /// The last index that the sum contains, and the sum.
+    /// Pairs of the last index included in a sum, and that sum.
     marks: VecDeque<(u64, u64)>,
 }
 
@@ -63,7 +63,7 @@ impl Sizes {
     }
 }
 
-/// Watches until `shutdown`; a `bytes_max` of 0 is no bound.
+/// Monitors the log's size until `shutdown`. A `bytes_max` of 0 means no limit.
 pub(crate) async fn run(core: &Core, checks: &Checks, bytes_max: u64, shutdown: CancellationToken) {
     let mut sizes = Sizes::default();
     let mut begin_sum = 0;
@@ -71,8 +71,8 @@ pub(crate) async fn run(core: &Core, checks: &Checks, bytes_max: u64, shutdown: 
         sizes.note(index, sum);
         begin_sum = sum;
     }
-    // Entries appended before the measurement ended may be counted twice, which only makes a purge
-    // come a little early.
+    // Entries appended before the measurement finished may be counted twice, which only triggers a purge
+    // slightly early.
     loop {
         tokio::select! {
             () = shutdown.cancelled() => return,
@@ -86,7 +86,7 @@ pub(crate) async fn run(core: &Core, checks: &Checks, bytes_max: u64, shutdown: 
         let allowance = if short { 0 } else { core.store.log_allowance() };
         let is_full = bytes_max > 0 && bytes > bytes_max + allowance;
         core.store.note_log_is_full(is_full || short);
-        // The error can be ignored here: the task that watches the storage ends the process.
+        // The error can be ignored here, because the task that monitors storage exits the process.
         core.store.note_committed().await.ok();
         if is_full
             && let Some(target) = sizes.purge_to(bytes_max / 2)
@@ -97,8 +97,8 @@ pub(crate) async fn run(core: &Core, checks: &Checks, bytes_max: u64, shutdown: 
     }
 }
 
-/// Purges up to `target` as far as the snapshot reaches, and asks for a newer snapshot for the
-/// rest.
+/// Purges as much of the log up to `target` as the current snapshot covers, and requests a newer snapshot for
+/// the rest.
 async fn shrink(
     core: &Core,
     first: u64,
@@ -124,7 +124,7 @@ mod tests {
     use super::Sizes;
 
     #[test]
-    fn sizes_count_what_is_between_the_first_and_the_last_entry() {
+    fn sizes_count_bytes_between_the_first_and_last_entry() {
         let mut sizes = Sizes::default();
         for (last, sum) in [(10, 100), (20, 300), (30, 600)] {
             sizes.note(last, sum);
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn forgotten_marks_leave_the_sums_true() {
+    fn dropping_samples_keeps_the_sums_correct() {
         let mut sizes = Sizes::default();
         for index in 1..=10_000 {
             sizes.note(index, index * 10);

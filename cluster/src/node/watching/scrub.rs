@@ -1,4 +1,4 @@
-//! Reading all of this node's data in the background (INV-10).
+//! Scrubs this node's data by reading all of it in the background (INV-10).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,16 +14,16 @@ use crate::config::StorageLimits;
 use crate::node::core::SharedCore;
 use crate::store::scrub::{Pace, ScrubFailure};
 
-/// The first pass comes this long after the start, or after one interval if that is shorter: what went bad
-/// while the node was down is found soon, and the start isn't slowed.
+/// Delay before the first pass, or one interval if that is shorter. This promptly detects corruption that
+/// occurred while the node was down, without slowing startup.
 const FIRST_PASS: Duration = Duration::from_secs(300);
 
-/// Starts a scrub pass ahead of the schedule.
+/// Triggers a scrub pass ahead of schedule.
 #[derive(Clone, Default)]
 pub(crate) struct ScrubTrigger(Arc<Notify>);
 
 impl ScrubTrigger {
-    /// Requests a pass. Several requests before the pass begins count as one.
+    /// Requests a pass. Multiple requests made before the pass starts are coalesced.
     pub(super) fn now(&self) {
         self.0.notify_one();
     }
@@ -80,7 +80,7 @@ async fn pass(
             checks.scrubbed_rows.fetch_add(done.rows, Ordering::Relaxed);
             checks.scrubbed_bytes.fetch_add(done.bytes, Ordering::Relaxed);
             checks.scrub_duration_ms.store(begin.elapsed().as_millis() as u64, Ordering::Relaxed);
-            tracing::debug!(?done, "everything that is stored was read and is well");
+            tracing::debug!(?done, "scrub completed; no corruption found");
         }
         Ok(Err(ScrubFailure::Stopped)) => {}
         Ok(Err(ScrubFailure::Damaged(what))) => {
@@ -89,8 +89,8 @@ async fn pass(
         }
         Ok(Err(ScrubFailure::Failed(error))) => {
             checks.scrub_failures.fetch_add(1, Ordering::Relaxed);
-            tracing::warn!(%error, "could not read all that is stored");
+            tracing::warn!(%error, "scrub could not read all stored data");
         }
-        Err(error) => tracing::error!(%error, "the pass over all that is stored panicked"),
+        Err(error) => tracing::error!(%error, "scrub panicked"),
     }
 }

@@ -1,15 +1,15 @@
-//! A disk that fills up: writes are refused before it is full, reads go on, and the alarm clears by
-//! itself.
+//! Monitors free disk space. Writes are rejected before the disk is full, reads continue, and the alarm clears
+//! automatically.
 //!
 //! ```text
-//!  every node:  free < low ─► alarm `no_space`        free < critical ─► the ballast is given up
-//!  the leader:  short itself, another voter isn't ─► hands leadership on
-//!               so many voters short that the rest is no quorum ─► alarm `quorum_no_space`
-//!  either alarm on the leader ─► clients' writes and observed changes are refused, nothing happened
+//!  every node:  free < low ─► alarm `no_space`        free < critical ─► the ballast is deleted
+//!  the leader:  low on space, but another voter isn't ─► transfers leadership
+//!               so many voters low that the rest aren't a quorum ─► alarm `quorum_no_space`
+//!  either alarm on the leader ─► client writes and observed changes are rejected, with no effect
 //! ```
 //!
-//! Writes go on while only one follower is short of space. That follower shows an alarm in `cluster
-//! status`, and ends when its disk is really full.
+//! Writes continue while only one follower is low on space. That follower shows an alarm in `cluster
+//! status`, and exits when its disk is completely full.
 
 use std::path::Path;
 use std::time::Duration;
@@ -27,11 +27,11 @@ use crate::node::transfer::transfer_leadership;
 use crate::status::{NodeStatus, Role};
 use crate::store::space::{SpaceLimits, measure};
 
-/// The pause between two looks at the free space.
+/// Interval between checks of the free space.
 const LOOK_PAUSE: Duration = Duration::from_millis(500);
-/// The leader asks for the other nodes' free space once in this many local checks.
+/// The leader polls the other nodes' free space once every this many local checks.
 const LOOKS_PER_QUESTION: u32 = 4;
-/// How long the other nodes may take to answer. A silent node isn't counted as short of space.
+/// Timeout for the other nodes' responses. An unresponsive node isn't counted as low on space.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long another voter may take to take over.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -74,7 +74,7 @@ async fn look(core: &Core, checks: &Checks, root: &Path, limits: &StorageLimits)
         let ballast = if space.free_bytes < limits.critical_bytes {
             directory.drop_ballast().map(|dropped| {
                 if dropped {
-                    tracing::warn!(free_bytes = space.free_bytes, "the ballast is given up");
+                    tracing::warn!(free_bytes = space.free_bytes, "deleted the ballast");
                 }
             })
         } else if space.free_bytes >= limits.clear_bytes + limits.ballast_bytes {
@@ -83,14 +83,14 @@ async fn look(core: &Core, checks: &Checks, root: &Path, limits: &StorageLimits)
             Ok(())
         };
         if let Err(error) = ballast {
-            tracing::debug!(%error, "the ballast can't be minded");
+            tracing::debug!(%error, "could not create or delete the ballast");
         }
         std::io::Result::Ok((space, limits))
     });
     let (space, limits) = match looked.await {
         Ok(Ok(looked)) => looked,
         Ok(Err(error)) => {
-            tracing::warn!(%error, "could not ask for the free space of the data directory");
+            tracing::warn!(%error, "could not measure the free space of the data directory");
             return;
         }
         Err(_) => return,
@@ -112,7 +112,7 @@ async fn look(core: &Core, checks: &Checks, root: &Path, limits: &StorageLimits)
     }
 }
 
-/// Judges, on the leader, the free space of all nodes' disks.
+/// On the leader, evaluates the free space of all voters' disks.
 async fn ask_others(core: &Core) {
     if core.leader() != Some(core.node_id()) {
         core.health.clear(AlarmCode::QuorumNoSpace);
@@ -138,9 +138,9 @@ async fn ask_others(core: &Core) {
             core.health.clear(AlarmCode::QuorumNoSpace);
             match transfer_leadership(core, Some(to), TRANSFER_TIMEOUT).await {
                 Ok(node) => {
-                    tracing::warn!(%node, "this disk is nearly full: leadership is handed on")
+                    tracing::warn!(%node, "the disk is nearly full; transferred leadership")
                 }
-                Err(error) => tracing::warn!(%error, "could not hand on leadership"),
+                Err(error) => tracing::warn!(%error, "could not transfer leadership"),
             }
         }
     }
@@ -150,9 +150,9 @@ async fn ask_others(core: &Core) {
 #[derive(Debug, PartialEq, Eq)]
 enum Decision {
     Nothing,
-    /// This many voters are short of space, and the rest are no quorum.
+    /// This many voters are low on space, and the rest don't form a quorum.
     Refuse(usize),
-    /// The leader is short of space, and hands leadership to this voter, which has room.
+    /// The leader is low on space, and transfers leadership to this voter, which has free space.
     HandOn(NodeId),
 }
 
@@ -206,23 +206,23 @@ mod tests {
     }
 
     #[test]
-    fn leader_that_is_short_alone_hands_on_to_the_voter_closest_to_its_log() {
+    fn leader_low_on_space_transfers_to_the_most_up_to_date_voter() {
         let voters = [voter(1, 90, true), voter(2, 80, false), voter(3, 85, false)];
         assert_eq!(decide(NodeId(1), &voters, 3), Decision::HandOn(NodeId(3)));
     }
 
     #[test]
-    fn follower_that_is_short_alone_changes_nothing() {
+    fn single_follower_low_on_space_changes_nothing() {
         let voters = [voter(1, 90, false), voter(2, 80, true), voter(3, 85, false)];
         assert_eq!(decide(NodeId(1), &voters, 3), Decision::Nothing);
     }
 
     #[test]
-    fn leader_refuses_where_those_with_room_are_no_quorum() {
+    fn leader_rejects_writes_if_voters_with_space_are_not_a_quorum() {
         let voters = [voter(1, 90, false), voter(2, 80, true), voter(3, 85, true)];
         assert_eq!(decide(NodeId(1), &voters, 3), Decision::Refuse(2));
         assert_eq!(decide(NodeId(1), &[voter(1, 90, true)], 1), Decision::Refuse(1));
-        // A silent node isn't counted as short of space.
+        // An unresponsive node isn't counted as low on space.
         assert_eq!(decide(NodeId(1), &voters[..2], 3), Decision::Nothing);
     }
 }

@@ -1,14 +1,14 @@
-//! The watchdog of the disk: a leader whose syncs hang stops leading.
+//! The disk watchdog: a leader whose syncs hang steps down.
 //!
-//! openraft's heartbeats need no disk, so a leader whose syncs don't end would keep its followers
+//! openraft's heartbeats don't touch the disk, so a leader whose syncs hang would keep its followers
 //! waiting indefinitely.
 //!
 //! ```text
-//!  sync under way ≥ limit ─► alarm `disk_stalled` ─► not ready, takes no proposals, leads no more,
+//!  sync in flight ≥ limit ─► alarm `disk_stalled` ─► not ready, accepts no proposals, steps down,
 //!                                                    doesn't campaign
-//!                         ─► the voter closest to the log takes over; if it can't, silence makes the
-//!                            others elect
-//!  syncs end again        ─► alarm cleared, may campaign
+//!                         ─► the most up-to-date voter takes over; if it can't, heartbeats stop to
+//!                            force an election
+//!  syncs complete again   ─► alarm cleared, may campaign
 //! ```
 
 use std::time::Duration;
@@ -20,11 +20,11 @@ use crate::health::AlarmCode;
 use crate::node::core::{Core, SharedCore};
 use crate::node::transfer::stop_leading;
 
-/// How often the flusher is checked within one stall limit.
+/// Number of times that the flusher is checked per stall limit.
 const LOOKS_PER_LIMIT: u32 = 8;
-/// Shortest pause between two looks.
+/// Minimum interval between checks.
 const LOOK_PAUSE_MIN: Duration = Duration::from_millis(10);
-/// How long all syncs must have been quick before the disk counts as well again.
+/// How long all syncs must stay below the limit before the disk is considered healthy again.
 const RECOVERY: Duration = Duration::from_secs(1);
 
 /// Keeps `disk_stalled` raised while syncs take `limit` or longer, until `shutdown`.
@@ -61,14 +61,14 @@ fn stalled(core: &SharedCore, took: Duration, limit: Duration) {
     core.health.raise(
         AlarmCode::DiskStalled,
         format!(
-            "a sync of the data directory has been under way for {} ms, the limit is {} ms; look at the \
-             disk; this node serves again when it answers",
+            "a sync of the data directory has been running for {} ms, and the limit is {} ms; check the \
+             disk; this node resumes serving when the disk recovers",
             took.as_millis(),
             limit.as_millis()
         ),
     );
     core.mind_campaigns();
-    // Not waited for here: handing on may take long, and the disk may be back sooner.
+    // Not awaited, because the transfer may be slow and the disk may recover first.
     tokio::spawn(stop_leading(core.clone()));
 }
 
@@ -77,7 +77,7 @@ pub(crate) fn alive(core: &Core) -> Result<(), String> {
     let limit = core.timing.storage.stall_restart;
     match core.store.syncs().under_way().filter(|took| !limit.is_zero() && *took >= limit) {
         Some(took) => Err(format!(
-            "a sync of the data directory has been under way for {} s, the limit is {} s; look at the \
+            "a sync of the data directory has been running for {} s, and the limit is {} s; check the \
              disk, then restart the process",
             took.as_secs(),
             limit.as_secs()

@@ -1,16 +1,16 @@
-//! Orders the writes that wait for consensus: organisations take turns, so that none starves the
-//! others.
+//! Fair queuing for writes that wait for consensus. Organizations are served round-robin, so that none
+//! starves the others.
 //!
 //! ```text
 //!  write of org a ─► a: ▢▢▢▢▢ ─┐
-//!  write of org b ─► b: ▢      ├─ turns: b, a, c ─► places (few, so that what is under way is soon done)
-//!  write of org c ─► c: ▢▢     ┘                    beside others, one fills three quarters at most
+//!  write of org b ─► b: ▢      ├─ turns: b, a, c ─► permits (few, so in-flight writes finish quickly)
+//!  write of org c ─► c: ▢▢     ┘                    under contention, one org holds at most three quarters
 //! ```
 //!
-//! A flood of one organisation waits in its own queue, up to a bound; beyond the bound a write is
-//! refused and nothing happened. An organisation that writes alone may fill all places. A newcomer
-//! finds a free place at once, or the next one after one turn of each organisation that waits. All
-//! steps are O(1). Each node shares out its own places: forwarded writes were already queued on the
+//! A burst from one organization waits in its own bounded queue. Once the queue is full, a write is
+//! rejected with no effect. An organization that is the only writer may hold all permits. A new writer
+//! gets a free permit immediately, or the next one after one turn for each waiting organization. All
+//! steps are O(1). Each node allocates its own permits, and forwarded writes were already queued on the
 //! forwarding node.
 
 use std::collections::hash_map::Entry;
@@ -25,10 +25,10 @@ use tokio::time::Instant;
 use crate::config::WriteLimits;
 use crate::error::ProposeError;
 
-/// Names a queue: an organisation's, or `None` for writes outside any organisation.
+/// Identifies a queue: an organization's, or `None` for writes outside any organization.
 type Key = Option<OrgId>;
 
-/// The organisation that a client's request is about; `None` for the cluster's own.
+/// Returns the organization that a client request targets; `None` for cluster-level requests.
 pub(crate) fn organization(command: &Command) -> Option<OrgId> {
     let id = match command {
         Command::ChangeAccess(change) => change.owner()?,
@@ -64,7 +64,7 @@ pub(crate) fn organization(command: &Command) -> Option<OrgId> {
         | Command::RecordAccesses(_)
         | Command::ReportKeys(_)
         | Command::BeginRewrap(_) => return None,
-        // Leader work, which has a lane of its own.
+        // Leader work, which has its own permits.
         Command::InitializeCluster(_)
         | Command::ClaimEpoch(_)
         | Command::AppendChanges(_)
@@ -84,7 +84,7 @@ pub(crate) fn organization(command: &Command) -> Option<OrgId> {
     Some(id.clone())
 }
 
-/// Shares this node's places in consensus among organisations. Cheap to clone.
+/// Shares this node's write permits among organizations. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct FairPlaces(Arc<Shared>);
 
@@ -93,43 +93,43 @@ struct Shared {
     state: Mutex<State>,
 }
 
-/// The current load of a node's write queues, and their refusals since the start.
+/// The current load of a node's write queues, and their rejections since startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WriteCounts {
-    /// Writes in consensus now.
+    /// Writes currently in flight.
     pub under_way: u64,
-    /// Writes that wait for a place now.
+    /// Writes currently waiting for a permit.
     pub waiting: u64,
-    /// Writes refused because their organisation had too many waiting.
+    /// Writes rejected because their organization had too many waiting.
     pub refused_share: u64,
-    /// Writes refused because too many waited, or waited for too long.
+    /// Writes rejected because too many were waiting, or because they waited too long.
     pub refused_full: u64,
-    /// Writes refused because this node has too many entries to apply.
+    /// Writes rejected because this node's apply lag was too high.
     pub refused_lag: u64,
 }
 
 #[derive(Default)]
 struct State {
     counts: WriteCounts,
-    /// Only organisations that have writes under way or waiting.
+    /// Contains only organizations that have in-flight or waiting writes.
     queues: HashMap<Key, Queue>,
-    /// The queues with a waiting write, in the order of their turns, each at most once. A queue
-    /// that already has its full share loses the turn, and gets another when one of its places is
-    /// free.
+    /// The queues with a waiting write, in round-robin order, each at most once. A queue that
+    /// already has its full share loses its turn, and gets another when one of its permits is
+    /// released.
     turns: VecDeque<Key>,
 }
 
 #[derive(Default)]
 struct Queue {
     under_way: usize,
-    /// A caller that gave up leaves its sender here, closed, until its turn.
+    /// A canceled caller's closed sender stays here until its turn.
     waiting: VecDeque<oneshot::Sender<Place>>,
     has_turn: bool,
 }
 
-/// A write's place in consensus, which goes to the next waiting write when dropped.
+/// A write permit, which passes to the next waiting write when dropped.
 pub(crate) struct Place {
-    /// `None` once the place was taken back because its receiver had given up.
+    /// `None` if the permit was reclaimed because its receiver had been dropped.
     holder: Option<(FairPlaces, Key)>,
 }
 
@@ -146,10 +146,10 @@ impl FairPlaces {
         Self(Arc::new(Shared { limits, state: Mutex::default() }))
     }
 
-    /// Waits for a place until `deadline`. Dropping the future gives its turn up.
+    /// Waits for a permit until `deadline`. Dropping the future gives up its turn.
     ///
     /// # Errors
-    /// `OverShare` or `Overloaded`: nothing happened.
+    /// `OverShare` or `Overloaded`. The write had no effect.
     pub(crate) async fn enter(&self, org: Key, deadline: Instant) -> Result<Place, ProposeError> {
         let turn = match self.ask(org)? {
             Asked::Place(place) => return Ok(place),
@@ -164,12 +164,12 @@ impl FairPlaces {
         }
     }
 
-    /// Returns the queues' current load and their refusals since the start.
+    /// Returns the queues' current load and their rejections since startup.
     pub(crate) fn counts(&self) -> WriteCounts {
         self.lock().counts
     }
 
-    /// Counts a write that was refused because of entries that wait to be applied.
+    /// Counts a write that was rejected because of apply lag.
     pub(crate) fn count_refused_lag(&self) {
         self.lock().counts.refused_lag += 1;
     }
@@ -178,7 +178,7 @@ impl FairPlaces {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the most places that one organisation may hold while `organizations` are writing.
+    /// Returns the maximum number of permits that one organization may hold while `organizations` are writing.
     fn share(&self, organizations: usize) -> usize {
         match organizations {
             0 | 1 => self.0.limits.under_way_max,
@@ -203,7 +203,7 @@ impl FairPlaces {
         let limit = limits.waiting_per_organization_max;
         if queue.waiting.len() >= limit {
             counts.refused_share += 1;
-            // A refused write must not leave an empty queue in the map.
+            // A rejected write must not leave an empty queue in the map.
             forget_idle(queues, key);
             return Err(ProposeError::OverShare { limit });
         }
@@ -241,7 +241,7 @@ impl FairPlaces {
         forget_idle(&mut state.queues, key.clone());
     }
 
-    /// Gives free places to the waiting queues, in turn.
+    /// Assigns free permits to the waiting queues, round-robin.
     fn fill(&self, state: &mut State) {
         while state.counts.under_way < self.0.limits.under_way_max as u64 {
             let Some(next) = state.turns.pop_front() else { break };
@@ -249,7 +249,7 @@ impl FairPlaces {
         }
     }
 
-    /// Gives a place to a queue's first caller that still waits, and schedules the queue's next
+    /// Gives a permit to a queue's first caller that is still waiting, and schedules the queue's next
     /// turn.
     fn serve(&self, state: &mut State, key: Key) {
         let State { counts, queues, turns } = state;
@@ -262,7 +262,7 @@ impl FairPlaces {
         while let Some(sender) = queue.waiting.pop_front() {
             counts.waiting -= 1;
             if let Err(mut undelivered) = sender.send(self.place(key.clone())) {
-                // The caller gave up. Dropping the place would lock again.
+                // The caller was canceled. Dropping the permit would take the lock again.
                 undelivered.holder = None;
                 continue;
             }
@@ -312,7 +312,7 @@ mod tests {
         Some(OrgId::from_trusted(name))
     }
 
-    /// Asks for a place, and queues if none is free.
+    /// Requests a permit, and queues if none is free.
     fn ask(places: &FairPlaces, name: &str) -> Result<Asked, ProposeError> {
         places.ask(org(name))
     }
@@ -328,13 +328,13 @@ mod tests {
     fn waiting(places: &FairPlaces, name: &str) -> oneshot::Receiver<Place> {
         match ask(places, name) {
             Ok(Asked::Turn(turn)) => turn,
-            Ok(Asked::Place(_)) => panic!("{name} got a place at once"),
+            Ok(Asked::Place(_)) => panic!("{name} got a permit immediately"),
             Err(error) => panic!("{error}"),
         }
     }
 
     #[test]
-    fn a_flood_of_one_organization_leaves_places_for_the_others() {
+    fn burst_from_one_organization_leaves_permits_for_the_others() {
         let places = FairPlaces::new(limits());
         let b = given(&places, "b");
         let flood: Vec<_> = (0..6).map(|_| given(&places, "a")).collect();
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_organizations_as_places_never_wait() {
+    fn as_many_organizations_as_permits_never_wait() {
         let places = FairPlaces::new(WriteLimits::default());
         for _ in 0..100 {
             let held: Vec<_> = (0..256).map(|n| given(&places, &format!("org-{n}"))).collect();
@@ -358,25 +358,25 @@ mod tests {
     }
 
     #[test]
-    fn whoever_writes_alone_fills_all_places_and_a_newcomer_gets_the_next_one() {
+    fn sole_writer_holds_all_permits_and_a_new_writer_gets_the_next_one() {
         let places = FairPlaces::new(limits());
         let mut flood: Vec<_> = (0..8).map(|_| given(&places, "a")).collect();
         let mut queued: Vec<_> = (0..5).map(|_| waiting(&places, "a")).collect();
         let mut newcomer = waiting(&places, "b");
         drop(flood.pop());
-        let newcomer = newcomer.try_recv().expect("the first place that is free");
+        let newcomer = newcomer.try_recv().expect("the first free permit");
         drop(flood.pop());
         assert!(queued.iter_mut().all(|turn| turn.try_recv().is_err()), "above its share");
         drop(newcomer);
-        // The flooding organisation is alone again, and gets all free places when its next write
-        // ends.
+        // The flooding organization is the only writer again, and gets all free permits when its next write
+        // completes.
         drop(flood.pop());
         let served = queued.iter_mut().filter_map(|turn| turn.try_recv().ok()).collect::<Vec<_>>();
         assert_eq!((served.len(), places.counts().under_way), (3, 8));
     }
 
     #[test]
-    fn organizations_take_turns_whoever_waits_longer() {
+    fn organizations_take_turns_regardless_of_wait_time() {
         let places = FairPlaces::new(limits());
         let mut held = vec![given(&places, "x"), given(&places, "y")];
         held.splice(0..0, (0..6).map(|_| given(&places, "a")));
@@ -384,14 +384,14 @@ mod tests {
         let mut b: VecDeque<_> = (0..3).map(|_| waiting(&places, "b")).collect();
         let mut c: VecDeque<_> = (0..1).map(|_| waiting(&places, "c")).collect();
         let mut order = String::new();
-        // The places of `a` are released first, so that its share never holds it back.
+        // The permits of `a` are released first, so that its share never limits it.
         for place in held {
             drop(place);
             for (name, queue) in [('a', &mut a), ('b', &mut b), ('c', &mut c)] {
                 if let Some(place) = queue.front_mut().and_then(|turn| turn.try_recv().ok()) {
                     order.push(name);
                     queue.pop_front();
-                    // Kept under way.
+                    // Keep the write in flight.
                     std::mem::forget(place);
                 }
             }
@@ -400,21 +400,21 @@ mod tests {
     }
 
     #[test]
-    fn a_caller_that_gave_up_costs_the_next_one_nothing_and_loses_no_place() {
+    fn canceled_caller_neither_delays_the_next_nor_leaks_a_permit() {
         let places = FairPlaces::new(limits());
         let mut held: Vec<_> = (0..8).map(|_| given(&places, "a")).collect();
         let gone: Vec<_> = (0..5).map(|_| waiting(&places, "a")).collect();
         let mut last = waiting(&places, "a");
         drop(gone);
         drop(held.pop());
-        let got = last.try_recv().expect("the first one that still waits gets the place");
-        // A place that was given but never taken goes back by itself.
+        let got = last.try_recv().expect("the first remaining waiter gets the permit");
+        // A permit that was granted but never received is released automatically.
         let untaken = waiting(&places, "a");
         drop(held.pop());
         drop(untaken);
         drop((got, held));
         assert_eq!(places.counts(), WriteCounts::default());
-        assert!(places.lock().queues.is_empty(), "nothing is kept of who is gone");
+        assert!(places.lock().queues.is_empty(), "no state is kept for canceled callers");
     }
 
     #[test]
@@ -447,7 +447,7 @@ mod tests {
                         turns.swap_remove(random(turns.len() as u64) as usize);
                     match turn.try_recv() {
                         Ok(place) => held.push(place),
-                        // Gives up now and then; else goes on waiting.
+                        // Occasionally cancels; otherwise keeps waiting.
                         Err(_) if random(4) == 0 => drop(turn),
                         Err(_) => turns.push(turn),
                     }
@@ -467,7 +467,7 @@ mod tests {
                 );
             }
             let idle = state.counts.under_way < 8 && !state.turns.is_empty();
-            assert!(!idle, "seed {seed}: a place is free while somebody may have it");
+            assert!(!idle, "seed {seed}: a permit is free while an eligible write is waiting");
         }
         drop(turns);
         drop(held);
@@ -477,7 +477,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_write_that_waits_too_long_is_refused_and_frees_its_turn() {
+    async fn write_that_waits_too_long_is_rejected_and_frees_its_turn() {
         let places = FairPlaces::new(limits());
         let _held: Vec<_> = (0..8).map(|_| given(&places, "a")).collect();
         let deadline = Instant::now() + Duration::from_secs(1);

@@ -1,9 +1,9 @@
-//! Proposing at the leader from another node: one stream carries all callers' commands.
+//! Forwards proposals to the leader. One stream carries the commands of all callers.
 //!
-//! A command counts as sent once written to an open stream. A failure before that changed nothing;
+//! A command counts as sent once it is written to an open stream. A failure before that has no effect, and
 //! a later failure has an unknown outcome. The outcome is also unknown when a new leader exists and
-//! the old leader is silent: callers shouldn't wait until a partition is certain. An old leader
-//! that is merely slow sends signs of life.
+//! the old leader is silent, because callers shouldn't have to wait until a partition is certain. An old
+//! leader that is merely slow sends keepalives.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -24,17 +24,17 @@ use crate::node::core::Raft;
 use crate::request::Committed;
 use crate::transport::peers::Peer;
 
-/// Commands that wait for a stream to open; `propose` holds a place for each.
+/// Maximum number of commands waiting for a stream to open. `propose` holds a permit for each.
 const QUEUE_MAX: usize = 8_192;
-/// Commands under way in one stream; a further one is refused, and nothing happened.
+/// Maximum number of in-flight commands per stream. Further commands are rejected with no effect.
 const UNANSWERED_MAX: usize = 16_384;
-/// Encoded messages between the forwarder and its connection.
+/// Number of encoded messages buffered between the forwarder and its connection.
 const SEND_BUFFER: usize = 256;
-/// The code of a refusal for want of space.
+/// The error code for a rejection caused by low disk space.
 const NO_SPACE: &str = "no_space";
-/// How long opening the stream may take, the connection included.
+/// Timeout for opening the stream, including connecting.
 const OPEN_TIMEOUT: Duration = Duration::from_millis(1500);
-/// How long a deposed leader may be silent before its unanswered commands count as unknown.
+/// How long a deposed leader may be silent before its in-flight commands get an unknown outcome.
 const SILENCE_MAX: Duration = Duration::from_millis(500);
 
 struct Forwarded {
@@ -50,19 +50,19 @@ pub(crate) struct Forwarder {
     shutdown: CancellationToken,
 }
 
-/// The queue of the stream to one node.
+/// The queue for the stream to one node.
 struct Stream {
     peer: Arc<Peer>,
     queue: mpsc::Sender<Forwarded>,
 }
 
 impl Forwarder {
-    /// Ends with `shutdown`; commands under way then have an unknown outcome.
+    /// Creates a forwarder that stops on `shutdown`. In-flight commands then have an unknown outcome.
     pub(crate) fn new(raft: Raft, shutdown: CancellationToken) -> Self {
         Self { current: Mutex::new(None), raft, shutdown }
     }
 
-    /// Proposes at another node.
+    /// Forwards a proposal to another node.
     pub(crate) async fn propose(
         &self,
         leader: &Arc<Peer>,
@@ -76,12 +76,12 @@ impl Forwarder {
         }
         match tokio::time::timeout_at(deadline, result).await {
             Ok(Ok(attempt)) => attempt,
-            Ok(Err(_)) => Attempt::Unknown("this node is ending".to_owned()),
-            Err(_) => Attempt::Unknown("the time ran out after forwarding".to_owned()),
+            Ok(Err(_)) => Attempt::Unknown("this node is shutting down".to_owned()),
+            Err(_) => Attempt::Unknown("timed out after forwarding".to_owned()),
         }
     }
 
-    /// The queue to `leader`; a new stream where there is none, or it goes elsewhere.
+    /// Returns the queue to `leader`. Opens a new stream if there is none or it goes to another node.
     fn queue(&self, leader: &Arc<Peer>) -> mpsc::Sender<Forwarded> {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(stream) = &*current
@@ -90,7 +90,7 @@ impl Forwarder {
         {
             return stream.queue.clone();
         }
-        // The old stream, if any, ends when its last answer has come.
+        // The old stream, if any, closes once its last response has arrived.
         let (queue, waiting) = mpsc::channel(QUEUE_MAX);
         tokio::spawn(run(leader.clone(), waiting, self.raft.clone(), self.shutdown.clone()));
         *current = Some(Stream { peer: leader.clone(), queue: queue.clone() });
@@ -101,7 +101,7 @@ impl Forwarder {
 /// How a stream ended.
 struct End {
     reason: String,
-    /// Proposals above this number were not read by the leader, so nothing happened to them.
+    /// Proposals above this number were not read by the leader, so they had no effect.
     last_read: u64,
 }
 
@@ -130,7 +130,7 @@ async fn run(
             () = shutdown.cancelled() => return,
             end = pump(&mut waiting, &requests, answers, &mut unanswered, &heard) => end,
             () = replaced(&raft, peer.node_id(), &heard) => {
-                "another node leads by now, and the one asked is silent".to_owned().into()
+                "the leader has changed, and the old leader is not responding".to_owned().into()
             }
         },
         Err(status) => End { reason: describe(&peer, &status), last_read: 0 },
@@ -151,13 +151,13 @@ async fn run(
     }
 }
 
-/// Resolves when a node other than `node_id` leads, and `node_id` has then been silent for
+/// Resolves when a node other than `node_id` is the leader, and `node_id` has then been silent for
 /// [`SILENCE_MAX`].
 async fn replaced(raft: &Raft, node_id: u64, heard: &Mutex<Instant>) {
     let mut metrics = raft.server_metrics();
     while metrics.borrow_and_update().current_leader.is_none_or(|leader| leader == node_id) {
         if metrics.changed().await.is_err() {
-            // Consensus has ended here; the shutdown that follows ends the stream.
+            // Raft has stopped on this node. The shutdown that follows closes the stream.
             return std::future::pending().await;
         }
     }
@@ -184,7 +184,7 @@ async fn open(
     }
 }
 
-/// Moves commands out and answers back; returns why the stream ended.
+/// Sends commands and dispatches responses. Returns why the stream closed.
 async fn pump(
     waiting: &mut mpsc::Receiver<Forwarded>,
     requests: &mpsc::Sender<proto::ProposeRequest>,
@@ -198,12 +198,12 @@ async fn pump(
         tokio::select! {
             answer = answers.next() => match answer {
                 Some(Ok(answer)) if answer.closing => {
-                    let reason = "the node asked is leaving".to_owned();
+                    let reason = "the target node is stopping".to_owned();
                     return End { reason, last_read: answer.number };
                 }
                 Some(Ok(answer)) => {
                     *heard.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
-                    // A sign of life has number 0, which matches no command.
+                    // A keepalive has number 0, which matches no command.
                     if let Some(caller) = unanswered.remove(&answer.number) {
                         caller.send(attempt(answer)).ok();
                     }
@@ -217,7 +217,7 @@ async fn pump(
                     continue;
                 };
                 if unanswered.len() >= UNANSWERED_MAX {
-                    let full = Attempt::Nothing("too many commands are under way".to_owned());
+                    let full = Attempt::Nothing("too many commands are in flight".to_owned());
                     command.answer.send(full).ok();
                     continue;
                 }
@@ -237,8 +237,8 @@ async fn pump(
     }
 }
 
-/// Waits for room in the connection, then for a command; `None` where no more can be sent. Answers
-/// to earlier commands may still arrive then, including a leaving leader's last message.
+/// Waits for capacity on the connection, then for a command. Returns `None` if no more can be sent. Responses
+/// to earlier commands may still arrive after that, including a stopping leader's closing message.
 /// Cancel-safe.
 async fn next_to_send<'r>(
     waiting: &mut mpsc::Receiver<Forwarded>,
@@ -258,7 +258,7 @@ fn attempt(response: proto::ProposeResponse) -> Attempt {
                 index: committed.index,
                 applied_index: committed.applied_index,
             }),
-            Err(error) => Attempt::Unknown(format!("could not read the leader's answer: {error}")),
+            Err(error) => Attempt::Unknown(format!("could not read the leader's response: {error}")),
         },
         Some(Wire::NotLeader(other)) => {
             Attempt::NotLeader((other.leader != 0).then_some(other.leader))
@@ -266,7 +266,7 @@ fn attempt(response: proto::ProposeResponse) -> Attempt {
         Some(Wire::Unavailable(reason)) if response.code == NO_SPACE => Attempt::NoSpace(reason),
         Some(Wire::Unavailable(reason)) => Attempt::Nothing(reason),
         Some(Wire::Unknown(reason)) => Attempt::Unknown(reason),
-        None => Attempt::Unknown("the leader's answer is empty".to_owned()),
+        None => Attempt::Unknown("the leader's response is empty".to_owned()),
     }
 }
 
@@ -289,12 +289,12 @@ pub(crate) fn answer(number: u64, attempt: Attempt) -> proto::ProposeResponse {
     proto::ProposeResponse { number, code: code.to_owned(), closing: false, result: Some(result) }
 }
 
-/// Returns the message that says this node is still working on the commands that it has read.
+/// Returns a keepalive, which indicates that this node is still working on the commands that it has read.
 pub(crate) fn sign_of_life() -> proto::ProposeResponse {
     proto::ProposeResponse::default()
 }
 
-/// Returns a leaving node's last message: all commands up to `last_read` are answered, and no later
+/// Returns a stopping node's closing message: all commands up to `last_read` have a response, and no later
 /// command was read.
 pub(crate) fn closing(last_read: u64) -> proto::ProposeResponse {
     proto::ProposeResponse { number: last_read, code: String::new(), closing: true, result: None }

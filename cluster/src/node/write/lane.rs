@@ -1,12 +1,12 @@
-//! Proposing on the leader: one lane stamps the time and hands commands to consensus, in order.
+//! Proposes on the leader. A single lane timestamps commands and submits them to Raft in order.
 //!
 //! ```text
-//!  propose ─────────┐                     ┌─ stamp ─► openraft (merges what waits into one append)
+//!  propose ─────────┐                     ┌─ timestamp ─► openraft (batches them into one append)
 //!  leader work ─────┼─► lane (bounded) ───┤
-//!  other nodes' ────┘                     └─ each caller waits for its own answer
+//!  other nodes' ────┘                     └─ each caller waits for its own result
 //! ```
 //!
-//! A new leader accepts commands only after a quorum's first answer, a few milliseconds after its
+//! A new leader accepts commands only after the first quorum ack, a few milliseconds after its
 //! election is known. Earlier commands wait here.
 
 use std::sync::Arc;
@@ -27,25 +27,25 @@ use crate::node::core::clocks::Clocks;
 use crate::raft::{LogCommand, TypeConfig};
 use crate::request::Committed;
 
-/// Commands that may wait for consensus to take them; `propose` holds a place for each, so the lane
-/// is never fuller than this.
+/// Maximum number of commands waiting for Raft to accept them. `propose` holds a permit for each, so the lane
+/// never exceeds this.
 pub(crate) const LANE_COMMANDS_MAX: usize = 16_384;
-/// How long a command waits for a quorum's first answer. A leader without one is cut off, and its callers
-/// look for another.
+/// How long a command waits for the first quorum ack. A leader that gets none is partitioned, and its callers
+/// look for another leader.
 const QUORUM_WAIT_MAX: Duration = Duration::from_millis(100);
-/// Most commands that share one timestamp.
+/// Maximum number of commands that share one timestamp.
 const STAMP_BATCH: usize = 512;
 
 /// The result of one attempt to propose a command at a leader.
 #[derive(Debug)]
 pub(crate) enum Attempt {
-    /// The command was committed, and the state machine did or refused it.
+    /// The command was committed, and the state machine executed or rejected it.
     Decided(Committed),
-    /// Nothing happened: the node doesn't lead. Holds the leader that the node knows of.
+    /// No effect: the node isn't the leader. Contains the leader that the node knows of.
     NotLeader(Option<u64>),
-    /// Nothing happened: the disks are nearly full.
+    /// No effect: disks are nearly full.
     NoSpace(String),
-    /// Nothing happened, for another reason.
+    /// No effect, for another reason.
     Nothing(String),
     /// The command may have been committed.
     Unknown(String),
@@ -53,16 +53,16 @@ pub(crate) enum Attempt {
 
 struct Waiting {
     envelope: Bytes,
-    /// The leadership that the command must be proposed under; `None` where any will do.
+    /// The leadership that the command must be proposed under; `None` if any is acceptable.
     leader: Option<CommittedLeaderIdOf<TypeConfig>>,
     responder: WriteResponderOf<TypeConfig>,
 }
 
 impl Waiting {
-    /// Gives the command to consensus.
+    /// Submits the command to Raft.
     ///
     /// # Errors
-    /// Consensus has ended. The responder is dropped, so the caller sees it.
+    /// Raft has shut down. The responder is dropped, which notifies the caller.
     async fn hand_over(self, raft: &Raft, time_ms: u64) -> Result<(), Ended> {
         let data = LogCommand { time_ms, envelope: self.envelope };
         let mut write = raft.write(data).responder(self.responder);
@@ -72,7 +72,7 @@ impl Waiting {
         write.await.map_err(|_| Ended)
     }
 
-    /// Answers a command that consensus never sees: nothing happened. The caller says why.
+    /// Rejects a command without submitting it to Raft, so it has no effect. The caller supplies the reason.
     fn refuse(self) {
         let refusal =
             ForwardToLeader { reason: ForwardReason::LeaseExpired, ..ForwardToLeader::empty() };
@@ -80,13 +80,13 @@ impl Waiting {
     }
 }
 
-/// Consensus has ended on this node.
+/// Raft has shut down on this node.
 struct Ended;
 
-/// Nothing happened: no quorum has answered this leader lately.
+/// No effect: no quorum has acknowledged this leader recently.
 struct NoQuorum;
 
-/// Stamps commands and hands them to this node's consensus.
+/// Timestamps commands and submits them to this node's Raft instance.
 #[derive(Clone)]
 pub(crate) struct ProposalLane {
     commands: mpsc::Sender<Waiting>,
@@ -95,7 +95,7 @@ pub(crate) struct ProposalLane {
 }
 
 impl ProposalLane {
-    /// Opens the lane, which closes when the last clone is dropped or consensus ends.
+    /// Opens the lane, which closes when the last clone is dropped or Raft shuts down.
     pub(crate) fn open(raft: Raft, clocks: Arc<Clocks>) -> Self {
         let (commands, waiting) = mpsc::channel(LANE_COMMANDS_MAX);
         tokio::spawn(run(raft.clone(), waiting, clocks.clone()));
@@ -121,7 +121,7 @@ impl ProposalLane {
             }
             let answered = answers.wait_until(|answers| answers.last_quorum_acked != heard);
             if !matches!(tokio::time::timeout_at(give_up_at, answered).await, Ok(Ok(_))) {
-                return Attempt::Nothing("no quorum answers this leader".to_owned());
+                return Attempt::Nothing("this leader has no contact with a quorum".to_owned());
             }
         }
     }
@@ -142,11 +142,11 @@ impl ProposalLane {
         Ok(match answer {
             Ok(Ok(result)) => match decided(result) {
                 Ok(attempt) => attempt,
-                // The lane gives the same refusal when the clock is unfit for stamping.
+                // The lane returns the same error when the clock is too far off to timestamp commands.
                 Err(NoQuorum) => Attempt::Nothing(self.clocks.problem().ok_or(NoQuorum)?),
             },
-            Ok(Err(_)) => Attempt::Unknown("consensus ended before it answered".to_owned()),
-            Err(_) => Attempt::Unknown("the time ran out after proposing".to_owned()),
+            Ok(Err(_)) => Attempt::Unknown("consensus stopped before it responded".to_owned()),
+            Err(_) => Attempt::Unknown("timed out after proposing".to_owned()),
         })
     }
 }
@@ -175,29 +175,29 @@ fn decided(result: ClientWriteResult<TypeConfig>) -> Result<Attempt, NoQuorum> {
                 Some((outcome, index)) => {
                     Attempt::Decided(Committed { outcome, index, applied_index })
                 }
-                None => Attempt::Unknown("the command was applied without an answer".to_owned()),
+                None => Attempt::Unknown("the command was applied without a result".to_owned()),
             }
         }
         Err(ClientWriteError::ForwardToLeader(forward)) => refused(&forward)?,
         Err(ClientWriteError::LogEntryDiscarded(_)) => {
-            Attempt::Unknown("another leader took over while the command was under way".to_owned())
+            Attempt::Unknown("another leader took over while the command was in flight".to_owned())
         }
         Err(error) => Attempt::Unknown(error.to_string()),
     })
 }
 
-/// Translates a refusal that consensus gave before appending the command.
+/// Translates an error that Raft returned before appending the command.
 fn refused(forward: &ForwardToLeader<TypeConfig>) -> Result<Attempt, NoQuorum> {
     match forward.reason {
         ForwardReason::NotLeader => Ok(Attempt::NotLeader(forward.leader_id)),
         ForwardReason::LeadershipTransfer => {
-            Ok(Attempt::Nothing("the leader is handing leadership on".to_owned()))
+            Ok(Attempt::Nothing("a leadership transfer is in progress".to_owned()))
         }
         ForwardReason::LeaseExpired => Err(NoQuorum),
     }
 }
 
-/// The time left until `deadline`, in whole ms, for the other side of a wire.
+/// Returns the time left until `deadline` in whole ms, to send to another node.
 pub(crate) fn remaining_ms(deadline: Instant) -> u64 {
     let left: Duration = deadline.saturating_duration_since(Instant::now());
     left.as_millis() as u64

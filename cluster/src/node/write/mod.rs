@@ -1,4 +1,4 @@
-//! Proposes writes. An admitted write gets a place from `fairness`, and then goes to the local
+//! Proposes writes. An admitted write gets a permit from `fairness`, and then goes to the local
 //! `lane` or through `forward` to the leader.
 
 pub(crate) mod fairness;
@@ -31,10 +31,10 @@ use fairness::{FairPlaces, WriteCounts, organization};
 use forward::Forwarder;
 use lane::{Attempt, ProposalLane};
 
-/// Most proposals of leader work under way. The places are separate, so that clients can't starve
-/// the leader's work.
+/// Maximum number of in-flight leader work proposals. These permits are separate, so that clients can't
+/// starve leader work.
 const LEADER_PROPOSALS_MAX: usize = 1_024;
-/// The longest wait for a leader to accept a proposal, even where the proposal's timeout is longer.
+/// Maximum time to wait for a leader to accept a proposal, even if the proposal's timeout is longer.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The queues that proposals wait in, and their bounds.
@@ -97,7 +97,7 @@ impl Proposals<'_> {
         let _place = self.queues.places.enter(organization(&envelope.command), give_up_at).await?;
         let mut changes = self.core.raft.server_metrics();
         // Why an earlier attempt may have been applied. A command with an idempotency key can be
-        // tried again, because a repetition gets the stored answer.
+        // retried, because a duplicate gets the stored result.
         let mut unknown = None;
         let is_once = envelope.idempotency.is_some();
         #[cfg(any(test, feature = "mutants"))]
@@ -114,7 +114,7 @@ impl Proposals<'_> {
                     ProposeError::Unknown(reason)
                 }
                 Attempt::NotLeader(_) => {
-                    ProposeError::Unavailable("the node asked leads no more".to_owned())
+                    ProposeError::Unavailable("the target node is no longer the leader".to_owned())
                 }
                 Attempt::Nothing(reason) => ProposeError::Unavailable(reason),
             };
@@ -123,7 +123,7 @@ impl Proposals<'_> {
                 ProposeError::Unknown(_) => is_once,
                 _ => false,
             };
-            // The next attempt goes to the node that leads by then.
+            // The next attempt goes to whichever node is the leader by then.
             let pause_end = Instant::now() + RETRY_PAUSE;
             if !is_safe || pause_end >= give_up_at {
                 return Err(unknown.map_or(failed, ProposeError::Unknown));
@@ -135,15 +135,14 @@ impl Proposals<'_> {
         }
     }
 
-    /// Refuses writes while this node has too many unapplied entries, behind which a new write
-    /// would wait.
+    /// Rejects writes while this node has too many unapplied entries, which a new write would have to wait for.
     fn check_apply_lag(&self) -> Result<(), ProposeError> {
         let limit = self.queues.apply_lag_max;
         let lag = self.core.store.last_log_index().saturating_sub(self.core.store.applied_index());
         if lag <= limit { Ok(()) } else { Err(ProposeError::Behind { lag, limit }) }
     }
 
-    /// Tries once at the currently known leader.
+    /// Makes one attempt on the currently known leader.
     async fn attempt(&self, envelope: Bytes, deadline: Instant) -> Attempt {
         let finder = LeaderFinder { raft: self.core.raft.clone(), peers: self.core.peers.clone() };
         match finder.find() {
@@ -190,7 +189,7 @@ impl Proposals<'_> {
         if planted(Bug::OldEpochAccepted) {
             return match self.attempt(bytes, Instant::now() + timeout).await {
                 Attempt::Decided(committed) => Ok(committed),
-                _ => Err(ProposeError::Unavailable("nobody leads".to_owned())),
+                _ => Err(ProposeError::Unavailable("there is no leader".to_owned())),
             };
         }
         let leader = self.core.raft.as_leader().map_err(|_| ProposeError::NotLeader)?;
@@ -214,7 +213,7 @@ impl Proposals<'_> {
         }
     }
 
-    /// Returns this leader's refusal of a client's command, if any.
+    /// Returns this leader's rejection of a client command, if any.
     fn refused_here(&self, envelope: &Bytes) -> Option<Attempt> {
         let clock_wrong = || self.core.health.detail(AlarmCode::ClockWrong);
         if let Some(reason) = self.core.health.unfit().or_else(clock_wrong) {
@@ -236,7 +235,7 @@ fn encode(envelope: &Envelope) -> Result<Bytes, ProposeError> {
     Ok(bytes.into())
 }
 
-/// Whether a command frees space, at once or soon, and is therefore accepted while disks are nearly
+/// Whether a command frees space, immediately or soon, and is therefore accepted while disks are nearly
 /// full.
 fn makes_room(command: &Command) -> bool {
     matches!(
@@ -248,7 +247,7 @@ fn makes_room(command: &Command) -> bool {
     )
 }
 
-/// Whether leader work makes the state grow with what clients or meshes send.
+/// Whether this leader work grows the state with data from clients or meshes.
 fn grows(command: &Command) -> bool {
     matches!(command, Command::AppendChanges(_) | Command::StagePart(_))
 }

@@ -1,4 +1,4 @@
-//! Tracks the streams that `serve::proposals` serves, so that a stopping node can end them.
+//! Tracks the streams that `serve::proposals` serves, so that a stopping node can drain them.
 
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -11,8 +11,8 @@ pub(crate) struct ProposalStreams {
 }
 
 impl ProposalStreams {
-    /// Stops reading proposals, answers all that were read, and waits for the streams to end. The
-    /// streams also end if the future is dropped.
+    /// Stops reading proposals, responds to all that were read, and waits for the streams to close. The
+    /// streams also close if the future is dropped.
     pub(crate) async fn leave(&self) {
         self.leaving.cancel();
         self.open.close();

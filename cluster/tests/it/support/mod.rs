@@ -19,12 +19,12 @@ use peat_gateway_state::record::{AuditAction, ClusterSettings, OrganizationQuota
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, VERSION};
 use tempfile::TempDir;
 
-/// How long a condition may take on a busy machine.
+/// Timeout for a condition, allowing for a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
-/// How long one proposal or read may take.
+/// Timeout for one proposal or read.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Nodes of one cluster, some of them running.
+/// The nodes of one cluster, some of which may be stopped.
 pub(crate) struct Cluster {
     pub(crate) configs: Vec<ClusterConfig>,
     pub(crate) nodes: Vec<Option<Node>>,
@@ -36,7 +36,7 @@ pub(crate) fn free_addresses(count: usize) -> Vec<String> {
     (0..count).map(|_| format!("127.0.0.1:{}", ports::free())).collect()
 }
 
-/// A node's configuration for tests: slow enough elections for a busy machine.
+/// Returns a node configuration for tests, with election timeouts long enough for a busy machine.
 pub(crate) fn config(directory: &Path, address: &str, peers: &[String]) -> ClusterConfig {
     ClusterConfig {
         data_dir: directory.to_owned(),
@@ -80,7 +80,7 @@ impl Cluster {
         Self { configs, nodes: (0..count).map(|_| None).collect(), directories }
     }
 
-    /// Starts three nodes, waits for the bootstrap and initialises the state.
+    /// Starts three nodes, waits for the bootstrap and initializes the state.
     pub(crate) async fn of_three() -> Self {
         Self::of_three_with(|_| {}).await
     }
@@ -96,12 +96,12 @@ impl Cluster {
         }
         cluster.wait_ready().await;
         initialize_at(&cluster.running(), version).await;
-        // One follower may still lack the settings, and could then win no election.
+        // A follower may not have the settings yet, and then couldn't win an election.
         cluster.wait_agreement().await;
         cluster
     }
 
-    /// Starts one node, waits for its cluster of one and initialises the state.
+    /// Starts one node, waits for its single-node cluster and initializes the state.
     pub(crate) async fn of_one() -> Self {
         let mut cluster = Self::configured(1, |config| config.initial_peers.clear());
         cluster.start(0).await;
@@ -110,7 +110,7 @@ impl Cluster {
         cluster
     }
 
-    /// Configures one more node with an empty data directory, without starting it; returns its place.
+    /// Configures one more node with an empty data directory, without starting it. Returns its index.
     pub(crate) fn configure_one_more(&mut self, change: impl Fn(&mut ClusterConfig)) -> usize {
         let directory = TempDir::new().unwrap();
         let address = free_addresses(1).remove(0);
@@ -122,7 +122,7 @@ impl Cluster {
         self.nodes.len() - 1
     }
 
-    /// Configures and starts one more node that asks the members at these places to be taken in.
+    /// Configures and starts one more node, which joins through the members at these indexes.
     pub(crate) async fn join(&mut self, members: &[usize]) -> usize {
         let join: Vec<_> =
             members.iter().map(|place| self.configs[*place].peer_address.clone()).collect();
@@ -131,7 +131,7 @@ impl Cluster {
         place
     }
 
-    /// Gives a node an empty data directory, as one whose disk was lost.
+    /// Gives a node an empty data directory, as if its disk were lost.
     pub(crate) fn wipe(&mut self, place: usize) {
         let directory = TempDir::new().unwrap();
         self.configs[place].data_dir = directory.path().to_owned();
@@ -139,7 +139,7 @@ impl Cluster {
     }
 
     /// Waits until the first running node sees a leader and exactly these numbers of voters and
-    /// learners, all reachable, with no change under way.
+    /// learners, all reachable, with no change in progress.
     pub(crate) async fn wait_members(&self, voters: usize, learners: usize) -> Vec<NodeStatus> {
         let end = Instant::now() + PATIENCE;
         loop {
@@ -158,7 +158,7 @@ impl Cluster {
         }
     }
 
-    /// Orders a change of members through a node.
+    /// Requests a membership change through a node.
     pub(crate) async fn order(
         &self,
         through: usize,
@@ -198,7 +198,7 @@ impl Cluster {
         self.nodes[place].take().unwrap().stop().await;
     }
 
-    /// Ends a node as a crash would. Its tasks end a moment later; [`closed`] waits for that.
+    /// Stops a node as a crash would. Its tasks stop a moment later; [`closed`] waits for that.
     pub(crate) fn kill(&mut self, place: usize) {
         drop(self.nodes[place].take().unwrap());
     }
@@ -209,7 +209,7 @@ impl Cluster {
         }
     }
 
-    /// The place of the node that leads with an epoch.
+    /// Waits for a leader that has claimed its epoch, and returns its index.
     pub(crate) async fn leader(&self) -> usize {
         let leads = |node: &Option<Node>| {
             let leadership = node.as_ref().map(|node| *node.handle().leadership().borrow());
@@ -241,15 +241,15 @@ impl Cluster {
     }
 }
 
-/// The code of a refused order.
+/// Returns the error code of a rejected membership request.
 pub(crate) fn refusal_code(done: Result<MembershipChanged, MembershipError>) -> String {
     match done {
         Err(MembershipError::Refused(refusal)) => refusal.code,
-        other => panic!("not refused: {other:?}"),
+        other => panic!("not rejected: {other:?}"),
     }
 }
 
-/// The cluster's audit chain, oldest first: what was done to which nodes.
+/// Returns the actions and targets in the cluster's audit chain, oldest first.
 pub(crate) fn audit(handle: &Handle) -> Vec<(AuditAction, String)> {
     let view = handle.local_view();
     let mut entries = peat_gateway_state::query::audit_entries(&view, None, None, 1_000).unwrap();
@@ -257,7 +257,7 @@ pub(crate) fn audit(handle: &Handle) -> Vec<(AuditAction, String)> {
     entries.into_iter().map(|entry| (entry.action, entry.target)).collect()
 }
 
-/// Waits for a condition; fails with its last status.
+/// Waits for a condition. On timeout, panics with its last status.
 pub(crate) async fn wait<T, E: std::fmt::Debug>(
     what: &str,
     mut condition: impl FnMut() -> Result<T, E>,
@@ -292,12 +292,12 @@ pub(crate) fn actor() -> Actor {
     }
 }
 
-/// Writes the cluster's settings by its first leader, as the gateway does.
+/// Writes the cluster's settings through its first leader, as the gateway does.
 pub(crate) async fn initialize(handles: &[Handle]) {
     initialize_at(handles, VERSION).await;
 }
 
-/// Writes the settings of a cluster of a version.
+/// Writes the cluster's settings with the given cluster version.
 pub(crate) async fn initialize_at(handles: &[Handle], version: u16) {
     let (handle, term) = wait("a node leads", || {
         let leading = handles.iter().find_map(|handle| match *handle.leadership().borrow() {
@@ -330,7 +330,7 @@ pub(crate) fn create(name: &str) -> Envelope {
     Envelope::new(actor(), Command::CreateOrganization(command))
 }
 
-/// Creates an organisation through a node.
+/// Creates an organization through a node.
 pub(crate) async fn write(handle: &Handle, name: &str) -> Result<Committed, ProposeError> {
     let committed = handle.propose(&create(name), TIMEOUT).await?;
     assert!(matches!(committed.outcome, Outcome::Organization(_)), "{:?}", committed.outcome);

@@ -1,11 +1,11 @@
-//! Free loopback ports below the range from which the system takes ports for outgoing connections.
+//! Allocates free loopback ports below the system's ephemeral port range.
 
 use std::net::{TcpListener, UdpSocket};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::Mutex;
 
-/// Most claims of one process; a further one ends the oldest.
+/// Maximum number of claims per process. A further claim releases the oldest.
 const CLAIMS_MAX: usize = 400;
 
 /// A named socket for each port that was handed out. The name keeps tests in other processes from taking the port while
@@ -19,7 +19,7 @@ pub(crate) fn free() -> u16 {
     if claims.len() == CLAIMS_MAX {
         claims.remove(0);
     }
-    // Tests that run side by side have neighbouring process ids, and begin far apart all the same.
+    // Concurrent tests have adjacent process IDs, so spread their starting points far apart.
     let start = std::process::id() % 12_000 * 397;
     for step in 0..12_000 {
         let port = 18_000 + ((start + step * 7) % 12_000) as u16;
