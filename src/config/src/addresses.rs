@@ -1,11 +1,11 @@
-//! Parses addresses in settings: the mesh addresses that devices are told, and Kafka brokers.
+//! Parses addresses in settings: the mesh addresses advertised to devices, and Kafka brokers.
 
 use std::net::{IpAddr, SocketAddr};
 
 use peat_gateway_cluster::saved_text::trim;
 
-/// Says what is wrong with an address that is to be told to devices: `host`, or `host:port` where the first formation
-/// has another port outside than here.
+/// Validates an address that is advertised to devices: `host`, or `host:port` if the first formation's
+/// external port differs from its local one.
 ///
 /// # Errors
 /// The entry is neither a host nor `host:port`.
@@ -16,7 +16,7 @@ pub(super) fn check_advertised(entry: &str) -> Result<(), String> {
     }
 }
 
-/// Splits an address into the host, in brackets where it is IPv6, and the port.
+/// Splits an address into the host (in brackets if it is IPv6) and the port.
 pub fn split(entry: &str) -> Option<(String, Option<u16>)> {
     let entry = entry.trim();
     if let Ok(address) = entry.parse::<SocketAddr>() {
@@ -45,7 +45,7 @@ fn in_url(ip: IpAddr) -> String {
 /// Checks a list of brokers.
 ///
 /// # Errors
-/// An entry is no `host:port`. The error doesn't repeat the entry, which may hold a password.
+/// An entry is not `host:port`. The error omits the entry, which may contain a password.
 pub fn check_brokers(brokers: &str) -> Result<(), &'static str> {
     let is_address = |broker: &&str| {
         broker.rsplit_once(':').is_some_and(|(host, port)| {
@@ -55,7 +55,7 @@ pub fn check_brokers(brokers: &str) -> Result<(), &'static str> {
     };
     match listed(brokers) {
         brokers if !brokers.is_empty() && brokers.iter().all(is_address) => Ok(()),
-        _ => Err("brokers must be host:port, or several with commas between, without a scheme"),
+        _ => Err("brokers must be a comma-separated list of host:port, without a scheme"),
     }
 }
 
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_address_is_refused_with_the_reason() {
+    fn invalid_address_is_rejected_with_the_reason() {
         for wrong in ["", "a b", "host:", "host:0", "host:99999", "http://host", "[::1]:0", "a/b"] {
             assert!(check_advertised(wrong).unwrap_err().contains("host:port"), "{wrong}");
         }

@@ -1,4 +1,4 @@
-//! Checks across settings, after each was read by itself.
+//! Cross-setting validation, run after each setting has been parsed.
 
 #[cfg(feature = "webhook")]
 use std::collections::BTreeMap;
@@ -12,18 +12,18 @@ use super::given::Given;
 use super::log_filter;
 use super::{Backup, Cdc, Gateway, Log, Mesh, Secret, Storage};
 
-/// Fewest bytes of a token: shorter ones could be guessed.
+/// Minimum token length in bytes. Shorter tokens could be guessed.
 const TOKEN_BYTES_MIN: usize = 16;
-/// Most tokens of administrators; a request is compared with each.
+/// Maximum number of admin tokens. Every request is compared against each of them.
 const ADMIN_TOKENS_MAX: usize = 8;
-/// Shortest stall: a sync of an ordinary disk takes less, and a busy one's not much more.
+/// Minimum stall threshold. A sync on an ordinary disk takes less, and on a busy disk not much more.
 const DISK_STALL_MS_MIN: u64 = 100;
-/// Most of a disk that may be kept free.
+/// Maximum percentage of a disk that can be reserved as free space.
 const DISK_FREE_PERCENT_MAX: u64 = 50;
-/// Smallest bound of the log: a few entries of the largest size, and room to purge in steps.
+/// Minimum log size limit: a few maximum-size entries, plus room to purge incrementally.
 const LOG_MIB_MIN: u64 = 8;
-/// Longest lead time of a planned stop: a supervisor that ends the process by force waits no
-/// longer.
+/// Maximum lead time of a graceful shutdown. A supervisor waits no longer than this before it kills the
+/// process.
 const DRAIN_LEAD_MAX: Duration = Duration::from_secs(60);
 
 pub(super) fn gateway(given: &mut Given, gateway: &Gateway) {
@@ -31,17 +31,17 @@ pub(super) fn gateway(given: &mut Given, gateway: &Gateway) {
         given.problem("gateway.audit_checkpoint_interval_s: must be at least 1".into());
     }
     let open = !gateway.bind.ip().is_loopback() && gateway.admin_token.is_none();
-    // A token that was given but can't be read is a problem of its own.
+    // A token that is set but unreadable is reported separately.
     if open && !gateway.insecure_open && !given.has("gateway.admin_token") {
         given.problem(format!(
             "gateway.bind: {} is reachable from other machines, and no PEAT_ADMIN_TOKEN is set; set one, \
-             bind to loopback, or say --insecure-open",
+             bind to loopback, or pass --insecure-open",
             gateway.bind
         ));
     }
     if gateway.tls_cert.is_some() != gateway.tls_key.is_some() {
         given.problem(
-            "gateway: PEAT_TLS_CERT and PEAT_TLS_KEY belong together; set both or neither".into(),
+            "gateway: PEAT_TLS_CERT and PEAT_TLS_KEY must be used together; set both or neither".into(),
         );
     }
     if let Some(tokens) = &gateway.admin_token
@@ -51,13 +51,13 @@ pub(super) fn gateway(given: &mut Given, gateway: &Gateway) {
     }
     if !(100..=3_600_000).contains(&gateway.reload_check_ms) {
         given.problem(format!(
-            "gateway.reload_check_ms: {} is not 100 to 3600000",
+            "gateway.reload_check_ms: {} is not between 100 and 3600000",
             gateway.reload_check_ms
         ));
     }
     if Duration::from_millis(gateway.drain_lead_ms) > DRAIN_LEAD_MAX {
         given.problem(format!(
-            "gateway.drain_lead_ms: {} is above {}",
+            "gateway.drain_lead_ms: {} exceeds the maximum of {}",
             gateway.drain_lead_ms,
             DRAIN_LEAD_MAX.as_millis()
         ));
@@ -65,8 +65,8 @@ pub(super) fn gateway(given: &mut Given, gateway: &Gateway) {
     for name in &gateway.trusted_proxy_names {
         if !name.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)) {
             given.problem(format!(
-                "gateway.trusted_proxy_names: {name:?} is no host name; leave out scheme and port, and put networks \
-                 into PEAT_TRUSTED_PROXIES"
+                "gateway.trusted_proxy_names: {name:?} is not a host name; omit the scheme and port, and list \
+                 networks in PEAT_TRUSTED_PROXIES"
             ));
         }
     }
@@ -77,29 +77,29 @@ pub(super) fn gateway(given: &mut Given, gateway: &Gateway) {
     }
 }
 
-/// Whether a text is the URL of a host, with one of these schemes in whatever letters.
+/// Returns whether `url` has a host and one of these schemes, compared case-insensitively.
 pub(super) fn has_scheme(url: &str, schemes: &[&str]) -> bool {
     Url::parse(url).is_ok_and(|url| schemes.contains(&url.scheme()) && url.has_host())
 }
 
-/// Checks the administrator's tokens, one a line.
+/// Validates the admin tokens, one per line.
 ///
 /// # Errors
-/// What is wrong; the text shows nothing of them.
+/// A description of the problem that reveals nothing about the tokens.
 pub fn check_admin_tokens(tokens: &Secret) -> Result<(), String> {
     if tokens.expose().lines().count() > ADMIN_TOKENS_MAX {
         return Err(format!("the secret has more than {ADMIN_TOKENS_MAX} lines"));
     }
     if !tokens.expose().bytes().all(|byte| byte == b'\n' || (b' '..=b'~').contains(&byte)) {
-        return Err("the secret has characters that no HTTP header carries".to_owned());
+        return Err("the secret contains characters that are not valid in an HTTP header".to_owned());
     }
     tokens.expose().lines().try_for_each(check_token)
 }
 
-/// Checks the cluster's token.
+/// Validates the cluster token.
 ///
 /// # Errors
-/// What is wrong; the text shows nothing of it.
+/// A description of the problem that reveals nothing about the token.
 pub fn check_cluster_token(token: &Secret) -> Result<(), String> {
     check_token(token.expose())
 }
@@ -115,19 +115,19 @@ pub(super) fn storage(given: &mut Given, storage: &Storage) {
     let restart_ms = storage.disk_stall_restart_s.saturating_mul(1_000);
     if storage.disk_stall_ms < DISK_STALL_MS_MIN {
         given.problem(format!(
-            "storage.disk_stall_ms: {} is below {DISK_STALL_MS_MIN}: ordinary syncs take that long",
+            "storage.disk_stall_ms: {} is below {DISK_STALL_MS_MIN}; normal disk syncs can take that long",
             storage.disk_stall_ms
         ));
     }
     if restart_ms != 0 && restart_ms <= storage.disk_stall_ms {
         given.problem(format!(
-            "storage.disk_stall_restart_s: {} s is not above the stall of {} ms that it follows",
+            "storage.disk_stall_restart_s: {} s must be greater than the stall threshold of {} ms",
             storage.disk_stall_restart_s, storage.disk_stall_ms
         ));
     }
     if storage.disk_free_percent_min > DISK_FREE_PERCENT_MAX {
         given.problem(format!(
-            "storage.disk_free_percent_min: {} is above {DISK_FREE_PERCENT_MAX}",
+            "storage.disk_free_percent_min: {} exceeds the maximum of {DISK_FREE_PERCENT_MAX}",
             storage.disk_free_percent_min
         ));
     }
@@ -136,7 +136,7 @@ pub(super) fn storage(given: &mut Given, storage: &Storage) {
     }
     if storage.scrub_mib_per_s == 0 {
         given.problem(
-            "storage.scrub_mib_per_s: must be above 0; scrub_interval_s = 0 ends scrubs".into(),
+            "storage.scrub_mib_per_s: must be greater than 0; set scrub_interval_s = 0 to disable scrubs".into(),
         );
     }
 }
@@ -149,7 +149,7 @@ pub(super) fn mesh(given: &mut Given, mesh: &Mesh) {
     }
     if !mesh.advertise.is_empty() && mesh.bind.port() == 0 {
         given.problem(
-            "mesh.advertise: set, but PEAT_MESH_BIND has port 0, so that ports change; give it a port".into(),
+            "mesh.advertise: set, but PEAT_MESH_BIND has port 0, so ports change; set a fixed port".into(),
         );
     }
 }
@@ -157,7 +157,7 @@ pub(super) fn mesh(given: &mut Given, mesh: &Mesh) {
 pub(super) fn cdc(given: &mut Given, cdc: &Cdc) {
     if !(1..=5).contains(&cdc.nats_stream_replicas) {
         given.problem(format!(
-            "cdc.nats_stream_replicas: {} is not 1 to 5",
+            "cdc.nats_stream_replicas: {} is not between 1 and 5",
             cdc.nats_stream_replicas
         ));
     }
@@ -171,7 +171,7 @@ pub(super) fn cdc(given: &mut Given, cdc: &Cdc) {
     match cdc.kafka_brokers.as_deref().map(check_brokers) {
         Some(_) if !cfg!(feature = "kafka") => {
             given.problem(
-                "cdc.kafka_brokers needs the feature kafka, which this build doesn't have".into(),
+                "cdc.kafka_brokers requires the feature kafka, which this build doesn't include".into(),
             );
         }
         Some(Err(problem)) => given.problem(format!("cdc.kafka_brokers: {problem}")),
@@ -179,12 +179,12 @@ pub(super) fn cdc(given: &mut Given, cdc: &Cdc) {
     }
     let Some(url) = &cdc.nats_url else { return };
     if !cfg!(feature = "nats") {
-        given.problem("cdc.nats_url needs the feature nats, which this build doesn't have".into());
+        given.problem("cdc.nats_url requires the feature nats, which this build doesn't include".into());
     } else if !url.split(',').all(|url| has_scheme(url.trim(), &["nats", "tls"])) {
-        // The URL may hold a password, so it isn't repeated.
+        // The URL may contain a password, so the message omits it.
         given.problem("cdc.nats_url: must begin with nats:// or tls://".into());
     } else if url.contains('@') {
-        given.problem("cdc.nats_url: credentials belong to a sink, not into the URL".into());
+        given.problem("cdc.nats_url: set credentials on the sink, not in the URL".into());
     }
 }
 
@@ -195,13 +195,13 @@ pub(super) fn backup(given: &mut Given, backup: &Backup, gateway: Option<&Gatewa
     if backup.keep == 0 {
         given.problem("backup.keep: must be at least 1".into());
     }
-    // `data/backups` lies in `./data`, too.
+    // Compare absolute paths, because `data/backups` is also inside `./data`.
     let whole = |path: &Path| absolute(path).unwrap_or_else(|_| path.to_owned());
     if let (Some(dir), Some(gateway)) = (&backup.dir, gateway)
         && whole(dir).starts_with(whole(&gateway.data_dir))
     {
         given.problem(format!(
-            "backup.dir: {} lies in the data directory and would be lost with it; choose a place outside",
+            "backup.dir: {} is inside the data directory and would be lost with it; choose a path outside it",
             dir.display()
         ));
     }

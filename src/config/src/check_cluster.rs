@@ -1,4 +1,4 @@
-//! Checks of a node's part in a cluster.
+//! Validates the cluster settings.
 
 use std::net::Ipv6Addr;
 use std::time::Duration;
@@ -8,20 +8,20 @@ use super::check::check_cluster_token;
 use super::check_keys::is_private;
 use super::given::Given;
 
-/// Most first members; a larger cluster is grown from a smaller one.
+/// Maximum number of initial members. A larger cluster is grown from a smaller one.
 const INITIAL_PEERS_MAX: usize = 9;
-/// Longest election timeout: beyond it a failover would outlast every client's patience.
+/// Maximum election timeout. With a longer one, every client would time out during a failover.
 const ELECTION_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
 impl Cluster {
-    /// Whether this node is told of other nodes, or listens for them.
+    /// Returns whether this node is configured with peers or listens for them.
     pub fn has_peers(&self) -> bool {
         self.peer_bind.is_some()
             || [&self.initial_peers, &self.join, &self.discover].iter().any(|list| !list.is_empty())
     }
 }
 
-/// `is_new` says that the data directory is empty: only then the list of first members counts.
+/// `is_new` means that the data directory is empty. The list of initial members applies only in that case.
 pub(super) fn cluster(given: &mut Given, cluster: &Cluster, is_new: bool) {
     founding(given, cluster);
     peers(given, cluster, is_new);
@@ -33,7 +33,7 @@ pub(super) fn cluster(given: &mut Given, cluster: &Cluster, is_new: bool) {
     certificates(given, cluster);
     if !(4..=16_384).contains(&cluster.writes_under_way_max) {
         given.problem(format!(
-            "cluster.writes_under_way_max: {} is not 4 to 16384",
+            "cluster.writes_under_way_max: {} is not between 4 and 16384",
             cluster.writes_under_way_max
         ));
     }
@@ -59,7 +59,7 @@ fn founding(given: &mut Given, cluster: &Cluster) {
     let ways = [&cluster.initial_peers, &cluster.join, &cluster.discover];
     if ways.iter().filter(|way| !way.is_empty()).count() > 1 {
         given.problem(
-            "cluster: PEAT_INITIAL_PEERS, PEAT_JOIN and PEAT_DISCOVER are different ways to a cluster; set \
+            "cluster: PEAT_INITIAL_PEERS, PEAT_JOIN and PEAT_DISCOVER are mutually exclusive; set only \
              one"
                 .into(),
         );
@@ -70,7 +70,7 @@ fn founding(given: &mut Given, cluster: &Cluster) {
     let expect = usize::try_from(cluster.expect).unwrap_or(usize::MAX);
     if !cluster.discover.is_empty() && !(1..=INITIAL_PEERS_MAX).contains(&expect) {
         given.problem(format!(
-            "cluster.expect: with PEAT_DISCOVER it must be 1 to {INITIAL_PEERS_MAX}, not {expect}"
+            "cluster.expect: must be between 1 and {INITIAL_PEERS_MAX} with PEAT_DISCOVER, not {expect}"
         ));
     }
     if cluster.discover.is_empty() && cluster.expect != 0 {
@@ -98,7 +98,7 @@ fn stateful_set(given: &mut Given, cluster: &Cluster) {
     ] {
         if is_set {
             given.problem(format!(
-                "cluster.stateful_set: the StatefulSet decides who is a voter; unset {variable}"
+                "cluster.stateful_set: the StatefulSet determines the voters; unset {variable}"
             ));
         }
     }
@@ -106,7 +106,7 @@ fn stateful_set(given: &mut Given, cluster: &Cluster) {
 
 fn peers(given: &mut Given, cluster: &Cluster, is_new: bool) {
     if cluster.has_peers() && cluster.token.is_none() && !given.has("cluster.token") {
-        given.problem("cluster.token: nodes that have peers need PEAT_CLUSTER_TOKEN".into());
+        given.problem("cluster.token: a node with peers requires PEAT_CLUSTER_TOKEN".into());
     }
     let Some(bind) = cluster.peer_bind else {
         let waits = cluster.bootstrap == "wait";
@@ -133,7 +133,7 @@ fn peers(given: &mut Given, cluster: &Cluster, is_new: bool) {
     }
     if is_new && !cluster.initial_peers.is_empty() && !cluster.initial_peers.contains(&own) {
         let alike = cluster.initial_peers.iter().find(|peer| peer.eq_ignore_ascii_case(&own));
-        let hint = alike.map(|peer| format!("; it stands there as {peer}: write both alike"));
+        let hint = alike.map(|peer| format!("; it is listed as {peer}: use the same case in both"));
         given.problem(format!(
             "cluster.initial_peers: this node's own address {own} is missing{}",
             hint.unwrap_or_default()
@@ -143,20 +143,20 @@ fn peers(given: &mut Given, cluster: &Cluster, is_new: bool) {
     unique.sort();
     unique.dedup();
     if unique.len() != cluster.initial_peers.len() {
-        given.problem("cluster.initial_peers: an address stands there twice".into());
+        given.problem("cluster.initial_peers: an address is listed twice".into());
     }
     if unique.len() > INITIAL_PEERS_MAX {
         given
-            .problem(format!("cluster.initial_peers: more than {INITIAL_PEERS_MAX} first members"));
+            .problem(format!("cluster.initial_peers: more than {INITIAL_PEERS_MAX} initial members"));
     }
 }
 
-/// Whether a text is `host:port`, without scheme and path; an IPv6 address stands in brackets.
+/// Returns whether `text` is `host:port`, with no scheme or path. An IPv6 address must be in brackets.
 fn is_host_port(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
     let address = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     let is_host = match address {
-        // Behind the `%` stands an interface.
+        // An interface name follows the `%`.
         Some(address) => address.split('%').next().is_some_and(|a| a.parse::<Ipv6Addr>().is_ok()),
         None => !host.is_empty() && host.chars().all(|c| c.is_alphanumeric() || "-._".contains(c)),
     };
@@ -168,13 +168,13 @@ fn certificates(given: &mut Given, cluster: &Cluster) {
     let set = files.iter().filter(|file| file.is_some()).count();
     if set != 0 && set != files.len() {
         given.problem(
-            "cluster: PEAT_PEER_CA, PEAT_PEER_CERT and PEAT_PEER_KEY belong together; set all or none"
+            "cluster: PEAT_PEER_CA, PEAT_PEER_CERT and PEAT_PEER_KEY must be used together; set all or none"
                 .into(),
         );
     }
     if set == 0 && cluster.peer_bind.is_some_and(|bind| !bind.ip().is_loopback()) {
         given.problem(
-            "cluster.peer_bind: peers on another address than loopback need PEAT_PEER_CA, PEAT_PEER_CERT \
+            "cluster.peer_bind: a non-loopback peer address requires PEAT_PEER_CA, PEAT_PEER_CERT \
              and PEAT_PEER_KEY"
                 .into(),
         );
@@ -187,12 +187,13 @@ fn timing(given: &mut Given, cluster: &Cluster) {
     if heartbeat == 0 || min < heartbeat.saturating_mul(2) || max <= min {
         given.problem(format!(
             "cluster: heartbeat {heartbeat} ms, election timeout {min} to {max} ms: the heartbeat must be \
-             above 0, the shortest timeout at least twice the heartbeat, and the longest above the shortest"
+             greater than 0, the minimum timeout at least twice the heartbeat, and the maximum greater than \
+             the minimum"
         ));
     }
     if Duration::from_millis(max) > ELECTION_TIMEOUT_MAX {
         given.problem(format!(
-            "cluster.election_timeout_ms_max: {max} is above {}",
+            "cluster.election_timeout_ms_max: {max} exceeds the maximum of {}",
             ELECTION_TIMEOUT_MAX.as_millis()
         ));
     }

@@ -1,4 +1,4 @@
-//! Checks the settings for signing in.
+//! Validates the sign-in settings.
 
 use peat_gateway_cluster::pem;
 use peat_gateway_identity::oidc;
@@ -8,24 +8,24 @@ use super::given::Given;
 use super::{Environment, Identity, settings};
 
 pub(super) fn identity(given: &mut Given, identity: &Identity) {
-    // Cookies and redirects name paths from the root, so the gateway can't stand below a path.
+    // Cookies and redirects use absolute paths, so the gateway can't be served under a path prefix.
     let is_origin = |url: Url| {
         matches!(url.scheme(), "http" | "https")
             && url.as_str() == url.origin().ascii_serialization() + "/"
     };
     if identity.public_url.as_ref().is_some_and(|url| !Url::parse(url).is_ok_and(is_origin)) {
         given.problem(
-            "identity.public_url: must be an http or https URL without a path, as https://gateway.example.com".into(),
+            "identity.public_url: must be an http or https URL without a path, such as https://gateway.example.com".into(),
         );
     }
     if identity.client_certificates && !given.has("gateway.tls_cert") {
         given.problem(
-            "identity.client_certificates: the gateway must speak TLS itself; set PEAT_TLS_CERT and PEAT_TLS_KEY".into(),
+            "identity.client_certificates: the gateway must terminate TLS itself; set PEAT_TLS_CERT and PEAT_TLS_KEY".into(),
         );
     }
 }
 
-/// Returns the platform's OpenID provider, where one is configured.
+/// Returns the platform's OpenID provider, if one is configured.
 pub(super) fn provider(
     given: &mut Given,
     identity: &Identity,
@@ -37,7 +37,7 @@ pub(super) fn provider(
         (identity.oidc_issuer_url.clone(), identity.oidc_client_id.clone())
     else {
         given.problem(format!(
-            "{}: a provider needs both PEAT_OIDC_ISSUER_URL and PEAT_OIDC_CLIENT_ID",
+            "{}: a provider requires both PEAT_OIDC_ISSUER_URL and PEAT_OIDC_CLIENT_ID",
             first.key
         ));
         return None;

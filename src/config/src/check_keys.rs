@@ -1,4 +1,4 @@
-//! Checks of the keys that seal secrets.
+//! Validates the settings of the keys that encrypt secrets.
 
 use reqwest::Url;
 
@@ -24,7 +24,7 @@ pub(super) fn keys(given: &mut Given, keys: &Keys, cluster: Option<&Cluster>) {
     ] {
         if !there && (needed || keys.provider() == feature) {
             given.problem(format!(
-                "keys: {variable} needs the feature {feature}, which this build doesn't have"
+                "keys: {variable} requires the feature {feature}, which this build doesn't include"
             ));
         }
     }
@@ -33,7 +33,7 @@ pub(super) fn keys(given: &mut Given, keys: &Keys, cluster: Option<&Cluster>) {
             let several = cluster.is_some_and(Cluster::has_peers);
             if several && keys.kek.is_none() && !given.has("keys.kek") {
                 given.problem(
-                    "keys.kek: a cluster of several nodes needs the same key on each: set PEAT_KEK or \
+                    "keys.kek: a multi-node cluster requires the same key on every node; set PEAT_KEK or \
                      PEAT_KEK_FILE"
                         .into(),
                 );
@@ -58,7 +58,7 @@ pub(super) fn keys(given: &mut Given, keys: &Keys, cluster: Option<&Cluster>) {
             }
         }
         other => given.problem(format!(
-            "keys.provider: {other:?} is none of auto, local, vault, aws-kms and plaintext"
+            "keys.provider: {other:?} is not one of auto, local, vault, aws-kms or plaintext"
         )),
     }
     vault(given, keys);
@@ -69,8 +69,8 @@ pub(super) fn keys(given: &mut Given, keys: &Keys, cluster: Option<&Cluster>) {
             && !is_key_arn(arn)
         {
             given.problem(format!(
-                "keys.{key}: {arn:?} is not the ARN of a key, as arn:aws:kms:region:account:key/id; an alias \
-                 could be pointed elsewhere"
+                "keys.{key}: {arn:?} is not a key ARN such as arn:aws:kms:region:account:key/id; an alias \
+                 is not accepted because it could be pointed at another key"
             ));
         }
     }
@@ -85,20 +85,20 @@ fn vault(given: &mut Given, keys: &Keys) {
     }
     if keys.vault_token.is_none() && keys.vault_role.is_none() && !given.has("keys.vault_token") {
         given.problem(
-            "keys.vault_token: set PEAT_VAULT_TOKEN, or PEAT_VAULT_ROLE for a login by AppRole or Kubernetes"
+            "keys.vault_token: set PEAT_VAULT_TOKEN, or PEAT_VAULT_ROLE for AppRole or Kubernetes authentication"
                 .into(),
         );
     }
     if keys.vault_token.is_some() && keys.vault_role.is_some() {
-        given.problem("keys.vault_role: set, and vault_token too; choose one".into());
+        given.problem("keys.vault_role: can't be combined with vault_token; choose one".into());
     }
     if keys.vault_secret_id.is_some() && keys.vault_role.is_none() {
-        given.problem("keys.vault_secret_id: set, but vault_role, the role id, is not".into());
+        given.problem("keys.vault_secret_id: set, but vault_role (the role ID) is not".into());
     }
     let secrets = [("vault_token", &keys.vault_token), ("vault_secret_id", &keys.vault_secret_id)];
     for (key, secret) in secrets {
         if secret.as_ref().is_some_and(|secret| secret.expose().contains('\n')) {
-            given.problem(format!("keys.{key}: the secret has several lines"));
+            given.problem(format!("keys.{key}: the secret has multiple lines"));
         }
     }
     let names = [
@@ -108,19 +108,19 @@ fn vault(given: &mut Given, keys: &Keys) {
         ("vault_auth_mount", keys.vault_auth_mount.as_ref()),
     ];
     for (key, name) in names {
-        // These names become parts of a URL's path.
+        // These names become URL path segments.
         let fits = |c: char| c.is_ascii_alphanumeric() || "_-./".contains(c);
         if name.is_some_and(|name| !name.chars().all(fits) || name.contains("..")) {
-            given.problem(format!("keys.{key}: may have letters, digits, '_', '-', '.' and '/'"));
+            given.problem(format!("keys.{key}: may contain only letters, digits, '_', '-', '.' and '/'"));
         } else if key.starts_with("vault_transit_key")
             && name.is_some_and(|name| name.contains('/'))
         {
-            given.problem(format!("keys.{key}: is a name; the path before it is vault_mount"));
+            given.problem(format!("keys.{key}: must be a name; set the mount path in vault_mount"));
         }
     }
 }
 
-/// Whether nobody between this node and that address reads along.
+/// Returns whether traffic to this address is safe from eavesdropping: HTTPS, or HTTP to loopback.
 pub(super) fn is_private(address: &str) -> bool {
     Url::parse(address).is_ok_and(|url| match (url.scheme(), url.host_str()) {
         ("https", Some(_)) => true,

@@ -1,4 +1,4 @@
-//! The flags of `serve`: one per setting, made from the same rows as the reference page.
+//! The flags of `serve`: one per setting, generated from the same definitions as the reference page.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -9,12 +9,12 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use super::setting::Kind;
 use super::{SECTIONS, settings};
 
-/// What was given on the command line, by key. A secret's text is a file's path.
+/// Values from the command line, by key. For a secret, the value is a file path.
 #[derive(Clone, Debug, Default)]
 pub struct Flags {
     /// The TOML file (`--config`).
     pub config: Option<PathBuf>,
-    /// Text per key.
+    /// Raw values by key.
     pub values: BTreeMap<&'static str, String>,
 }
 
@@ -24,7 +24,7 @@ impl Args for Flags {
             Arg::new("config")
                 .long("config")
                 .value_name("FILE")
-                .help("TOML file with settings (also PEAT_CONFIG)")
+                .help("TOML configuration file [PEAT_CONFIG]")
                 .value_parser(super::path::argument()),
         );
         for section in SECTIONS {
@@ -34,11 +34,11 @@ impl Args for Flags {
                     .help_heading(section.doc.trim().trim_end_matches('.'))
                     .value_parser(NonEmptyStringValueParser::new());
                 arg = match setting.kind {
-                    // A secret in an argument could be read by everyone on the machine.
+                    // A secret passed as an argument would be visible to every user of the machine.
                     Kind::Secret => arg
                         .long(setting.file_flag)
                         .value_name("FILE")
-                        .help(format!("File with: {help}")),
+                        .help(format!("Read from a file: {help}")),
                     Kind::Boolean => arg
                         .long(setting.flag)
                         .num_args(0..=1)

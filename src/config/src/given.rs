@@ -1,4 +1,4 @@
-//! What was given: a value and its origin per key, the strongest source only.
+//! Raw configuration values: for each key, the value and origin from the highest-precedence source.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,15 +10,15 @@ use zeroize::Zeroizing;
 use super::path;
 use super::setting::{Kind, Value};
 
-/// A value as it was written.
+/// An unparsed value.
 pub(super) enum Written {
-    /// The text itself.
+    /// The literal value.
     Text(Zeroizing<String>),
     /// The path of a file that holds the value (secrets only).
     File(String),
 }
 
-/// What was given, and what is wrong with it.
+/// The raw values, and the problems found in them.
 pub(super) struct Given<'a> {
     environment: &'a dyn Environment,
     values: BTreeMap<&'static str, (Written, String)>,
@@ -30,27 +30,27 @@ impl<'a> Given<'a> {
         Self { environment, values: BTreeMap::new(), problems: Vec::new() }
     }
 
-    /// Notes a value. A later source is stronger and replaces it.
+    /// Records a value. A later source takes precedence and replaces it.
     pub(super) fn put(&mut self, key: &'static str, written: Written, origin: String) {
         self.values.insert(key, (written, origin));
     }
 
-    /// Notes a problem.
+    /// Records a problem.
     pub(super) fn problem(&mut self, text: String) {
         self.problems.push(text);
     }
 
-    /// All that is wrong.
+    /// Returns all recorded problems.
     pub(super) fn into_problems(self) -> Vec<String> {
         self.problems
     }
 
-    /// Whether anything was given for the key.
+    /// Returns whether any source set the key.
     pub(super) fn has(&self, key: &str) -> bool {
         self.values.contains_key(key)
     }
 
-    /// The file that holds a secret, where it is given by one.
+    /// Returns the path of a secret's file, if the secret was provided as a file.
     pub(super) fn file(&self, key: &str) -> Option<PathBuf> {
         match self.values.get(key) {
             Some((Written::File(path), _)) => path::read(path).ok(),
@@ -58,7 +58,7 @@ impl<'a> Given<'a> {
         }
     }
 
-    /// Reads a key's value; `None` after a problem was noted.
+    /// Parses a key's value. Returns `None` after recording a problem.
     pub(super) fn value<T: Value>(&mut self, key: &'static str, default: &str) -> Option<T> {
         let Some((written, origin)) = self.values.get(key) else {
             if default.is_empty() && T::KIND != Kind::List {
@@ -78,7 +78,7 @@ impl<'a> Given<'a> {
                 return None;
             }
         };
-        // A secret's quotes are refused: somebody may have meant them.
+        // Quotes around a secret are rejected rather than stripped, because they might be part of it.
         let meant = if T::KIND == Kind::Secret { text.as_str() } else { unquoted(trim(&text)) };
         match T::parse(meant) {
             Ok(value) => Some(value),

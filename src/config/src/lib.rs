@@ -1,13 +1,13 @@
 //! One typed configuration from flags, environment and a TOML file.
 //!
 //! ```text
-//!   file (TOML)  <  environment (PEAT_*)  <  flags        the stronger source replaces the weaker
+//!   file (TOML)  <  environment (PEAT_*)  <  flags        later sources take precedence
 //!        └──────────────┬──────────────────────┘
 //!                     Given ──► a struct per component ──► checks across components ──► Config
-//!                       └── every problem, all at once ──► Problems
+//!                       └── all problems, together ──► Problems
 //! ```
 //!
-//! Nothing is ignored: an unknown key of the file or an unknown `PEAT_*` variable refuses the start. Variables
+//! Nothing is ignored: an unknown key in the file or an unknown `PEAT_*` variable prevents startup. Variables
 //! and files are read through [`Environment`].
 
 pub mod addresses;
@@ -43,47 +43,47 @@ pub use setting::{Kind, Section, Setting};
 
 use given::Given;
 
-/// The whole configuration of a node, checked.
+/// A node's complete, validated configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// HTTP API and data directory.
     pub gateway: Gateway,
-    /// Signing in through providers.
+    /// Sign-in through identity providers.
     pub identity: Identity,
-    /// The provider that `identity` describes, with the file of its authorities read.
+    /// The provider that `identity` describes, with its CA bundle loaded.
     pub oidc: Option<peat_gateway_identity::oidc::Settings>,
-    /// The keys and key providers that seal secrets.
+    /// The keys and key providers that encrypt secrets.
     pub keys: Keys,
-    /// Part in a cluster. `node_name` is always present after loading, `peer_address` where `peer_bind` is.
+    /// Cluster settings. After loading, `node_name` is always set, and `peer_address` is set if `peer_bind` is.
     pub cluster: Cluster,
-    /// Limits on the data directory's disk, and how it is watched.
+    /// Disk limits and integrity checks for the data directory.
     pub storage: Storage,
     /// How the leader observes meshes.
     pub mesh: Mesh,
     /// How changes are delivered to sinks.
     pub cdc: Cdc,
-    /// Snapshots that the node saves by itself.
+    /// Scheduled snapshots.
     pub backup: Backup,
     /// The level and format of the node's log output.
     pub log: Log,
-    /// Files of secrets that are taken up again when they change.
+    /// Secret files that are reloaded when they change.
     pub secret_files: SecretFiles,
 }
 
-/// The files that secrets were read from, so that they can be read again.
+/// The files that secrets were read from, kept for reloading.
 #[derive(Clone, Debug, Default)]
 pub struct SecretFiles {
-    /// The file of the administrator's tokens.
+    /// The admin token file.
     pub admin_token: Option<PathBuf>,
-    /// The file of the cluster's token.
+    /// The cluster token file.
     pub cluster_token: Option<PathBuf>,
-    /// The file of the token at Vault.
+    /// The Vault token file.
     pub vault_token: Option<PathBuf>,
-    /// The file of the secret id at Vault.
+    /// The Vault secret ID file.
     pub vault_secret_id: Option<PathBuf>,
 }
 
-/// Everything that is wrong with a configuration, one sentence each.
+/// All problems found in a configuration, one sentence each.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problems(pub Vec<String>);
 
@@ -104,10 +104,10 @@ pub fn settings() -> impl Iterator<Item = &'static Setting> {
 }
 
 impl Config {
-    /// Reads all sources and checks everything.
+    /// Reads all sources and validates the result.
     ///
     /// # Errors
-    /// All problems at once; nothing was started.
+    /// All problems found, reported together. Nothing has been started.
     pub fn load(flags: &Flags, environment: &dyn Environment) -> Result<Self, Problems> {
         let variables = environment.variables();
         let mut given = Given::new(environment);
@@ -134,7 +134,7 @@ impl Config {
         let cdc = Cdc::read(&mut given);
         let backup = Backup::read(&mut given);
         let mut log = Log::read(&mut given);
-        // Each component is checked even where another one could not be read.
+        // Validate each component even if another one failed to parse.
         if let Some(gateway) = &gateway {
             check::gateway(&mut given, gateway);
         }
@@ -204,7 +204,7 @@ impl Config {
         }
     }
 
-    /// Defaults that depend on other settings or on the host.
+    /// Fills in defaults that depend on other settings or on the host.
     fn fill_in(&mut self, host_name: &str) {
         let gateway = &mut self.gateway;
         let host = match gateway.bind.ip() {

@@ -1,12 +1,12 @@
-//! The log's filter, with levels as other servers call them too.
+//! Parses the log filter, accepting the level names that other servers use.
 //!
-//! The filter's own parser takes an unknown word for a module of that name, so that `warning` would silence everything.
+//! The underlying parser treats an unknown word as a module name, so `warning` would silence all output.
 
 use std::borrow::Cow;
 
 use tracing_subscriber::EnvFilter;
 
-/// What a level may be called, and what it is called here.
+/// Accepted level names and their canonical forms.
 const LEVELS: &[(&str, &str)] = &[
     ("error", "error"),
     ("err", "error"),
@@ -31,12 +31,12 @@ const LEVELS: &[(&str, &str)] = &[
     ("5", "trace"),
 ];
 
-/// Reads a filter and returns it as the log takes it: levels and `module=level`, separated by commas.
+/// Parses a filter and returns its canonical form: comma-separated levels and `module=level` directives.
 ///
 /// # Errors
 /// A directive is neither a level nor `module=level`; the message lists the levels.
 pub(super) fn read(text: &str) -> Result<String, String> {
-    // The fields of a span have an `=` of their own.
+    // Span fields contain their own `=`.
     let filter = if text.contains('[') {
         Cow::Borrowed(text)
     } else {
@@ -46,7 +46,7 @@ pub(super) fn read(text: &str) -> Result<String, String> {
     };
     match EnvFilter::builder().parse(&filter) {
         Ok(_) => Ok(filter.into_owned()),
-        Err(error) => Err(format!("{text:?} is not a filter: {error}")),
+        Err(error) => Err(format!("{text:?} is not a valid filter: {error}")),
     }
 }
 
@@ -58,14 +58,14 @@ fn directive(text: &str) -> Result<String, String> {
     let known = LEVELS.iter().find(|(name, _)| name.eq_ignore_ascii_case(level));
     match (module, known) {
         (None, Some((_, level))) => Ok((*level).to_owned()),
-        // Packages have hyphens where their modules have underscores.
+        // Hyphens in a package name are underscores in its module name.
         (Some(module), Some((_, level))) => Ok(format!("{}={level}", module.replace('-', "_"))),
         (None, None) if text.contains("::") || text.starts_with("peat_gateway") => {
             Ok(text.to_owned())
         }
         _ => Err(format!(
-            "{level:?} is no level: there are error, warn, info, debug, trace and off, for everything or as \
-             module=level"
+            "{level:?} is not a log level: the levels are error, warn, info, debug, trace and off, used alone or \
+             as module=level"
         )),
     }
 }
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_are_known_by_their_usual_names_and_separators() {
+    fn common_level_names_and_separators_are_accepted() {
         for (text, filter) in [
             ("warning", "warn"),
             ("INFO", "info"),
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_level_is_refused_with_the_list() {
+    fn unknown_level_is_rejected_with_the_valid_levels() {
         for text in ["loud", "info,peat_gateway=loud", "info debug", "peat:debug"] {
             let refused = read(text).unwrap_err();
             assert!(refused.contains("error, warn, info, debug, trace and off"), "{refused}");

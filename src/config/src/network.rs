@@ -1,4 +1,4 @@
-//! Addresses and networks, as `192.0.2.7` and `10.0.0.0/8`.
+//! IP addresses and networks, such as `192.0.2.7` and `10.0.0.0/8`.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -6,19 +6,19 @@ use std::str::FromStr;
 
 use super::setting::{Kind, Value};
 
-/// All addresses that begin alike. An IPv4 address and its IPv6-mapped form are the same.
+/// A CIDR block. An IPv4 address and its IPv4-mapped IPv6 form are equivalent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Network {
     address: u128,
-    /// How many of its first bits count.
+    /// Prefix length in bits.
     prefix_bits: u32,
 }
 
 impl Network {
-    /// Whether the address is one of its.
+    /// Returns whether the network contains the address.
     pub fn contains(self, address: IpAddr) -> bool {
         let differing = self.address ^ bits(address);
-        // No bit counts in a prefix of none, and no number can be shifted by all of its bits.
+        // A zero-length prefix matches everything, but shifting by the full width would overflow.
         differing.checked_shr(u128::BITS - self.prefix_bits).unwrap_or(0) == 0
     }
 }
@@ -29,7 +29,7 @@ impl From<IpAddr> for Network {
     }
 }
 
-/// The address as an IPv6 one.
+/// Returns the bits of the address in its IPv6 form.
 fn bits(address: IpAddr) -> u128 {
     match address {
         IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
@@ -37,7 +37,7 @@ fn bits(address: IpAddr) -> u128 {
     }
 }
 
-/// A text is neither an address nor a network.
+/// The input is neither an address nor a network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotANetwork;
 
@@ -70,7 +70,7 @@ impl Value for Vec<Network> {
     fn parse(text: &str) -> Result<Self, String> {
         let items = Vec::<String>::parse(text)?;
         let read = |item: String| {
-            item.parse().map_err(|wrong: NotANetwork| format!("wrong: {item:?} is {wrong}"))
+            item.parse().map_err(|wrong: NotANetwork| format!("invalid: {item:?} is {wrong}"))
         };
         items.into_iter().map(read).collect()
     }
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_has_the_addresses_that_begin_as_it_does() {
+    fn network_contains_the_addresses_that_share_its_prefix() {
         for (network, inside, outside) in [
             ("10.0.0.0/8", "10.255.0.1", "11.0.0.1"),
             ("10.1.2.3/8", "10.9.9.9", "11.1.2.3"),
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_network_is_refused() {
+    fn invalid_network_is_rejected() {
         for text in
             ["", "/8", "10.0.0.0/", "10.0.0.0/33", "::/129", "10.0.0/8", "10.0.0.0/-1", "a.example"]
         {

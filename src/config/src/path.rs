@@ -1,7 +1,7 @@
-//! Paths as people type and save them.
+//! Parses user-supplied paths.
 //!
-//! A shell replaces `~` and `$NAME`, and removes quotes. An env file, a TOML file and `--data-dir=~/data` don't: taken at
-//! their word they name a new, empty directory elsewhere.
+//! A shell expands `~` and `$NAME` and strips quotes. Env files, TOML files and `--data-dir=~/data` don't, so
+//! such a path, taken literally, would refer to a new, empty directory somewhere else.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -9,10 +9,10 @@ use std::path::PathBuf;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use peat_gateway_cluster::saved_text::{trim, unquoted};
 
-/// Reads a path.
+/// Parses a path.
 ///
 /// # Errors
-/// The path is empty or has something that only a shell expands; the message completes "… is".
+/// The path is empty or relies on shell expansion. The message completes "… is".
 pub fn read(text: &str) -> Result<PathBuf, String> {
     let path = unquoted(trim(text));
     if path.is_empty() {
@@ -22,15 +22,15 @@ pub fn read(text: &str) -> Result<PathBuf, String> {
         name.starts_with(|first: char| first.is_ascii_alphabetic() || "_{(".contains(first))
     });
     if path.starts_with('~') || names_variable {
-        return Err("a path with what only a shell replaces; write it out".to_owned());
+        return Err("a path with `~` or `$VAR`, which are not expanded; use the full path".to_owned());
     }
     if path.contains(char::is_control) {
-        return Err("a path with a line break or another control character in it".to_owned());
+        return Err("a path that contains a line break or another control character".to_owned());
     }
     Ok(path.into())
 }
 
-/// Reads the paths among a command's arguments.
+/// Returns the value parser for path arguments.
 pub fn argument() -> impl TypedValueParser<Value = PathBuf> {
     OsStringValueParser::new().try_map(|text: OsString| match text.to_str() {
         Some(text) => read(text).map_err(|why| format!("it is {why}")),
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_is_the_one_that_was_meant() {
+    fn quotes_and_surrounding_whitespace_are_stripped() {
         for text in ["/my data", "\"/my data\"", "'/my data'", "/my data\r", "\u{202a}/my data\n"] {
             assert_eq!(read(text).as_deref(), Ok(Path::new("/my data")), "{text:?}");
         }
@@ -55,9 +55,9 @@ mod tests {
     }
 
     #[test]
-    fn what_only_a_shell_replaces_is_refused() {
+    fn path_that_needs_shell_expansion_is_rejected() {
         for text in ["~", "~/data", "'~/data'", "$HOME/data", "/srv/${NAME}/data", "/$(hostname)"] {
-            assert!(read(text).unwrap_err().contains("only a shell"), "{text}");
+            assert!(read(text).unwrap_err().contains("not expanded"), "{text}");
         }
         assert!(read("/a\nb").unwrap_err().contains("line break"));
         assert!(read(" ").unwrap_err().contains("empty"));

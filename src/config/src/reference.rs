@@ -1,4 +1,4 @@
-//! The page `docs/reference/configuration.md`, from the same rows as flags and variables.
+//! Generates `docs/reference/configuration.md` from the same definitions as the flags and variables.
 
 use super::{Kind, SECTIONS, Setting};
 
@@ -6,19 +6,20 @@ const INTRODUCTION: &str = "\
 # Configuration
 
 <!-- Generated from src/config/src/components.rs by the test `the_reference_page_is_up_to_date`; \
-run it with UPDATE=1 to write this file again. -->
+run it with UPDATE=1 to regenerate this file. -->
 
-A node reads a TOML file (`--config FILE` or `PEAT_CONFIG`), then the environment, then flags; the later one wins.
-Unknown keys and unknown `PEAT_*` variables are refused, all problems are reported at once, and the exit code is 78.
-`peat-gateway config check` does the same and starts nothing. It also reads the
-files of certificates and keys. Lists are arrays in the file, separated by commas, semicolons or white space
-elsewhere. A secret may also be read from a file: variable and key with `_FILE` / `_file` added; as a flag
-there is only the file.
+A node reads a TOML file (`--config FILE` or `PEAT_CONFIG`), then the environment, then flags. Later sources take
+precedence. Unknown keys and unknown `PEAT_*` variables are rejected. The node reports all problems together and exits
+with status 78. `peat-gateway config check` runs the same validation without starting the node, and also reads the
+certificate and key files.
 
-White space, quotes and byte order marks around a value don't count, whoever saved it. Quotes around a secret are
-refused, for they might be a part of it. So is `~` or `$NAME` in a path, which only a shell replaces.
+Lists are arrays in the file. In variables and flags, separate items with commas, semicolons or whitespace. To read a
+secret from a file, append `_FILE` to the variable or `_file` to the key. Flags accept secrets only as files.
 
-Variables that Kubernetes sets for a Service named `peat-…` are not settings and are passed over.
+Whitespace, quotes and byte order marks around a value are ignored. Quotes around a secret are rejected, because they
+might be part of it. Paths that contain `~` or `$NAME` are rejected, because only a shell expands those.
+
+Variables that Kubernetes sets for a Service named `peat-…` are not settings and are ignored.
 ";
 
 /// Returns the page.
@@ -26,7 +27,7 @@ pub fn page() -> String {
     let mut page = INTRODUCTION.to_owned();
     for section in SECTIONS {
         page.push_str(&format!("\n## `[{}]`\n\n{}\n\n", section.name, text(section.doc)));
-        page.push_str("| key | variable | flag | default | meaning |\n|---|---|---|---|---|\n");
+        page.push_str("| key | variable | flag | default | description |\n|---|---|---|---|---|\n");
         for setting in section.settings {
             page.push_str(&row(setting));
         }
@@ -48,7 +49,7 @@ fn row(setting: &Setting) -> String {
     format!("| `{field}` | `{}` | `{flag}` | {default} | {meaning} |\n", setting.environment)
 }
 
-/// A doc comment as one line.
+/// Collapses a doc comment into one line.
 fn text(doc: &str) -> String {
     doc.split_whitespace().collect::<Vec<_>>().join(" ")
 }

@@ -1,4 +1,4 @@
-//! One setting: its names as key, variable and flag, its type and its meaning.
+//! A setting: its key, variable and flag names, its type and its description.
 //!
 //! A component's struct and its rows in [`Setting`] come from one declaration, so that flags, variables,
 //! file keys and the reference page can't drift apart.
@@ -21,9 +21,9 @@ pub enum Kind {
     Number,
     /// `true` or `false`.
     Boolean,
-    /// An array of strings; text separated by commas, semicolons or white space elsewhere.
+    /// An array of strings in TOML; elsewhere, text separated by commas, semicolons or whitespace.
     List,
-    /// A string that is never shown; also as a file.
+    /// A string that is never displayed. It can also be read from a file.
     Secret,
 }
 
@@ -38,7 +38,7 @@ pub struct Setting {
     pub flag: &'static str,
     /// The flag that names a secret's file, without dashes.
     pub file_flag: &'static str,
-    /// The default as text; empty where there is none.
+    /// The default as text; empty if there is none.
     pub default: &'static str,
     /// The TOML type of the value.
     pub kind: Kind,
@@ -61,9 +61,9 @@ pub struct Section {
 pub(super) trait Value: Sized {
     /// The TOML type of the value.
     const KIND: Kind;
-    /// Reads the text; the error completes "… is".
+    /// Parses the text. The error message completes "… is".
     fn parse(text: &str) -> Result<Self, String>;
-    /// Returns the value where nothing was given and there is no default.
+    /// Returns the value to use if the setting is unset and has no default.
     fn absent() -> Option<Self> {
         None
     }
@@ -103,7 +103,7 @@ impl Value for SocketAddr {
 impl Value for u64 {
     const KIND: Kind = Kind::Number;
     fn parse(text: &str) -> Result<Self, String> {
-        text.parse().map_err(|_| "not a whole number from 0".into())
+        text.parse().map_err(|_| "not a non-negative integer".into())
     }
 }
 
@@ -127,10 +127,10 @@ impl Value for Vec<String> {
         let mut items = Vec::new();
         for item in text.split([',', ';']) {
             let before = items.len();
-            // No item of any list has a space in it.
+            // List items never contain spaces.
             items.extend(item.split_whitespace().map(|item| unquoted(trim(item)).to_owned()));
             if items.get(before).is_none_or(String::is_empty) {
-                // Where a variable was empty that a template put in, an item is missing, and not one too many here.
+                // A template may have substituted an empty variable, so this is a missing item, not a stray separator.
                 return Err("a list with an empty item".into());
             }
         }
@@ -187,7 +187,7 @@ macro_rules! components {
                     } ),+],
                 };
 
-                /// Reads the component; problems are noted, and `None` means that there were some.
+                /// Parses the component. Returns `None` after recording any problems.
                 pub(super) fn read(given: &mut Given) -> Option<Self> {
                     $( let $field = given.value::<$type>(concat!($section, ".", stringify!($field)), $default); )+
                     Some(Self { $($field: $field?),+ })

@@ -1,4 +1,4 @@
-//! The three sources: file, environment, flags; each stronger than the one before.
+//! The three sources, in increasing order of precedence: file, environment, flags.
 
 use std::path::Path;
 
@@ -10,20 +10,20 @@ use super::given::{Given, Written};
 use super::setting::{Kind, Setting};
 use super::{SECTIONS, settings};
 
-/// Variables of the command line and of `dev`, which are no settings of a node.
+/// Variables used by the CLI and by `dev`, which are not node settings.
 pub(super) const OTHER_VARIABLES: &[&str] =
     &["PEAT_CONFIG", "PEAT_URL", "PEAT_CA", "PEAT_UI", peat_gateway_host::parent::DIE_WITH_PARENT];
 
-/// Variables (by prefix) of features that this build doesn't have.
+/// Variable prefixes of features that this build doesn't include.
 const MISSING_FEATURES: &[(&str, &str)] =
     &[("PEAT_STORAGE_", "postgres-storage"), ("PEAT_INGRESS_NATS_", "ingress")];
 
-/// Reads the file: weakest source. Problems name the key's path.
+/// Reads the file, which has the lowest precedence. Problems include the key's path.
 pub(super) fn read_file(given: &mut Given, path: &Path, text: &str) {
     let table: toml::Table = match toml::from_str(text) {
         Ok(table) => table,
         Err(error) => {
-            // `message` leaves out the excerpt of the file, which might show a secret.
+            // `message` omits the file excerpt, which might contain a secret.
             let line = error.span().map_or(1, |span| {
                 text.bytes().take(span.start).filter(|byte| *byte == b'\n').count() + 1
             });
@@ -98,7 +98,7 @@ fn as_text(setting: &Setting, value: &Toml) -> Result<String, &'static str> {
     }
 }
 
-/// Reads `PEAT_*` variables. A name that nobody knows is a problem: a typo must not be silent.
+/// Reads `PEAT_*` variables. An unknown name is reported, so that a typo doesn't go unnoticed.
 pub(super) fn read_variables<'v>(
     given: &mut Given,
     variables: impl Iterator<Item = (&'v String, &'v String)> + Clone,
@@ -107,7 +107,7 @@ pub(super) fn read_variables<'v>(
     for (name, value) in variables.clone() {
         let capitals = name.to_ascii_uppercase();
         if *name != capitals && settings().any(|setting| setting.environment == capitals) {
-            given.problem(format!("environment variable {name} counts only as {capitals}"));
+            given.problem(format!("environment variable {name} must be uppercase: {capitals}"));
         }
         if !name.starts_with("PEAT_")
             || OTHER_VARIABLES.contains(&name.as_str())
@@ -128,7 +128,7 @@ pub(super) fn read_variables<'v>(
             MISSING_FEATURES.iter().find(|(prefix, _)| name.starts_with(prefix))
         {
             given.problem(format!(
-                "{name} needs the feature {feature}, which this build doesn't have"
+                "{name} requires the feature {feature}, which this build doesn't include"
             ));
         } else {
             given.problem(format!("unknown environment variable {name}"));
@@ -141,7 +141,7 @@ fn secret_of_file_variable(name: &str) -> Option<&'static Setting> {
     settings().find(|setting| setting.environment == stem && setting.kind == Kind::Secret)
 }
 
-/// Whether the variable is one that Kubernetes sets for a Service named `peat-…` in the namespace.
+/// Returns whether Kubernetes sets this variable for a Service named `peat-…` in the namespace.
 fn is_service_link(name: &str, value: &str) -> bool {
     let transport = value.starts_with("tcp://") || value.starts_with("udp://");
     name.ends_with("_SERVICE_HOST")
@@ -153,7 +153,7 @@ fn is_service_link(name: &str, value: &str) -> bool {
         })
 }
 
-/// Reads flags: strongest source.
+/// Reads the flags, which have the highest precedence.
 pub(super) fn read_flags(given: &mut Given, flags: &Flags) {
     for setting in settings() {
         let Some(text) = flags.values.get(setting.key) else { continue };

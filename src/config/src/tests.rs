@@ -1,4 +1,4 @@
-//! Sources, precedence, refusals. No test touches the process environment.
+//! Tests sources, precedence and validation. No test touches the process environment.
 
 mod typed;
 
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use super::*;
 
-/// Variables and files as a test says.
+/// A fake environment with the variables and files that a test specifies.
 #[derive(Default)]
 struct Planted {
     variables: BTreeMap<String, String>,
@@ -67,7 +67,7 @@ fn flags(values: &[(&'static str, &str)]) -> Flags {
 }
 
 #[test]
-fn with_nothing_set_it_is_a_cluster_of_one_on_loopback() {
+fn default_is_a_single_node_cluster_on_loopback() {
     let config = Planted::default().load().unwrap();
     assert_eq!(config.gateway.bind.to_string(), "127.0.0.1:8080");
     assert_eq!(config.gateway.data_dir, Path::new("./data"));
@@ -79,7 +79,7 @@ fn with_nothing_set_it_is_a_cluster_of_one_on_loopback() {
 }
 
 #[test]
-fn flags_win_over_variables_and_variables_over_the_file() {
+fn flags_override_variables_and_variables_override_the_file() {
     let planted = Planted::default()
         .file(
             "/etc/peat.toml",
@@ -95,7 +95,7 @@ fn flags_win_over_variables_and_variables_over_the_file() {
 }
 
 #[test]
-fn the_flag_names_the_file_before_the_variable_does() {
+fn config_flag_overrides_the_config_variable() {
     let planted = Planted::default()
         .file("/a", "[log]\nfilter = \"warn\"")
         .file("/b", "[log]\nfilter = \"error\"")
@@ -130,7 +130,7 @@ fn the_file_has_typed_values() {
 }
 
 #[test]
-fn unknown_keys_are_refused_with_their_path() {
+fn unknown_keys_are_rejected_with_their_path() {
     let text =
         "colour = 1\n[gateway]\nbnd = \"127.0.0.1:1\"\ndata_dir_file = \"/x\"\n[sinks]\na = 1";
     let problems = Planted::default().file("/f", text).variable("PEAT_CONFIG", "/f").problems();
@@ -140,7 +140,7 @@ fn unknown_keys_are_refused_with_their_path() {
 }
 
 #[test]
-fn a_file_that_is_no_toml_is_refused_with_the_line_and_without_its_text() {
+fn invalid_toml_is_rejected_with_the_line_number_but_not_its_text() {
     let text = "[gateway]\nadmin_token = \"canary\" oops";
     let problems = Planted::default().file("/f", text).variable("PEAT_CONFIG", "/f").problems();
     assert!(problems.contains("/f, line 2"), "{problems}");
@@ -148,7 +148,7 @@ fn a_file_that_is_no_toml_is_refused_with_the_line_and_without_its_text() {
 }
 
 #[test]
-fn unknown_variables_are_refused_and_those_of_kubernetes_passed_over() {
+fn unknown_variables_are_rejected_and_kubernetes_service_links_ignored() {
     let problems = Planted::default().variable("PEAT_GATEWAY_BNID", "127.0.0.1:1").problems();
     assert!(problems.contains("unknown environment variable PEAT_GATEWAY_BNID"), "{problems}");
     let links = Planted::default()
@@ -162,7 +162,7 @@ fn unknown_variables_are_refused_and_those_of_kubernetes_passed_over() {
 }
 
 #[test]
-fn what_needs_a_missing_feature_is_refused_with_its_name() {
+fn setting_of_a_missing_feature_is_rejected_with_the_feature_name() {
     for (variable, feature) in
         [("PEAT_INGRESS_NATS_URL", "ingress"), ("PEAT_STORAGE_BACKEND", "postgres")]
     {
@@ -172,7 +172,7 @@ fn what_needs_a_missing_feature_is_refused_with_its_name() {
 }
 
 #[test]
-fn all_problems_are_reported_at_once() {
+fn all_problems_are_reported_together() {
     let problems = Planted::default()
         .variable("PEAT_GATEWAY_BIND", "everywhere")
         .variable("PEAT_HEARTBEAT_MS", "fast")
@@ -188,19 +188,19 @@ fn all_problems_are_reported_at_once() {
 }
 
 #[test]
-fn an_open_bind_without_credentials_is_refused() {
+fn non_loopback_bind_without_credentials_is_rejected() {
     let open = || Planted::default().variable("PEAT_GATEWAY_BIND", "0.0.0.0:8080");
     assert!(open().problems().contains("PEAT_ADMIN_TOKEN"));
     let config = open().variable("PEAT_ADMIN_TOKEN", TOKEN).load().unwrap();
     assert_eq!(config.gateway.http_advertise.as_deref(), Some("http://host-1:8080"));
     assert!(open().load_with(&flags(&[("gateway.insecure_open", "true")])).is_ok());
-    // An empty or short token is no credential, and doesn't lock everybody out silently.
+    // An empty or short token is rejected instead of silently locking everyone out.
     assert!(open().variable("PEAT_ADMIN_TOKEN", "").problems().contains("the secret is empty"));
     assert!(open().variable("PEAT_ADMIN_TOKEN", "short").problems().contains("fewer than 16"));
 }
 
 #[test]
-fn the_certificate_and_its_key_belong_together_and_make_the_url_an_https_one() {
+fn certificate_and_key_are_both_required_and_make_the_url_https() {
     let cert = Planted::default().variable("PEAT_TLS_CERT", "/cert");
     assert!(cert.problems().contains("PEAT_TLS_KEY"));
     let both = cert.variable("PEAT_TLS_KEY", "/key").load().unwrap();
@@ -249,7 +249,7 @@ fn member() -> Planted {
 }
 
 #[test]
-fn a_member_of_a_cluster_needs_what_the_others_need_too() {
+fn cluster_member_requires_complete_and_consistent_settings() {
     assert!(member().load().is_ok());
     let refused = |planted: Planted, expected: &str| {
         let problems = planted.problems();
@@ -267,23 +267,23 @@ fn a_member_of_a_cluster_needs_what_the_others_need_too() {
     refused(member().variable("PEAT_PEER_BIND", "0.0.0.0:7001"), "PEAT_PEER_ADDRESS");
     refused(member().variable("PEAT_PEER_ADDRESS", "a:1"), "own address a:1 is missing");
     refused(member().variable("PEAT_INITIAL_PEERS", "127.0.0.1:7001,x"), "not host:port");
-    refused(member().variable("PEAT_PEER_CA", "/ca"), "belong together");
+    refused(member().variable("PEAT_PEER_CA", "/ca"), "must be used together");
     refused(member().variable("PEAT_ELECTION_TIMEOUT_MS_MIN", "120"), "twice the heartbeat");
 }
 
 #[test]
-fn secrets_in_clear_must_be_asked_for_by_name() {
+fn plaintext_provider_must_be_selected_explicitly() {
     let plaintext = Planted::default().variable("PEAT_KEY_PROVIDER", "plaintext");
     assert!(plaintext.load().is_ok());
     let problems = plaintext.variable("PEAT_KEK", &"01".repeat(32)).problems();
     assert!(problems.contains("plaintext"), "{problems}");
     let problems = Planted::default().variable("PEAT_KEY_PROVIDER", "Plaintext").problems();
-    assert!(problems.contains("none of auto, local"), "{problems}");
+    assert!(problems.contains("not one of auto, local"), "{problems}");
 }
 
 const ARN: &str = "arn:aws:kms:eu-central-1:111122223333:key/1234abcd";
 
-/// A node that logs in at Vault with a token.
+/// A node that authenticates to Vault with a token.
 fn with_vault() -> Planted {
     Planted::default()
         .variable("PEAT_VAULT_ADDR", "https://vault.example:8200")
@@ -291,7 +291,7 @@ fn with_vault() -> Planted {
 }
 
 #[test]
-fn a_provider_of_a_feature_that_is_missing_is_refused_with_its_name() {
+fn provider_of_a_missing_feature_is_rejected_with_the_feature_name() {
     for (planted, feature, there) in [
         (with_vault(), "vault", cfg!(feature = "vault")),
         (
@@ -312,7 +312,7 @@ fn a_provider_of_a_feature_that_is_missing_is_refused_with_its_name() {
 
 #[test]
 #[cfg(feature = "full")]
-fn the_settings_of_key_providers_belong_together() {
+fn key_provider_settings_must_be_consistent() {
     let refused = |planted: Planted, expected: &str| {
         let problems = planted.problems();
         assert!(problems.contains(expected), "{expected} in {problems}");
@@ -328,18 +328,18 @@ fn the_settings_of_key_providers_belong_together() {
     refused(vault("PEAT_VAULT_ADDR", "http://vault.example"), "must begin with https://");
     refused(vault("PEAT_VAULT_ADDR", "http://localhost.example"), "must begin with https://");
     refused(vault("PEAT_VAULT_ROLE", "gateway"), "choose one");
-    refused(vault("PEAT_VAULT_SECRET_ID", "canary"), "the role id");
+    refused(vault("PEAT_VAULT_SECRET_ID", "canary"), "the role ID");
     refused(vault("PEAT_VAULT_TRANSIT_KEY", "../sys/seal"), "keys.vault_transit_key");
     let alias = "arn:aws:kms:eu-central-1:111122223333:alias/peat";
     refused(Planted::default().variable("PEAT_KMS_KEY_ARN", alias), "an alias");
     assert!(vault("PEAT_VAULT_ADDR", "http://127.0.0.1:8200").load().is_ok());
-    // Both providers are configured during a move, and `PEAT_KEY_PROVIDER` names the target.
+    // During a migration both providers are configured, and `PEAT_KEY_PROVIDER` selects the target.
     let moving = vault("PEAT_KMS_KEY_ARN", ARN).variable("PEAT_KEY_PROVIDER", "vault");
     assert_eq!(moving.load().unwrap().keys.provider(), "vault");
 }
 
 #[test]
-fn every_setting_has_its_own_names_and_a_default_that_can_be_read() {
+fn every_setting_has_unique_names_and_a_valid_default() {
     for (i, one) in settings().enumerate() {
         for other in settings().skip(i + 1) {
             assert_ne!(one.key, other.key);
@@ -365,11 +365,11 @@ fn the_reference_page_is_up_to_date() {
         std::fs::write(&path, &page).unwrap();
     }
     let written = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(written == page, "run this test with UPDATE=1 to write {} again", path.display());
+    assert!(written == page, "run this test with UPDATE=1 to regenerate {}", path.display());
 }
 
 #[test]
-fn limits_of_the_disk_are_checked_together() {
+fn disk_limits_are_validated_together() {
     let problems = Planted::default()
         .variable("PEAT_DISK_STALL_MS", "50")
         .variable("PEAT_DISK_FREE_PERCENT_MIN", "51")
@@ -385,11 +385,11 @@ fn limits_of_the_disk_are_checked_together() {
     assert!(late.problems().contains("disk_stall_restart_s"));
     let off = ["PEAT_DISK_STALL_RESTART_S", "PEAT_DISK_FREE_MIB_MIN", "PEAT_LOG_MIB_MAX"];
     let off = off.iter().fold(Planted::default(), |planted, name| planted.variable(name, "0"));
-    assert!(off.load().is_ok(), "0 switches each of them off");
+    assert!(off.load().is_ok(), "0 disables each of them");
 }
 
 #[test]
-fn backups_need_a_place_outside_the_data_directory_and_sensible_numbers() {
+fn backups_require_a_path_outside_the_data_directory_and_valid_numbers() {
     let good = Planted::default().variable("PEAT_BACKUP_DIR", "/backups").load().unwrap().backup;
     assert_eq!((good.interval_s, good.keep), (3600, 24));
     assert!(Planted::default().load().unwrap().backup.dir.is_none());

@@ -1,8 +1,8 @@
-//! What people type and save means the same as a clean value, or is refused with the reason.
+//! User-typed values either parse the same as clean values or are rejected with a reason.
 
 use super::*;
 
-/// What env files, editors and terminals put around a value.
+/// Returns the value wrapped in the characters that env files, editors and terminals add.
 fn around(value: &str) -> Vec<String> {
     vec![
         format!("{value}\r"),
@@ -22,7 +22,7 @@ fn refused(planted: &Planted, expected: &[&str]) {
 }
 
 #[test]
-fn what_stands_around_a_value_never_counts() {
+fn whitespace_quotes_and_bom_around_a_value_are_ignored() {
     for (name, value) in [
         ("PEAT_GATEWAY_BIND", "127.0.0.1:9"),
         ("PEAT_GATEWAY_DATA_DIR", "/srv/my data"),
@@ -37,7 +37,7 @@ fn what_stands_around_a_value_never_counts() {
             format!("{:?}", loaded.unwrap_or_else(|problems| panic!("{value:?}: {problems}")))
         };
         let clean = shown(value);
-        assert_ne!(clean, format!("{:?}", Planted::default().load().unwrap()), "{name} counts");
+        assert_ne!(clean, format!("{:?}", Planted::default().load().unwrap()), "{name} has no effect");
         for written in around(value) {
             assert_eq!(shown(&written), clean, "{name}={written:?}");
         }
@@ -45,7 +45,7 @@ fn what_stands_around_a_value_never_counts() {
 }
 
 #[test]
-fn a_secret_is_the_same_from_every_file_and_variable_and_its_quotes_are_refused() {
+fn secret_is_the_same_from_file_and_variable_and_quotes_are_rejected() {
     let secret = "canary-canary-canary";
     for written in [format!("{secret} \n"), format!("\u{feff}{secret}\r\n"), format!("\n{secret}")]
     {
@@ -65,7 +65,7 @@ fn a_secret_is_the_same_from_every_file_and_variable_and_its_quotes_are_refused(
     for (written, reason) in [
         (format!("\"{secret}\""), "quotes"),
         (format!("PEAT_ADMIN_TOKEN={secret}"), "env file"),
-        (format!("{secret}-\u{e4}"), "no HTTP header"),
+        (format!("{secret}-\u{e4}"), "not valid in an HTTP header"),
     ] {
         refused(&Planted::default().variable("PEAT_ADMIN_TOKEN", &written), &[reason]);
         let file = Planted::default().file("/t", &written).variable("PEAT_ADMIN_TOKEN_FILE", "/t");
@@ -75,8 +75,8 @@ fn a_secret_is_the_same_from_every_file_and_variable_and_its_quotes_are_refused(
 }
 
 #[test]
-fn a_directory_that_only_a_shell_would_find_is_refused_from_every_source() {
-    let reason = &["only a shell replaces"];
+fn path_that_needs_shell_expansion_is_rejected_from_every_source() {
+    let reason = &["which are not expanded"];
     for path in ["~/data", "$HOME/data"] {
         refused(&Planted::default().variable("PEAT_GATEWAY_DATA_DIR", path), reason);
         let text = format!("[gateway]\ndata_dir = \"{path}\"");
@@ -89,7 +89,7 @@ fn a_directory_that_only_a_shell_would_find_is_refused_from_every_source() {
 }
 
 #[test]
-fn lists_may_have_any_usual_separator_but_no_hole() {
+fn lists_accept_common_separators_but_no_empty_item() {
     let with = |list| Planted::default().variable("PEAT_TRUSTED_PROXIES", list);
     for list in ["::1,::2,::3", "::1;::2; ::3", "::1 ::2\n::3", "\"::1\", \"::2\", \"::3\""] {
         assert_eq!(with(list).load().unwrap().gateway.trusted_proxies.len(), 3, "{list}");
@@ -108,17 +108,17 @@ fn peer_addresses_are_host_and_port_and_nothing_more() {
     let capitals = member()
         .variable("PEAT_PEER_ADDRESS", "GW-1:7001")
         .variable("PEAT_INITIAL_PEERS", "gw-1:7001,gw-2:7001");
-    refused(&capitals, &["it stands there as gw-1:7001"]);
+    refused(&capitals, &["it is listed as gw-1:7001"]);
 }
 
 #[test]
-fn a_variable_in_small_letters_is_not_passed_over() {
-    refused(&Planted::default().variable("peat_log", "debug"), &["counts only as PEAT_LOG"]);
+fn lowercase_variable_is_rejected() {
+    refused(&Planted::default().variable("peat_log", "debug"), &["must be uppercase: PEAT_LOG"]);
     assert!(Planted::default().variable("peat_home", "/srv").load().is_ok());
 }
 
 #[test]
-fn backups_in_the_data_directory_are_found_however_it_is_written() {
+fn backup_dir_inside_the_data_directory_is_detected_in_any_spelling() {
     let inside = Planted::default()
         .variable("PEAT_GATEWAY_DATA_DIR", "./data/")
         .variable("PEAT_BACKUP_DIR", "data/backups");
@@ -127,17 +127,17 @@ fn backups_in_the_data_directory_are_found_however_it_is_written() {
 
 #[test]
 #[cfg(feature = "vault")]
-fn the_names_of_a_vault_may_be_written_as_its_own_tools_show_them() {
+fn vault_names_are_accepted_as_the_vault_cli_prints_them() {
     let with = |name: &str, value: &str| with_vault().variable(name, value);
     assert!(with("PEAT_VAULT_MOUNT", "transit/").load().is_ok());
     assert!(with("PEAT_VAULT_ADDR", "HTTPS://vault.example:8200/").load().is_ok());
     let key = with("PEAT_VAULT_TRANSIT_KEY", "transit/keys/peat");
-    refused(&key, &["the path before it is vault_mount"]);
-    refused(&with("PEAT_VAULT_TOKEN", "canary\ncanary"), &["several lines"]);
+    refused(&key, &["set the mount path in vault_mount"]);
+    refused(&with("PEAT_VAULT_TOKEN", "canary\ncanary"), &["multiple lines"]);
 }
 
 #[test]
-fn the_list_of_first_members_doesnt_bind_a_node_that_has_data() {
+fn initial_peers_are_ignored_by_a_node_that_has_data() {
     let moved = || member().variable("PEAT_PEER_BIND", "127.0.0.1:7009");
     refused(&moved(), &["own address 127.0.0.1:7009 is missing"]);
     assert!(moved().file("./data/CURRENT", "").load().is_ok());
