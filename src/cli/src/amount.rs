@@ -1,9 +1,9 @@
-//! Periods and sizes as people type them, `30d` and `512MiB`, and as tables show them.
+//! Parses and formats durations and sizes, such as `30d` and `512MiB`.
 
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-/// Milliseconds of each unit of time, by all its names; the first one is shown.
+/// Time units in milliseconds, with their accepted names. The first name is used for output.
 const PERIODS: &[(u64, &[&str])] = &[
     (365 * DAY_MS, &["y", "year", "years"]),
     (7 * DAY_MS, &["w", "week", "weeks"]),
@@ -13,7 +13,7 @@ const PERIODS: &[(u64, &[&str])] = &[
     (1000, &["s", "sec", "second", "seconds"]),
     (1, &["ms"]),
 ];
-/// Bytes of each unit of size, by all its names.
+/// Size units in bytes, with their accepted names.
 const SIZES: &[(u64, &[&str])] = &[
     (1, &["", "b", "byte", "bytes"]),
     (1 << 10, &["k", "kib"]),
@@ -27,33 +27,33 @@ const SIZES: &[(u64, &[&str])] = &[
 ];
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
-/// Reads a period and returns milliseconds; a mere number is one of days.
+/// Parses a duration into milliseconds. A number without a unit means days.
 ///
 /// # Errors
-/// The text is no period; the message completes "invalid value: …".
+/// The text is not a duration. The message completes "invalid value: …".
 pub(super) fn days(text: &str) -> Result<u64, String> {
     period(text, DAY_MS)
 }
 
-/// Reads a period and returns milliseconds; a mere number is one of these.
+/// Parses a duration into milliseconds. A number without a unit means milliseconds.
 ///
 /// # Errors
-/// The text is no period; the message completes "invalid value: …".
+/// The text is not a duration. The message completes "invalid value: …".
 pub(super) fn milliseconds(text: &str) -> Result<u64, String> {
     period(text, 1)
 }
 
 fn period(text: &str, unit_ms: u64) -> Result<u64, String> {
-    let wrong = || "write a number and s, m (minutes), h, d, w or y, as 12h or 30d".to_owned();
+    let wrong = || "expected a number followed by s, m (minutes), h, d, w or y, such as 12h or 30d".to_owned();
     let (number, unit) = split(text).ok_or_else(wrong)?;
     let unit_ms = if unit.is_empty() { Some(unit_ms) } else { find(PERIODS, &unit) };
     unit_ms.and_then(|unit| number.checked_mul(unit)).ok_or_else(wrong)
 }
 
-/// Reads a moment and returns Unix ms. A time without an offset is UTC, as tables show it.
+/// Parses a timestamp into Unix milliseconds. A time without an offset is UTC, as in table output.
 ///
 /// # Errors
-/// The text is no date or time; the message completes "invalid value: …".
+/// The text is not a date or time. The message completes "invalid value: …".
 pub(super) fn moment(text: &str) -> Result<u64, String> {
     let text = text.trim().to_ascii_uppercase().replace('/', "-").replace("UTC", "Z");
     let text = text.replacen(' ', "T", 1).replace(' ', "");
@@ -62,19 +62,19 @@ pub(super) fn moment(text: &str) -> Result<u64, String> {
         .iter()
         .find_map(|ending| OffsetDateTime::parse(&format!("{text}{ending}"), &Rfc3339).ok());
     read.and_then(|at| u64::try_from(at.unix_timestamp_nanos() / 1_000_000).ok())
-        .ok_or_else(|| "write the year first, as 2026-03-01, '2026-03-01 14:30' (UTC) or 2026-03-01T14:30:00+01:00".to_owned())
+        .ok_or_else(|| "expected the year first, such as 2026-03-01, '2026-03-01 14:30' (UTC) or 2026-03-01T14:30:00+01:00".to_owned())
 }
 
-/// Reads a size and returns bytes.
+/// Parses a size into bytes.
 ///
 /// # Errors
-/// The text is no size; the message completes "invalid value: …".
+/// The text is not a size. The message completes "invalid value: …".
 pub(super) fn bytes(text: &str) -> Result<u64, String> {
     let size = split(text).and_then(|(number, unit)| number.checked_mul(find(SIZES, &unit)?));
-    size.ok_or_else(|| "write a number and KiB, MiB, GiB, kB, MB or GB, as 512MiB".to_owned())
+    size.ok_or_else(|| "expected a number followed by KiB, MiB, GiB, kB, MB or GB, such as 512MiB".to_owned())
 }
 
-/// Takes a whole number and its unit, in small letters, apart.
+/// Splits the text into an integer and its lowercased unit.
 fn split(text: &str) -> Option<(u64, String)> {
     let text = text.trim();
     let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
@@ -86,17 +86,17 @@ fn find(units: &[(u64, &[&str])], name: &str) -> Option<u64> {
     units.iter().find(|(_, names)| names.contains(&name)).map(|(size, _)| *size)
 }
 
-/// Shows a period in the largest unit from days down that it is a whole number of; none at all is for ever.
+/// Formats a duration in the largest unit, up to days, that divides it evenly. Zero means unlimited.
 pub(super) fn shown_period(ms: u64) -> String {
     if ms == 0 {
-        return "for ever".to_owned();
+        return "unlimited".to_owned();
     }
     let unit = PERIODS.iter().find(|(size, _)| *size <= DAY_MS && ms.is_multiple_of(*size));
-    let (size, names) = unit.expect("everything is a whole number of milliseconds");
+    let (size, names) = unit.expect("every duration is a multiple of one millisecond");
     format!("{}{}", ms / size, names.first().copied().unwrap_or_default())
 }
 
-/// Shows a moment, Unix ms, as RFC 3339 writes it; none at all is never.
+/// Formats Unix milliseconds as an RFC 3339 timestamp. Zero means never.
 pub(super) fn shown_time(ms: u64) -> String {
     let seconds = i64::try_from(ms / 1000).unwrap_or(i64::MAX);
     match OffsetDateTime::from_unix_timestamp(seconds) {
@@ -106,7 +106,7 @@ pub(super) fn shown_time(ms: u64) -> String {
             let (hour, minute, second) = at.to_hms();
             format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
         }
-        // Further off than any calendar.
+        // Outside the supported date range.
         Err(_) => ms.to_string(),
     }
 }
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_the_same_however_it_is_spelt() {
+    fn equivalent_timestamp_formats_parse_the_same() {
         for text in [
             "1970-01-02",
             " 1970/01/02 00:00",
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn periods_are_read_with_their_unit_and_shown_with_it() {
+    fn durations_are_parsed_and_formatted_with_their_unit() {
         for (text, ms) in [
             ("30", 30 * DAY_MS),
             ("30d", 30 * DAY_MS),
@@ -147,14 +147,14 @@ mod tests {
             assert!(days(text).unwrap_err().contains("30d"), "{text}");
         }
         for (ms, text) in
-            [(30 * DAY_MS, "30d"), (DAY_MS / 2, "12h"), (1500, "1500ms"), (0, "for ever")]
+            [(30 * DAY_MS, "30d"), (DAY_MS / 2, "12h"), (1500, "1500ms"), (0, "unlimited")]
         {
             assert_eq!(shown_period(ms), text);
         }
     }
 
     #[test]
-    fn sizes_are_read_with_their_unit() {
+    fn sizes_are_parsed_with_their_unit() {
         for (text, size) in [
             ("512", 512),
             ("512MiB", 512 << 20),
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_shown_as_dates() {
+    fn timestamps_are_formatted_as_dates() {
         assert_eq!(shown_time(1_767_225_600_999), "2026-01-01T00:00:00Z");
         assert_eq!(shown_time(0), "never");
         assert_eq!(shown_time(u64::MAX), u64::MAX.to_string());

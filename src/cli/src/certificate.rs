@@ -1,4 +1,4 @@
-//! `certificate`: which keys may be nodes of a formation's mesh.
+//! `certificate`: the certificates that admit devices to a formation's mesh.
 
 use clap::{Args, Subcommand};
 use peat_gateway_config::Process;
@@ -15,45 +15,45 @@ use super::{Call, Connection, Failure, Session, amount, output};
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Id of the organisation
+    /// Organization ID
     #[arg(long, global = true)]
     org: Option<String>,
-    /// Id of the formation
+    /// Formation ID
     #[arg(long, global = true)]
     formation: Option<String>,
     #[command(subcommand)]
     verb: Verb,
 }
 
-/// Reads hexadecimal digits as other tools show them: in capitals, in groups, with `0x`.
+/// Parses hexadecimal as other tools print it: in uppercase, in groups, or with a `0x` prefix.
 pub(super) fn hexadecimal(text: &str) -> Result<String, String> {
     let text = text.trim().trim_start_matches("0x").to_ascii_lowercase();
     let digits: String =
         text.chars().filter(|c| !c.is_whitespace() && !":-".contains(*c)).collect();
     match digits.chars().all(|digit| digit.is_ascii_hexdigit()) {
         true => Ok(digits),
-        false => Err("it has other characters than hexadecimal digits".to_owned()),
+        false => Err("it contains non-hexadecimal characters".to_owned()),
     }
 }
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// List certificates; without --formation, those of all formations
+    /// List certificates; without --formation, covers all formations
     List {
-        /// Only valid ones that expire within this time, as 7d or 12h
+        /// Only valid certificates that expire within this time, such as 7d or 12h
         #[arg(long, value_name = "TIME", value_parser = amount::days)]
         expiring_within: Option<u64>,
     },
-    /// Show a mesh node's newest certificate
+    /// Show a device's latest certificate
     Get {
-        /// The mesh node's id
+        /// Node ID of the device
         node: String,
     },
-    /// Certify a key, or certify it anew with other rights
+    /// Issue a certificate for a key, or reissue it with different permissions
     Issue {
-        /// The mesh node's id
+        /// Node ID of the device
         node: String,
-        /// The mesh node's Ed25519 public key: 64 hexadecimal digits
+        /// Ed25519 public key of the device, as 64 hexadecimal digits
         #[arg(long, value_parser = hexadecimal)]
         public_key: String,
         #[command(flatten)]
@@ -70,46 +70,46 @@ enum Verb {
         #[command(flatten)]
         grant: Grant,
     },
-    /// Register a certificate that a mesh node with the permission to enrol others has signed
+    /// Register a certificate signed by a device that has permission to enroll others
     Register {
         /// The certificate in hexadecimal
         #[arg(value_parser = hexadecimal)]
         certificate: String,
     },
-    /// Revoke a mesh node's certificate, and its key for ever
+    /// Revoke a device's certificate, and permanently revoke its key
     Revoke {
-        /// The mesh node's id
+        /// Node ID of the device
         node: String,
-        /// The reason, which is kept with the revocation
+        /// Reason to store with the revocation
         #[arg(long, default_value = "")]
         reason: String,
-        /// Also revoke the certificates that the node signed, transitively
+        /// Also revoke the certificates that the device signed, transitively
         #[arg(long)]
         eject: bool,
-        /// Whose certificate, where the node id has had several keys; `revocations` shows them
+        /// Key to revoke, if the node ID has had several keys; `revocations` lists them
         #[arg(long, value_name = "KEY", value_parser = hexadecimal)]
         public_key: Option<String>,
         #[command(flatten)]
         confirm: Confirm,
     },
-    /// List the revoked keys
+    /// List revoked keys
     Revocations,
 }
 
 const COLUMNS: &[Column] = &[
-    ("NODE", "/peer_id"),
+    ("DEVICE", "/peer_id"),
     ("KEY", "/fingerprint"),
     ("TIER", "/tier"),
     ("PERMISSIONS", "/permissions"),
     ("GENERATION", "/generation"),
     ("EXPIRES", "/expires_at"),
     ("REVOKED", "/revoked"),
-    ("GROUNDS", "/grounds"),
-    ("BY", "/issued_by"),
+    ("ADMITTED BY", "/grounds"),
+    ("ISSUED BY", "/issued_by"),
 ];
 
 const REVOKED_COLUMNS: &[Column] = &[
-    ("NODE", "/peer_id"),
+    ("DEVICE", "/peer_id"),
     ("KEY", "/public_key"),
     ("REVOKED", "/revoked_at"),
     ("OTHERS REVOKED", "/others"),
@@ -117,17 +117,17 @@ const REVOKED_COLUMNS: &[Column] = &[
 
 const REVOCATION_COLUMNS: &[Column] = &[
     ("KEY", "/public_key"),
-    ("NODE", "/node_id"),
+    ("DEVICE", "/node_id"),
     ("REVOKED", "/revoked_at"),
-    ("BY", "/revoked_by"),
+    ("REVOKED BY", "/revoked_by"),
     ("EJECTED WITH", "/ejected_with"),
     ("REASON", "/reason"),
 ];
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached.
+/// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     if let (Verb::List { expiring_within }, None) = (&arguments.verb, &arguments.formation) {
@@ -168,7 +168,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let mut issued = Vec::new();
             let result =
                 certify(&session, (org, app), (nodes, connected), &grant, &mut issued).await;
-            // Also after a failure, so that the operator sees how far it got.
+            // Print these even after a failure, so that the operator sees which certificates were issued.
             output::write(&session.rows(COLUMNS, &issued))?;
             return result;
         }

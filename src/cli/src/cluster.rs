@@ -1,4 +1,4 @@
-//! `cluster`: the gateway's own nodes.
+//! `cluster`: manages the gateway's nodes.
 
 use clap::{Args, Subcommand};
 use peat_gateway_config::Process;
@@ -19,74 +19,74 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Show the nodes, who leads and what an upgrade waits for; fails with code 6 where nobody leads
+    /// Show the nodes, the leader and what blocks an upgrade; exits with status 6 if there is no leader
     Status,
     /// Show each node's uptime, disk, clock and certificates
     Vitals,
     /// Show each node's last and next backup
     Backups {
-        /// Have the nodes save one first, and wait for it
+        /// Save a backup on the nodes first, and wait for it to finish
         #[arg(long)]
         now: bool,
     },
-    /// Make a new cluster of what a stopped node has, where the quorum is lost for good; offline
+    /// Create a new cluster from a stopped node's data after permanent quorum loss; runs offline
     Recover(recover::Arguments),
-    /// Finish an upgrade: from then on no older build can come back
+    /// Finish an upgrade; older builds can't rejoin afterwards
     Upgrade {
-        /// Although this member is down: it is lost for good, or comes back with a newer build; may be
-        /// given several times
+        /// Proceed without this member, which is down and either permanently lost or will return with a newer
+        /// build; can be repeated
         #[arg(long, value_name = "NODE", value_delimiter = ',')]
         without: Vec<String>,
     },
-    /// Have a restored cluster deliver and observe meshes; `cluster status` says what its backup doesn't know
+    /// Start delivery and mesh observation on a restored cluster; `cluster status` lists what the backup may be missing
     Release,
-    /// Show the settings that all nodes share, or change the named ones
+    /// Show the cluster-wide settings, or change the specified ones
     Settings(upgrade::Changes),
-    /// Make the cluster that a waiting node's configuration describes (PEAT_BOOTSTRAP=wait)
+    /// Bootstrap a cluster from a waiting node's configuration (PEAT_BOOTSTRAP=wait)
     Init,
-    /// Have a waiting node join the cluster of the members at these addresses (PEAT_BOOTSTRAP=wait)
+    /// Join a waiting node to the cluster whose members are at these addresses (PEAT_BOOTSTRAP=wait)
     Join {
-        /// host:port of members' peer listeners
+        /// Peer addresses of existing members, as host:port
         #[arg(required = true, value_name = "ADDRESS", value_delimiter = ',')]
         addresses: Vec<String>,
     },
-    /// Add the node that waits at an address; the node gets a vote after catching up
+    /// Add a waiting node as a learner; it is promoted to voter after catching up
     Add {
-        /// host:port of its peer listener
+        /// Peer address of the node, as host:port
         #[arg(value_name = "ADDRESS")]
         peer_address: String,
-        /// Leave the node without a vote until `cluster promote`
+        /// Keep the node a learner until `cluster promote`
         #[arg(long)]
         learner_only: bool,
         #[command(flatten)]
         expected: Expected,
     },
-    /// Give a node that has caught up a vote
+    /// Promote a learner that has caught up to voter
     Promote {
-        /// The node's id or name, as `cluster status` shows them
+        /// Node ID or name, as shown by `cluster status`
         node: String,
-        /// Remove this member in the same change: the new node takes its place
+        /// Remove this member in the same membership change, replacing it with the promoted node
         #[arg(long, value_name = "NODE")]
         replaces: Option<String>,
         #[command(flatten)]
         expected: Expected,
     },
-    /// Remove a node for good: its process ends, its id never comes back
+    /// Permanently remove a node; its process exits and its ID can't be reused
     Remove {
-        /// The node's id or name, as `cluster status` shows them
+        /// Node ID or name, as shown by `cluster status`
         node: String,
-        /// Remove the node although the remaining voters that answer are no quorum
+        /// Remove the node even if the remaining reachable voters don't form a quorum
         #[arg(long, requires = "reason")]
         force: bool,
-        /// Why the removal is forced; stands in the audit log
+        /// Reason for forcing the removal, recorded in the audit log
         #[arg(long, requires = "force", value_name = "WHY")]
         reason: Option<String>,
         #[command(flatten)]
         expected: Expected,
     },
-    /// Hand leadership on
+    /// Transfer leadership to another node
     Transfer {
-        /// The next leader; by default the voter whose log is closest to the leader's
+        /// New leader; defaults to the voter with the most up-to-date log
         #[arg(long, value_name = "NODE")]
         to: Option<String>,
         #[command(flatten)]
@@ -96,7 +96,7 @@ enum Verb {
 
 #[derive(Args, Debug)]
 struct Expected {
-    /// Refuse unless this is the membership, as `cluster status` shows it
+    /// Fail unless the current membership, as shown by `cluster status`, matches this value
     #[arg(long, value_name = "MEMBERSHIP")]
     expect: Option<u64>,
 }
@@ -123,14 +123,14 @@ const COLUMNS: &[Column] = &[
 
 const CHANGED: &[Column] = &[("NODE", "/node_id"), ("MEMBERSHIP", "/membership")];
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached.
+/// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let Arguments { connection, verb } = arguments;
     if let Verb::Recover(recover) = verb {
-        // The one verb that asks no node.
+        // This is the only subcommand that doesn't contact a node.
         return recover::run(recover, connection.format());
     }
     let session = connection.open(&Process)?;
@@ -189,7 +189,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     Ok(output::write(&session.record(CHANGED, &changed))?)
 }
 
-/// Resolves a node's name or id to the id.
+/// Resolves a node name or ID to the ID.
 async fn node_id(session: &Session, meant: &str) -> Result<String, Failure> {
     if meant.len() == 16 && meant.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Ok(meant.to_ascii_lowercase());
@@ -205,11 +205,11 @@ async fn node_id(session: &Session, meant: &str) -> Result<String, Failure> {
         [id] => Ok(id.clone()),
         [] => Err(Failure::new(
             Exit::NotFound,
-            format!("no member has the name {meant:?}; look: peat-gateway cluster status"),
+            format!("no member is named {meant:?}; see `peat-gateway cluster status`"),
         )),
         several => Err(Failure::new(
             Exit::Refused,
-            format!("several members have the name {meant:?}, say which: {}", several.join(", ")),
+            format!("several members are named {meant:?}; specify one by ID: {}", several.join(", ")),
         )),
     }
 }
@@ -241,11 +241,11 @@ async fn status(session: &Session) -> Result<(), Failure> {
     output::write(&text)?;
     match cluster.get("leader") {
         Some(Value::String(_)) => Ok(()),
-        _ => Err(Failure::new(Exit::Unavailable, "no node leads")),
+        _ => Err(Failure::new(Exit::Unavailable, "the cluster has no leader")),
     }
 }
 
-/// Explains that a restored cluster waits for its release, and lists the checks to make first.
+/// Explains that a restored cluster is waiting to be released, and lists what to check first.
 fn held(cluster: &Value) -> String {
     let restored = &cluster["restored"];
     if restored["held"] != true {
@@ -256,12 +256,12 @@ fn held(cluster: &Value) -> String {
     let lines: String =
         unknown.map(|what| format!("  {}\n", output::cell_whole(Some(what)))).collect();
     format!(
-        "restored from a backup as of {as_of}: nothing is delivered and no mesh observed until `peat-gateway cluster \
-         release`. The backup doesn't know\n{lines}"
+        "restored from a backup as of {as_of}: delivery and mesh observation are paused until `peat-gateway cluster \
+         release`. The backup doesn't record:\n{lines}"
     )
 }
 
-/// Returns the nodes' problems, one a line.
+/// Returns the nodes' problems, one per line.
 fn problems(nodes: &[Value]) -> String {
     let wrong = nodes.iter().filter(|node| node["problem"].is_string()).map(|node| {
         let text = |field: &str| output::cell_whole(node.get(field));
@@ -284,7 +284,7 @@ fn removed(session: &Session, cluster: &Value) -> String {
     }
 }
 
-/// A node with the codes of its alarms in one field, for the table.
+/// Returns the node with its alarm codes joined into one field, for the table.
 fn with_alarm_codes(node: &Value) -> Value {
     let mut node = node.clone();
     let alarms = node["alarms"].as_array();
@@ -295,7 +295,7 @@ fn with_alarm_codes(node: &Value) -> Value {
     node
 }
 
-/// Returns the nodes' alarms, one a line, for below the table.
+/// Returns the nodes' alarms, one per line, to print below the table.
 fn alarms(nodes: &[Value]) -> String {
     let mut lines = String::new();
     for node in nodes {

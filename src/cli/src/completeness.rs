@@ -12,7 +12,7 @@ const COLUMNS: &[Column] = &[
     ("ORG", "/org_id"),
     ("FORMATION", "/app_id"),
     ("STATUS", "/status"),
-    ("DOCUMENTS BEHIND", "/documents_behind"),
+    ("LAG (DOCUMENTS)", "/documents_behind"),
     ("GAPS", "/gap_count"),
 ];
 

@@ -17,27 +17,27 @@ use super::client::{CallError, Client};
 use super::login::StoredSessions;
 use super::output::{self, Column, Format};
 
-/// Options of every client verb.
+/// Options shared by all client commands.
 #[derive(Args, Clone, Debug)]
 pub struct Connection {
-    /// URLs of nodes, tried in turn, separated by commas [PEAT_URL; default: the node that PEAT_GATEWAY_BIND and
-    /// PEAT_TLS_CERT describe, else http://127.0.0.1:8080]
+    /// Comma-separated node URLs, tried in order [PEAT_URL; default: the local node described by
+    /// PEAT_GATEWAY_BIND and PEAT_TLS_CERT, or http://127.0.0.1:8080]
     #[arg(long, global = true, value_delimiter = ',', value_name = "URL")]
     url: Vec<String>,
-    /// Bearer token; visible to other users of this machine, so rather use a file or PEAT_ADMIN_TOKEN
+    /// Bearer token; visible to other users of this machine, so prefer --token-file or PEAT_ADMIN_TOKEN
     #[arg(long, global = true, conflicts_with = "token_file")]
     token: Option<String>,
-    /// File with the bearer token (PEAT_ADMIN_TOKEN_FILE)
+    /// File that contains the bearer token [default: from PEAT_ADMIN_TOKEN_FILE]
     #[arg(long, global = true, value_name = "FILE", value_parser = path_argument())]
     token_file: Option<PathBuf>,
-    /// PEM file of the only authorities that may sign the nodes' certificates [PEAT_CA; default: those that this
-    /// machine trusts]
+    /// PEM file with the only CAs trusted to sign the nodes' certificates [PEAT_CA; default: the system trust
+    /// store]
     #[arg(long, global = true, value_name = "FILE", value_parser = path_argument())]
     ca: Option<PathBuf>,
-    /// Why the change is made; stands in its audit entry
+    /// Reason for the change, recorded in its audit entry
     #[arg(long, global = true, value_name = "TEXT")]
     audit_reason: Option<String>,
-    /// Form of the output
+    /// Output format
     #[arg(short, long, global = true, value_enum, default_value_t)]
     output: Format,
 }
@@ -45,16 +45,16 @@ pub struct Connection {
 /// A node's default address.
 const DEFAULT_BIND: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
 
-/// A client and the form of its output.
+/// A client and its output format.
 pub struct Session {
-    /// Talks to the gateway.
+    /// The API client.
     pub client: Client,
     /// The output format.
     pub format: Format,
 }
 
 impl Connection {
-    /// The form of the output, for verbs that ask no node.
+    /// Returns the output format, for commands that don't contact a node.
     pub fn format(&self) -> Format {
         self.output
     }
@@ -62,7 +62,7 @@ impl Connection {
     /// Opens the session.
     ///
     /// # Errors
-    /// A URL, the token's file or that of the authorities can't be used.
+    /// A URL, the token file or the CA bundle is unusable.
     pub fn open(self, environment: &dyn Environment) -> Result<Session, CallError> {
         let variables = environment.variables();
         let variable =
@@ -71,7 +71,7 @@ impl Connection {
             let file = variable(name).map(read_path).transpose();
             file.map_err(|why| CallError::Usage(format!("the variable {name} is {why}")))
         };
-        // In a node's container the node's own variables say how to reach it.
+        // Inside a node's container, the node's own variables specify how to reach it.
         let own_certificate = match self.url.is_empty() && variable("PEAT_URL").is_none() {
             true => named_file("PEAT_TLS_CERT")?,
             false => None,
@@ -123,12 +123,12 @@ fn own_url(bind: Option<&str>, speaks_tls: bool) -> String {
     format!("{}://{address}", if speaks_tls { "https" } else { "http" })
 }
 
-/// Reads the authorities that are believed.
+/// Reads a CA bundle.
 pub fn authorities(file: &Path) -> Result<Vec<CertificateDer<'static>>, CallError> {
     let found = pem::read(file).and_then(|pem| {
         pem::certificates(&pem).map_err(|why| format!("{}: {why}", file.display()))
     });
-    found.map_err(|why| CallError::Usage(format!("could not use the authorities in {why}")))
+    found.map_err(|why| CallError::Usage(format!("could not use the CA bundle {why}")))
 }
 
 fn token_in(environment: &dyn Environment, file: &Path) -> Result<Secret, CallError> {
@@ -139,7 +139,7 @@ fn token_in(environment: &dyn Environment, file: &Path) -> Result<Secret, CallEr
     usable_token(&text)
 }
 
-/// The gateway's own file may hold several tokens, one a line; all are good.
+/// Returns the first token. The gateway's token file may list several, one per line, and all are valid.
 fn usable_token(text: &str) -> Result<Secret, CallError> {
     let tokens = Secret::saved(text);
     let tokens = tokens.map_err(|why| CallError::Usage(format!("the token is {why}")))?;
@@ -147,12 +147,12 @@ fn usable_token(text: &str) -> Result<Secret, CallError> {
 }
 
 impl Session {
-    /// Renders rows in the chosen form.
+    /// Renders rows in the selected format.
     pub fn rows(&self, columns: &[Column], rows: &[Value]) -> String {
         output::rows(self.format, columns, rows)
     }
 
-    /// Renders one record in the chosen form.
+    /// Renders one record in the selected format.
     pub fn record(&self, columns: &[Column], record: &Value) -> String {
         output::record(self.format, columns, record)
     }

@@ -1,4 +1,4 @@
-//! `document`: what a formation's mesh holds.
+//! `document`: the documents in a formation's mesh.
 
 use clap::{Args, Subcommand};
 use peat_gateway_config::Process;
@@ -13,7 +13,7 @@ use super::{Call, Connection, Failure, of_formation, output};
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Id of the organisation
+    /// Organization ID
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -26,26 +26,26 @@ enum Verb {
     List {
         #[command(flatten)]
         selection: Selection,
-        /// The last changed document first, instead of by key
+        /// Sort by most recent change instead of by key
         #[arg(long = "newest")]
         newest_first: bool,
-        /// How many documents to list [default: all]
+        /// Maximum number of documents to list [default: all]
         #[arg(short = 'n', long)]
         lines: Option<usize>,
     },
-    /// Count documents and their bytes per collection
+    /// Show the number and size of documents per collection
     Count(Selection),
-    /// Show a document with its content; if it is diverged, also each version and who holds it
+    /// Show a document's content; for a diverged document, also each version and the devices that hold it
     Get(Version),
-    /// List a document's fields: type, who changed each and when, the value before, concurrent values
+    /// List a document's fields with their type, last change and its source, previous value and concurrent values
     Fields(Version),
-    /// List a document's changes, the newest first
+    /// List a document's changes, newest first
     Changes {
-        /// Id of the formation
+        /// Formation ID
         app: String,
-        /// The document's key
+        /// Document key
         document: String,
-        /// How many changes to list
+        /// Maximum number of changes to list
         #[arg(short = 'n', long, default_value_t = 50)]
         lines: usize,
     },
@@ -53,29 +53,29 @@ enum Verb {
 
 #[derive(Args, Debug)]
 struct Selection {
-    /// Id of the formation
+    /// Formation ID
     app: String,
     /// Only this collection
     #[arg(long, value_name = "NAME")]
     collection: Option<String>,
-    /// Only keys that begin so; with --collection, only ids that begin so
+    /// Only keys with this prefix; with --collection, only IDs with this prefix
     #[arg(long, value_name = "TEXT")]
     prefix: Option<String>,
-    /// Only diverged documents: devices hold conflicting versions of them
+    /// Only diverged documents, of which devices hold conflicting versions
     #[arg(long)]
     diverged: bool,
 }
 
 #[derive(Args, Debug)]
 struct Version {
-    /// Id of the formation
+    /// Formation ID
     app: String,
-    /// The document's key, as `units:alpha-1`
+    /// Document key, such as `units:alpha-1`
     document: String,
-    /// Show the content as the mesh stores it, also where that is a JSON text in one field
+    /// Show the content as stored in the mesh, even if it is JSON text in a single field
     #[arg(long)]
     stored: bool,
-    /// Show the document as it was after these changes, separated by commas
+    /// Show the document as of these comma-separated change hashes
     #[arg(long, value_name = "HASHES")]
     heads: Option<String>,
 }
@@ -98,7 +98,7 @@ const FIELD_COLUMNS: &[Column] = &[
     ("FIELD", "/path"),
     ("TYPE", "/type"),
     ("VALUE", "/value"),
-    ("BEFORE", "/before"),
+    ("PREVIOUS", "/before"),
     ("CONCURRENT", "/concurrent/0/value"),
     ("CHANGED", "/change/observed_at"),
     ("FROM", "/change/received_from"),
@@ -111,10 +111,10 @@ const CHANGE_COLUMNS: &[Column] = &[
     ("PATCHES", "/patches"),
 ];
 
-/// Runs the verb. `get` shows JSON in every form.
+/// Runs the subcommand. `get` prints JSON regardless of the output format.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached.
+/// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let (client, org) = (&session.client, super::required_org(arguments.org.as_deref())?);
@@ -143,7 +143,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let answer = client.call(version.call(org).query("fields", true)).await?;
             if answer.body["fields_cut"] == true {
                 eprintln!(
-                    "the document has more fields than are listed; `document get` shows all of its content"
+                    "the field list is truncated; `document get` shows the full content"
                 );
             }
             match session.format {

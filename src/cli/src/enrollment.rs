@@ -1,4 +1,4 @@
-//! `enrollment`: devices that wait for an operator, and a device's own side of it.
+//! `enrollment`: reviews pending enrollment requests, and enrolls as a device.
 
 use std::fs::OpenOptions;
 use std::io::{ErrorKind, Write as _};
@@ -26,10 +26,10 @@ use super::{Call, Connection, Exit, Failure, output};
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Id of the organisation
+    /// Organization ID
     #[arg(long, global = true)]
     org: Option<String>,
-    /// Id of the formation
+    /// Formation ID
     #[arg(long, global = true)]
     formation: Option<String>,
     #[command(subcommand)]
@@ -38,53 +38,53 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// List the devices that wait or were denied; without --formation, those of all formations
+    /// List pending and denied devices; without --formation, covers all formations
     List,
-    /// Take a denial back, so that the device waits again
+    /// Undo a denial, so that the request is pending again
     Reopen {
-        /// The device's public key, as `list` shows it
+        /// Public key of the device, as shown by `list`
         #[arg(value_parser = hexadecimal)]
         public_key: String,
     },
-    /// Admit a device that waits
+    /// Approve a pending device
     Approve {
-        /// The device's public key, as `list` shows it
+        /// Public key of the device, as shown by `list`
         #[arg(value_parser = hexadecimal)]
         public_key: String,
-        /// The device's node id, as `list` shows it
+        /// Node ID of the device, as shown by `list`
         node: String,
         #[command(flatten)]
         grant: Grant,
     },
-    /// Deny a device that waits
+    /// Deny a pending device
     Deny {
-        /// The device's public key, as `list` shows it
+        /// Public key of the device, as shown by `list`
         #[arg(value_parser = hexadecimal)]
         public_key: String,
-        /// The reason, which the device is told
+        /// Reason, which is returned to the device
         #[arg(long, default_value = "")]
         reason: String,
     },
-    /// Enrol as a device: sign with a key, and print the answer as JSON. Secret
+    /// Enroll as a device: send a signed request and print the JSON response, which is secret
     Request {
-        /// The id that the device wants in the mesh
+        /// Node ID that the device requests in the mesh
         node: String,
-        /// File with the device's key: 32 bytes; made where there is none
+        /// File with the device's 32-byte key; created if it doesn't exist
         #[arg(long, value_name = "FILE", value_parser = path_argument())]
         key_file: PathBuf,
-        /// File with an enrolment token
+        /// File with an enrollment token
         #[arg(long, value_name = "FILE", value_parser = path_argument())]
         token_file: Option<PathBuf>,
-        /// The tier that the device wants; the operator sees it
+        /// Requested tier, which is shown to the operator
         #[arg(long, value_enum)]
         tier: Option<Tier>,
     },
-    /// Renew a device's certificate, and write the new one into its file
+    /// Renew a device's certificate and update its certificate file
     Renew {
-        /// File with the device's key: 32 bytes
+        /// File with the device's 32-byte key
         #[arg(long, value_name = "FILE", value_parser = path_argument())]
         key_file: PathBuf,
-        /// File with the answer of `request`
+        /// File with the output of `request`
         #[arg(long, value_name = "FILE", value_parser = path_argument())]
         certificate_file: PathBuf,
     },
@@ -92,17 +92,17 @@ enum Verb {
 
 const COLUMNS: &[Column] = &[
     ("KEY", "/public_key"),
-    ("NODE", "/node_id"),
-    ("WANTED TIER", "/tier"),
-    ("FROM", "/source"),
-    ("ASKED", "/requested_at"),
+    ("DEVICE", "/node_id"),
+    ("REQUESTED TIER", "/tier"),
+    ("SOURCE", "/source"),
+    ("REQUESTED", "/requested_at"),
     ("DENIED", "/denied"),
 ];
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached; a key or token file that can't be used.
+/// The gateway rejects a request or is unreachable, or a key or token file is unusable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     if matches!(arguments.verb, Verb::List) && arguments.formation.is_none() {
@@ -158,7 +158,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Renew { key_file, certificate_file } => {
             let key = existing_key(&key_file)?.ok_or_else(|| {
-                let why = format!("there is no device key {}", key_file.display());
+                let why = format!("the device key {} doesn't exist", key_file.display());
                 Failure::new(Exit::Usage, why)
             })?;
             let kept = Kept::read(&certificate_file)?;
@@ -173,7 +173,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     Ok(output::write(&output::json(&answer))?)
 }
 
-/// Reads an enrolment token.
+/// Reads an enrollment token.
 fn enrollment_token(file: &Path) -> Result<Secret, Failure> {
     let unusable = |why: String| {
         Failure::new(Exit::Usage, format!("could not use the token in {}: {why}", file.display()))
@@ -183,7 +183,7 @@ fn enrollment_token(file: &Path) -> Result<Secret, Failure> {
     Secret::saved(&text).map_err(|why| unusable(format!("it is {why}")))
 }
 
-/// What a device keeps of its enrolment: the answer of the gateway.
+/// The gateway's enrollment response, as saved by a device.
 struct Kept {
     file: PathBuf,
     answer: Map<String, Value>,
@@ -198,11 +198,11 @@ impl Kept {
         let text = Process.read_file(file).map(Zeroizing::new);
         let text = text.map_err(|error| failed(error.to_string()))?;
         let answer = serde_json::from_str(&text);
-        let answer = answer.map_err(|_| failed("it isn't the answer of `request`".to_owned()))?;
+        let answer = answer.map_err(|_| failed("it isn't the output of `request`".to_owned()))?;
         Ok(Self { file: file.to_owned(), answer })
     }
 
-    /// The body with which the holder of the key asks for another certificate.
+    /// Returns the body of a renewal request, signed with the device's key.
     fn renewal(&self, key: &SigningKey, org: &str, app: &str) -> Result<Value, Failure> {
         let encoded = self.answer.get("certificate").and_then(Value::as_str).unwrap_or_default();
         let certificate = hex::decode(encoded).ok().and_then(|b| MeshCertificate::decode(&b).ok());
@@ -219,7 +219,7 @@ impl Kept {
         }))
     }
 
-    /// Writes what is new about the certificate; all else stays.
+    /// Updates the certificate fields in the file and preserves the others.
     fn take(mut self, renewed: &Value) -> Result<(), Failure> {
         for name in ["certificate", "expires_at", "renew_after"] {
             let new = renewed.get(name).cloned().unwrap_or_default();
@@ -233,7 +233,7 @@ impl Kept {
     }
 }
 
-/// Reads a device's key; makes one that only its owner can read where there is none.
+/// Reads a device's key. If there is none, generates one in a file that only its owner can read.
 fn device_key(path: &Path) -> Result<SigningKey, Failure> {
     if let Some(key) = existing_key(path)? {
         return Ok(key);
@@ -250,7 +250,7 @@ fn device_key(path: &Path) -> Result<SigningKey, Failure> {
     Ok(SigningKey::from_bytes(&key))
 }
 
-/// Reads a device's key; `None` where there is none.
+/// Reads a device's key. Returns `None` if the file doesn't exist.
 fn existing_key(path: &Path) -> Result<Option<SigningKey>, Failure> {
     match std::fs::read(path).map(Zeroizing::new) {
         Ok(bytes) => match bytes.as_slice().try_into() {

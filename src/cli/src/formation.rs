@@ -1,4 +1,4 @@
-//! `formation`: one mesh each.
+//! `formation`: manages formations, each of which is one mesh.
 
 use std::path::{Path, PathBuf};
 
@@ -21,7 +21,7 @@ use super::{Call, Connection, Exit, Failure, amount, output, peat_node};
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Id of the organisation
+    /// Organization ID
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -64,26 +64,26 @@ impl Access {
 
 #[derive(Args, Debug)]
 struct Target {
-    /// The formation's id
+    /// Formation ID
     app: String,
-    /// Refuse unless this is its revision
+    /// Fail unless the current revision matches
     #[arg(long, value_name = "REVISION")]
     if_match: Option<u64>,
 }
 
-// How a formation enrols. A doc comment would become the help of each verb that takes it.
+// A formation's enrollment settings. A doc comment would become the help of every subcommand that uses them.
 #[derive(Args, Debug)]
 struct Enrollment {
-    /// How long its certificates are valid, as 30d or 12h; 0 is for ever. A new formation's are for 30 days
+    /// Certificate lifetime, such as 30d or 12h; 0 means no expiry. Defaults to 30 days for a new formation
     #[arg(long, value_name = "TIME", value_parser = amount::days)]
     valid_for: Option<u64>,
-    /// Whether an enrolled device gets the formation's secret, without which the mesh admits
-    /// no device. A new formation shares the secret
+    /// Whether enrolled devices receive the formation's secret, which is required to join the mesh. Defaults
+    /// to true for a new formation
     #[arg(long, value_name = "BOOL")]
     shares_secret: Option<bool>,
-    /// Which mesh nodes the gateway takes changes from. By default any node with the secret, until
-    /// the formation has certified a node; then new nodes need a certificate. `certified`: all nodes do.
-    /// `secret`: none do. Revoked ones are always rejected
+    /// Which devices the gateway accepts changes from. By default, any device with the secret until the
+    /// formation has certified a device; after that, new devices need a certificate. `certified`: all devices
+    /// need one. `secret`: none do. Revoked devices are always rejected
     #[arg(long, value_enum)]
     mesh_access: Option<Access>,
 }
@@ -93,7 +93,7 @@ impl Enrollment {
         self.valid_for.is_some() || self.shares_secret.is_some() || self.mesh_access.is_some()
     }
 
-    /// Returns the given options as fields of the API; omitted settings stay unchanged.
+    /// Returns the specified options as API fields. Omitted settings are left unchanged.
     fn body(&self) -> Value {
         let given = [
             ("certificate_validity_ms", self.valid_for.map(Value::from)),
@@ -109,18 +109,18 @@ impl Enrollment {
 enum Verb {
     /// Create a formation with its root of trust
     Create {
-        /// Id of the formation: 1-128 letters, digits, '_' and '-'; never changed
+        /// Formation ID: 1-128 letters, digits, '_' and '-'; can't be changed later
         app: String,
-        /// What a device needs in order to be enrolled
+        /// Enrollment policy, which determines what a device needs to enroll
         #[arg(long, value_enum, default_value = "controlled")]
         policy: Policy,
-        /// Mesh nodes to dial: `host:port` or `name@host:port`; may be given several times
+        /// Device to dial, as `host:port` or `name@host:port`; can be repeated
         #[arg(long = "peer", value_name = "ADDRESS", value_delimiter = ',')]
         peers: Vec<String>,
         #[command(flatten)]
         enrollment: Enrollment,
-        /// Take the mesh over whose genesis is in this file: as it is, or as an earlier single-node gateway
-        /// stored it
+        /// Take over the mesh whose genesis is in this file, either raw or as stored by an earlier single-node
+        /// gateway
         #[arg(long, value_name = "FILE", value_parser = path_argument())]
         genesis_file: Option<PathBuf>,
         /// Attach an existing peat-node mesh: a file with its base64 shared key, peat-node's environment
@@ -131,21 +131,21 @@ enum Verb {
         #[arg(long, value_name = "ID", requires = "shared_key_file")]
         device_app_id: Option<String>,
     },
-    /// List the organisation's formations
+    /// List the organization's formations
     List,
     /// Show a formation
     Get {
-        /// Id of the formation
+        /// Formation ID
         app: String,
     },
-    /// Change a formation; what isn't named stays
+    /// Update a formation; omitted settings are left unchanged
     Update {
         #[command(flatten)]
         target: Target,
-        /// What a device needs in order to be enrolled
+        /// Enrollment policy, which determines what a device needs to enroll
         #[arg(long, value_enum)]
         policy: Option<Policy>,
-        /// Mesh nodes to dial instead of the present ones
+        /// Devices to dial; replaces the current list
         #[arg(long = "peer", value_name = "ADDRESS", value_delimiter = ',')]
         peers: Option<Vec<String>>,
         #[command(flatten)]
@@ -153,16 +153,16 @@ enum Verb {
         #[command(flatten)]
         confirm: Confirm,
     },
-    /// Stop observing its mesh
+    /// Stop observing a formation's mesh
     Suspend {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
         confirm: Confirm,
     },
-    /// Observe a suspended formation's mesh again
+    /// Resume observing a suspended formation's mesh
     Resume(Target),
-    /// Delete a formation with its root of trust, peers and documents
+    /// Delete a formation with its root of trust, devices and documents
     Delete {
         #[command(flatten)]
         target: Target,
@@ -176,19 +176,19 @@ enum Verb {
         /// Only this formation
         app: Option<String>,
     },
-    /// List the mesh nodes that were met
+    /// List the devices that the gateway has seen
     Peers {
-        /// Id of the formation
+        /// Formation ID
         app: String,
     },
-    /// Print the gateway's endpoint id in its mesh, for `mesh-node --enroll`
+    /// Print the gateway's endpoint ID in the mesh, for `mesh-node --enroll`
     Gateway {
-        /// Id of the formation
+        /// Formation ID
         app: String,
     },
-    /// Print the secret credentials that admit a node to the mesh, for `mesh-node --credentials` or peat-node
+    /// Print the secret credentials that admit a device to the mesh, for `mesh-node --credentials` or peat-node
     Credentials {
-        /// Id of the formation
+        /// Formation ID
         app: String,
         #[command(flatten)]
         settings: peat_node::Settings,
@@ -201,33 +201,33 @@ const COLUMNS: &[Column] = &[
     ("POLICY", "/enrollment_policy"),
     ("STATUS", "/status"),
     ("DOCUMENTS", "/documents"),
-    ("PEERS TO DIAL", "/static_peers"),
+    ("STATIC PEERS", "/static_peers"),
     ("CREATED", "/created_at"),
     ("REVISION", "/revision"),
 ];
 
-/// Further fields that are shown of a single formation.
+/// Additional fields shown for a single formation.
 const DETAIL_COLUMNS: &[Column] = &[
     ("MESH PORT", "/mesh_port"),
     ("MESH ADDRESSES", "/mesh_addresses"),
-    ("CERTIFICATES VALID", "/enrollment/certificate_validity_ms"),
+    ("CERTIFICATE LIFETIME", "/enrollment/certificate_validity_ms"),
     ("SHARES SECRET", "/enrollment/shares_secret"),
     ("MESH ACCESS", "/enrollment/mesh_access"),
 ];
 
 const PEER_COLUMNS: &[Column] = &[
-    ("PEER", "/peer_id"),
+    ("DEVICE", "/peer_id"),
     ("ADDRESSES", "/addresses"),
     ("LAST SEEN", "/last_seen"),
-    ("DOCUMENTS STILL TO COME", "/documents_behind"),
+    ("LAG (DOCUMENTS)", "/documents_behind"),
     ("NODE", "/node_id"),
     ("CONNECTED SINCE", "/connected_since"),
 ];
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached.
+/// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     if let Verb::Completeness { app } = &arguments.verb {
@@ -341,7 +341,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     Ok(output::write(&session.record(&columns, &formation))?)
 }
 
-/// Reads a genesis as the API takes it.
+/// Reads a genesis file and encodes it for the API.
 fn read_genesis(path: &Path) -> Result<String, Failure> {
     let bytes = std::fs::read(path).map(Zeroizing::new).map_err(|error| {
         Failure::new(Exit::Usage, format!("could not read {}: {error}", path.display()))
@@ -349,7 +349,7 @@ fn read_genesis(path: &Path) -> Result<String, Failure> {
     Ok(genesis_as_sent(&bytes))
 }
 
-/// Encodes a genesis for the API. A file may hold the bytes, or their base64 in lines of any length.
+/// Encodes a genesis for the API. The file may contain raw bytes, or base64 wrapped at any line length.
 fn genesis_as_sent(file: &[u8]) -> String {
     let text = decode(file).unwrap_or_default();
     let encoded: String = text.split_ascii_whitespace().collect();
@@ -364,7 +364,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_genesis_is_read_from_bytes_and_from_base64_in_lines() {
+    fn genesis_is_read_from_raw_bytes_and_from_wrapped_base64() {
         let genesis = [b"PENV\x01".as_slice(), &[7; 90]].concat();
         let encoded = STANDARD.encode(&genesis);
         let (first, rest) = encoded.split_at(76);
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn only_settings_that_are_named_are_sent() {
+    fn only_specified_settings_are_sent() {
         let named = Enrollment {
             valid_for: None,
             shares_secret: Some(false),

@@ -1,4 +1,4 @@
-//! The options that say what a device's certificate grants, shared by every command that leads to a certificate.
+//! The options that specify what a device's certificate grants, shared by all commands that result in one.
 
 use clap::{Args, ValueEnum};
 use serde_json::{Map, Value};
@@ -7,19 +7,19 @@ use super::amount;
 
 #[derive(Args, Debug)]
 pub(super) struct Grant {
-    /// The tier to certify: the device's level in the hierarchy
+    /// Tier to certify, which is the device's level in the hierarchy
     #[arg(long, value_enum, default_value = "endpoint")]
     pub(super) tier: Tier,
-    /// What a certified device may do; may be given several times
+    /// Permission to grant the device; can be repeated
     #[arg(long = "permit", value_enum, value_name = "PERMISSION", value_delimiter = ',')]
     permissions: Vec<Permission>,
-    /// How long a certificate is valid, as 30d or 12h; 0 is for ever [default: as the formation says]
+    /// Certificate lifetime, such as 30d or 12h; 0 means no expiry [default: the formation's setting]
     #[arg(long, value_name = "TIME", value_parser = amount::days)]
     pub(super) valid_for: Option<u64>,
 }
 
 impl Grant {
-    /// Returns the grant as fields of a request's body.
+    /// Returns the grant as request body fields.
     pub(super) fn fields(&self) -> Map<String, Value> {
         let mut fields = Map::new();
         fields.insert("tier".into(), self.tier.wire().into());
@@ -30,13 +30,13 @@ impl Grant {
         fields
     }
 
-    /// Returns the API's number for the set of permissions.
+    /// Returns the permissions as the API's bit mask.
     pub(super) fn permission_bits(&self) -> u32 {
         self.permissions.iter().fold(0, |bits, permission| bits | *permission as u32)
     }
 }
 
-/// Where in the hierarchy a mesh node stands.
+/// A device's level in the hierarchy.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(super) enum Tier {
     Authority,
@@ -56,14 +56,14 @@ impl Tier {
     }
 }
 
-/// A right of a mesh node, with its bit in the API.
+/// A device permission, with its bit in the API.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Permission {
-    /// Relay for others
+    /// Relay for other devices
     Relay = 1,
     /// Send emergency messages
     Emergency = 2,
-    /// Sign certificates of others
+    /// Sign certificates for other devices
     Enroll = 4,
     /// Administer the mesh
     Admin = 8,

@@ -1,4 +1,4 @@
-//! `idp`: the identity providers of the platform or of an organisation.
+//! `idp`: manages the identity providers of the platform or of an organization.
 
 use std::path::{Path, PathBuf};
 
@@ -16,7 +16,7 @@ use super::{Call, Connection, Exit, Failure};
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// The organisation; without it, the platform
+    /// Organization; defaults to the platform
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -25,61 +25,61 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Add a provider. --issuer-url, --metadata-file or --authorities-file decides its kind
+    /// Add a provider. --issuer-url, --metadata-file or --authorities-file determines its kind
     Create(Fields),
-    /// Change the given settings of a provider
+    /// Update the specified settings of a provider
     Update(Fields),
-    /// List the providers
+    /// List providers
     List,
-    /// Show a provider, with the URLs to enter there
+    /// Show a provider and the URLs to register with it
     Get(Named),
-    /// Try a provider, and say what is wrong with it
+    /// Test a provider and report any problems
     Check(Named),
-    /// Delete a provider; its people lose their sessions
+    /// Delete a provider and revoke its users' sessions
     Delete(Named),
 }
 
 #[derive(Args, Debug)]
 struct Named {
-    /// The provider's id
+    /// Provider ID
     id: String,
 }
 
 #[derive(Args, Debug)]
 struct Fields {
-    /// The provider's id
+    /// Provider ID
     id: String,
-    /// What the sign-in page calls the provider
+    /// Name shown on the sign-in page
     #[arg(long, value_name = "NAME")]
     display_name: Option<String>,
-    /// Whether the provider is believed
+    /// Whether the provider is enabled
     #[arg(long, value_name = "BOOL")]
     enabled: Option<bool>,
-    /// Whom the provider vouches for; both without it
+    /// What the provider authenticates; defaults to both
     #[arg(long, value_delimiter = ',', value_parser = ["people", "devices"])]
     used_for: Option<Vec<String>>,
-    /// OpenID Connect: the issuer
+    /// OpenID Connect: issuer URL
     #[arg(long, value_name = "URL", group = "kind")]
     issuer_url: Option<String>,
-    /// OpenID Connect: the gateway's client id
+    /// OpenID Connect: the gateway's client ID
     #[arg(long, value_name = "ID")]
     client_id: Option<String>,
-    /// OpenID Connect: file with the client's secret
+    /// OpenID Connect: file with the client secret
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     client_secret_file: Option<PathBuf>,
-    /// OpenID Connect: the claim that lists groups, as realm_access.roles
+    /// OpenID Connect: claim that lists groups, such as realm_access.roles
     #[arg(long, value_name = "CLAIM")]
     groups_claim: Option<String>,
-    /// OpenID Connect: PEM file of the authorities that sign the provider's TLS certificate
+    /// OpenID Connect: PEM file with the CAs that sign the provider's TLS certificate
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     issuer_ca_file: Option<PathBuf>,
     /// SAML: file with the provider's metadata
     #[arg(long, value_name = "FILE", value_parser = path_argument(), group = "kind")]
     metadata_file: Option<PathBuf>,
-    /// Client certificates: PEM file of the authorities that issue them
+    /// Client certificates: PEM file with the issuing CAs
     #[arg(long, value_name = "FILE", value_parser = path_argument(), group = "kind")]
     authorities_file: Option<PathBuf>,
-    /// Any other setting, as name_claim=upn or 'scopes=["email"]'; null resets one. May be given several times
+    /// Any other setting, such as name_claim=upn or 'scopes=["email"]'; null resets it. Can be repeated
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = setting)]
     settings: Vec<(String, Value)>,
 }
@@ -89,7 +89,7 @@ const COLUMNS: &[Column] = &[
     ("KIND", "/kind"),
     ("NAME", "/display_name"),
     ("ENABLED", "/enabled"),
-    ("FOR", "/used_for"),
+    ("USED FOR", "/used_for"),
     ("ISSUER", "/issuer_url"),
 ];
 const URLS: &[Column] = &[
@@ -99,7 +99,7 @@ const URLS: &[Column] = &[
     ("METADATA", "/urls/metadata"),
 ];
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let base = match &arguments.org {
@@ -171,16 +171,16 @@ fn read(file: &Path) -> Result<String, Failure> {
     Process.read_file(file).map_err(unreadable)
 }
 
-/// Reads `NAME=VALUE`. A value that is no JSON is a text.
+/// Parses `NAME=VALUE`. A value that isn't valid JSON is treated as a string.
 fn setting(text: &str) -> Result<(String, Value), &'static str> {
-    let (name, value) = text.split_once('=').ok_or("write it as NAME=VALUE")?;
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     Ok((name.trim().to_owned(), serde_json::from_str(value).unwrap_or_else(|_| value.into())))
 }
 
-/// Prints findings as whole lines, because a table would cut the sentences.
+/// Prints each finding on its own line, because a table would truncate them.
 fn report(format: Format, checked: &Value) -> Result<(), Failure> {
     let line = |finding: &Value| {
-        let verdict = if finding["ok"] == true { "ok   " } else { "FAULT" };
+        let verdict = if finding["ok"] == true { "ok   " } else { "ERROR" };
         format!("{verdict}  {}\n", with_marks(finding["text"].as_str().unwrap_or_default()))
     };
     output::write(&match format {
@@ -191,6 +191,6 @@ fn report(format: Format, checked: &Value) -> Result<(), Failure> {
     })?;
     match checked["ok"] == true {
         true => Ok(()),
-        false => Err(Failure::new(Exit::Failed, "the provider can't be used as it is")),
+        false => Err(Failure::new(Exit::Failed, "the provider can't be used as configured")),
     }
 }

@@ -1,4 +1,4 @@
-//! `job`: long work and its progress.
+//! `job`: long-running operations and their progress.
 
 use std::time::Duration;
 
@@ -10,9 +10,9 @@ use serde_json::json;
 use super::output::Column;
 use super::{Call, Connection, Exit, Failure, output};
 
-/// Pause between two looks at a job that is waited for.
+/// Polling interval while waiting for a job.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// Looks in a row that may find the cluster unavailable, as during an election; then waiting fails.
+/// Maximum number of consecutive polls that may find the cluster unavailable, for example during an election.
 const UNAVAILABLE_MAX: u32 = 60;
 
 /// Arguments of `job`.
@@ -20,7 +20,7 @@ const UNAVAILABLE_MAX: u32 = 60;
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// The organisation; without it, the cluster itself
+    /// Organization; defaults to the cluster itself
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -29,28 +29,28 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// List jobs, the newest first
+    /// List jobs, newest first
     List,
-    /// Verify an audit chain, or have the nodes save a backup
+    /// Start an audit chain verification or a backup
     Start {
-        /// What the job does
+        /// Kind of job
         #[arg(value_parser = ["verify", "backup"])]
         kind: String,
-        /// Wait for the job's end, and fail unless it is done
+        /// Wait for the job to finish, and fail unless it succeeds
         #[arg(long)]
         wait: bool,
     },
     /// Show a job
     Show {
-        /// The job's id, as `acme.8412`
+        /// Job ID, such as `acme.8412`
         job: String,
-        /// Wait for the job's end, and fail unless it is done
+        /// Wait for the job to finish, and fail unless it succeeds
         #[arg(long)]
         wait: bool,
     },
     /// Cancel a redrive or a verification
     Cancel {
-        /// The job's id
+        /// Job ID
         job: String,
     },
 }
@@ -62,15 +62,15 @@ const COLUMNS: &[Column] = &[
     ("DONE", "/done"),
     ("FAILED", "/failed"),
     ("TOTAL", "/total"),
-    ("BEGAN", "/began_at"),
-    ("BY", "/began_by"),
+    ("STARTED", "/began_at"),
+    ("STARTED BY", "/began_by"),
     ("MESSAGE", "/message"),
 ];
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached; a job that was waited for and is not done.
+/// The gateway rejects a request or is unreachable, or an awaited job doesn't succeed.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let (call, wait) = match arguments.verb {
@@ -100,7 +100,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     output::write(&session.record(COLUMNS, &job))?;
     if wait && job["state"] != "done" {
-        return Err(Failure::new(Exit::Failed, format!("the job {id} ended as {}", job["state"])));
+        return Err(Failure::new(Exit::Failed, format!("job {id} finished in state {}", job["state"])));
     }
     Ok(())
 }

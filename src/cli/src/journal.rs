@@ -1,4 +1,4 @@
-//! `journal tail`: the organisation's changes, as sinks get them.
+//! `journal tail`: prints an organization's changes as sinks receive them.
 
 use std::time::Duration;
 
@@ -10,9 +10,9 @@ use serde_json::Value;
 use super::output::{Column, Format};
 use super::{Call, CallError, Connection, Failure, Session, output};
 
-/// Pause between questions while following: short against a person's patience, long against a request.
+/// Polling interval for `--follow`: short enough to feel live, but much longer than a request takes.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(300);
-/// Events asked for at once.
+/// Maximum number of events per request.
 const PAGE_EVENTS: u64 = 500;
 
 /// Arguments of `journal`.
@@ -20,7 +20,7 @@ const PAGE_EVENTS: u64 = 500;
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Id of the organisation
+    /// Organization ID
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -29,15 +29,15 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Print the newest changes, one a line
+    /// Print the latest changes, one per line
     Tail {
-        /// Go on with what comes next
+        /// Keep printing new changes as they arrive
         #[arg(short, long)]
         follow: bool,
-        /// Begin above this sequence instead
+        /// Start after this sequence number
         #[arg(long, value_name = "SEQUENCE")]
         after: Option<u64>,
-        /// How many of the newest events to print
+        /// Number of recent events to print
         #[arg(short = 'n', long, default_value_t = 10, conflicts_with = "after")]
         lines: u64,
     },
@@ -51,10 +51,10 @@ const COLUMNS: &[Column] = &[
     ("PATCHES", "/patches"),
 ];
 
-/// Runs the verb. `-o json` prints one object a line (NDJSON), so that it can be followed too.
+/// Runs the subcommand. `-o json` prints one object per line (NDJSON), so it also works with `--follow`.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached.
+/// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let org = super::required_org(arguments.org.as_deref())?;
@@ -91,10 +91,10 @@ async fn page(
     Ok(events.into_iter().zip(response.exact().into_items()).collect())
 }
 
-/// Returns the newest event's sequence, 0 where there is none.
+/// Returns the latest event's sequence number, or 0 if there are no events.
 ///
-/// Sequences have no gaps, so whether one is above a number tells where the end lies: by doubling, then
-/// by halving, in about 2·log₂ short reads.
+/// Sequence numbers have no gaps, so the end can be found by probing for an event after a given number. An
+/// exponential search followed by a binary search takes about 2·log₂ short reads.
 async fn newest(session: &Session, org: &str) -> Result<u64, CallError> {
     let (mut below, mut above) = (0, 1);
     while let Some((event, _)) = page(session, org, above, 1).await?.first() {

@@ -1,4 +1,4 @@
-//! `keys`: which keys seal secrets, and moving all secrets to another one.
+//! `keys`: shows and rotates the keys that encrypt secrets.
 
 use std::time::Duration;
 
@@ -12,9 +12,9 @@ use super::output::{Column, Format};
 use super::progress::Meter;
 use super::{Call, Connection, Exit, Failure, Session, output};
 
-/// The pause between two polls of a re-wrapping's progress.
+/// Polling interval for rewrap progress.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// How many looks in a row may fail, as while a leader is found, before waiting ends.
+/// Maximum number of consecutive failed polls, for example during an election, before giving up.
 const FAILED_LOOKS_MAX: u32 = 120;
 
 /// Arguments of `keys`.
@@ -28,21 +28,21 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Show which key seals, which keys the nodes have, and how far a move to another one is
+    /// Show the active encryption key, the keys on each node, and rotation progress
     Status,
-    /// Make the nodes' configured key the sealing key, and re-wrap every secret; if that key
-    /// already seals, have its provider make a new version
+    /// Make the nodes' configured key the active key and rewrap all secrets; if it is already active, have
+    /// its provider create a new key version
     Rotate(Pace),
-    /// Re-wrap everything that isn't sealed with the newest version of the key that seals
+    /// Rewrap all secrets that aren't encrypted with the latest version of the active key
     Rewrap(Pace),
 }
 
 #[derive(Args, Debug)]
 struct Pace {
-    /// Most secrets that are looked at in a second
+    /// Maximum number of secrets to process per second
     #[arg(long, value_name = "N", default_value_t = 100)]
     rate: u32,
-    /// Return at once; `keys status` shows the progress
+    /// Return immediately; `keys status` shows the progress
     #[arg(long)]
     no_wait: bool,
 }
@@ -52,32 +52,32 @@ struct Pace {
 pub struct MigrateArguments {
     #[command(flatten)]
     connection: Connection,
-    /// Only say how many secrets would be re-wrapped
+    /// Only report how many secrets would be rewrapped
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
     pace: Pace,
 }
 
-const ABOUT: &[Column] = &[("seals", "/sealing"), ("configured", "/configured")];
+const ABOUT: &[Column] = &[("active", "/sealing"), ("configured", "/configured")];
 const NODES: &[Column] = &[("NODE", "/node_id"), ("NAME", "/name"), ("KEYS", "/keys")];
 const REWRAP: &[Column] = &[
     ("key", "/key"),
     ("state", "/state"),
     ("total", "/total"),
-    ("looked_at", "/looked_at"),
+    ("scanned", "/looked_at"),
     ("rewrapped", "/rewrapped"),
     ("failed", "/failed"),
     ("failure", "/failure"),
-    ("began_at", "/began_at"),
-    ("finished_at", "/finished_at"),
+    ("started", "/began_at"),
+    ("finished", "/finished_at"),
 ];
 const PATH: [&str; 2] = ["cluster", "keys"];
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached.
+/// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     match arguments.verb {
@@ -87,16 +87,16 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 }
 
-/// Runs `migrate-keys`, which moves all secrets to the key that the nodes are configured with.
+/// Runs `migrate-keys`, which rewraps all secrets with the key that the nodes are configured with.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached.
+/// The gateway rejects a request or is unreachable.
 pub(super) async fn migrate(arguments: MigrateArguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let keys = session.client.call(Call::get(&PATH)).await?.body;
     let configured = output::cell_whole(keys.get("configured"));
     if !arguments.dry_run {
-        // Done already: the name promises no new version of a key.
+        // If the configured key is already active, only rewrap: a migration shouldn't create a new key version.
         let verb = if keys["sealing"] == keys["configured"] { "rewrap" } else { "rotate" };
         return begin(&session, verb, &arguments.pace).await;
     }
@@ -108,11 +108,11 @@ pub(super) async fn migrate(arguments: MigrateArguments) -> Result<(), Failure> 
     let counts = counts.map(|(key, count)| (key, count.as_u64().unwrap_or_default()));
     let (done, left): (Vec<_>, Vec<_>) = counts.partition(|(key, _)| **key == configured);
     let sum = |counts: &[(&String, u64)]| counts.iter().map(|(_, count)| count).sum::<u64>();
-    let mut text = format!("{} sealed secrets would be re-wrapped with {configured}\n", sum(&left));
+    let mut text = format!("{} secrets would be rewrapped with {configured}\n", sum(&left));
     for (key, count) in &left {
-        text.push_str(&format!("  {count} are sealed with {key}\n"));
+        text.push_str(&format!("  {count} are encrypted with {key}\n"));
     }
-    text.push_str(&format!("{} are sealed with it already\n", sum(&done)));
+    text.push_str(&format!("{} are already encrypted with it\n", sum(&done)));
     Ok(output::write(&text)?)
 }
 
@@ -135,7 +135,7 @@ async fn status(session: &Session) -> Result<(), Failure> {
     Ok(output::write(&text)?)
 }
 
-/// Begins, and waits until all is done.
+/// Starts a rotation or rewrap, and waits for it to finish unless `--no-wait` is set.
 async fn begin(session: &Session, verb: &str, pace: &Pace) -> Result<(), Failure> {
     let call = Call::new(Method::POST, &["cluster", "keys", verb]);
     let call = call.body(json!({ "rows_per_second": pace.rate }));
@@ -147,22 +147,22 @@ async fn begin(session: &Session, verb: &str, pace: &Pace) -> Result<(), Failure
     match rewrap["failed"].as_u64() {
         Some(failed) if failed > 0 => {
             let message =
-                format!("{failed} secrets could not be re-wrapped: they still need their old key");
+                format!("{failed} secrets could not be rewrapped and still need their old key");
             Err(Failure::new(Exit::Failed, message))
         }
         _ => Ok(()),
     }
 }
 
-/// Waits for the end of a re-wrapping, across changes of leader.
+/// Waits for a rewrap to finish, across leader changes.
 async fn wait(session: &Session, begun: Value) -> Result<Value, Failure> {
-    let mut meter = Meter::new("re-wrapping");
+    let mut meter = Meter::new("rewrapping");
     let mut failed_looks = 0;
     loop {
         tokio::time::sleep(LOOK_INTERVAL).await;
         let rewrap = match session.client.call(Call::get(&PATH)).await {
             Ok(answer) => answer.body["rewrap"].clone(),
-            // A failover, or the node behind this URL restarts.
+            // A failover is in progress, or the node at this URL is restarting.
             Err(error) if error.exit() == Exit::Unavailable && failed_looks < FAILED_LOOKS_MAX => {
                 failed_looks += 1;
                 continue;
@@ -173,12 +173,12 @@ async fn wait(session: &Session, begun: Value) -> Result<Value, Failure> {
         if rewrap["began_at"] != begun["began_at"] || rewrap["key"] != begun["key"] {
             return Err(Failure::new(
                 Exit::Refused,
-                "somebody else has begun another one meanwhile",
+                "another rewrap was started while waiting for this one",
             ));
         }
         let number = |field: &str| rewrap[field].as_u64().unwrap_or_default();
         let ended = rewrap["finished_at"].is_u64();
-        // The total is from the beginning; secrets come and go.
+        // The total was counted at the start, and secrets may have been added or removed since.
         let rows_total = number("total").max(number("looked_at") + u64::from(!ended));
         let rows = if ended { rows_total } else { number("looked_at") };
         meter.show(Progress { rows, rows_total });

@@ -66,57 +66,57 @@ use runtime::on_this_thread;
 pub enum Command {
     /// Sign in through an identity provider; later commands use the session
     Login(login::Arguments),
-    /// End the session that `login` stored
+    /// Revoke the session that `login` stored
     Logout(login::LogoutArguments),
-    /// Identity providers of the platform or of an organisation
+    /// Manage the identity providers of the platform or an organization
     Idp(Box<idp::Arguments>),
-    /// Manage organisations and their quotas
+    /// Manage organizations and their quotas
     Org(org::Arguments),
-    /// Formations: one mesh each
+    /// Manage formations, each of which is one mesh
     Formation(formation::Arguments),
-    /// Certificates: which keys may be nodes of a formation's mesh
+    /// Manage the certificates that admit devices to a formation's mesh
     Certificate(certificate::Arguments),
-    /// Enrolment tokens: secrets with which devices enrol
+    /// Manage the tokens that devices use to enroll
     Token(token::Arguments),
-    /// Admission rules: which proofs of an identity provider admit a device, and as what
+    /// Manage admission rules, which determine which identity provider credentials admit a device and what they grant
     Rule(rule::Arguments),
-    /// Enrolment: devices that wait for an operator, and a device's own request
+    /// Review pending enrollment requests, or enroll as a device
     Enrollment(enrollment::Arguments),
-    /// Sinks: where changes are delivered
+    /// Manage the sinks that changes are delivered to
     Sink(sink::Arguments),
-    /// Documents of a formation
+    /// Inspect a formation's documents
     Document(document::Arguments),
-    /// The journal of changes
+    /// Read the journal of changes
     Journal(journal::Arguments),
-    /// Find organisations, formations, sinks, devices, tokens, documents and nodes
+    /// Search for organizations, formations, sinks, devices, tokens, documents and nodes
     Search(overview::SearchArguments),
-    /// Print what changes as it happens, one JSON object a line
+    /// Stream changes as they happen, one JSON object per line
     Watch(overview::WatchArguments),
-    /// Roles: what people and groups may do
+    /// Manage the roles of users and groups
     Role(access::Arguments<access::role::Verb>),
-    /// API tokens: credentials of programs
+    /// Manage API tokens for programs
     ApiToken(access::Arguments<access::api_token::Verb>),
-    /// Sessions: who is signed in
+    /// Inspect and revoke sign-in sessions
     Session(access::Arguments<access::session::Verb>),
-    /// Approvals: two people for what is dangerous
+    /// Manage two-person approval of dangerous actions
     Approval(access::Arguments<access::approval::Verb>),
-    /// The audit log
+    /// Search, export, verify and forward the audit log
     Audit(audit::Arguments),
-    /// Redrives, re-wraps, verifications and backups, with their progress
+    /// Manage long-running jobs: redrives, rewraps, verifications and backups
     Job(job::Arguments),
-    /// The gateway's own nodes
+    /// Manage the gateway cluster and its nodes
     Cluster(cluster::Arguments),
-    /// Ask whether a node can serve; ends with 1 where it can't, as health checks of containers expect
+    /// Check whether a node is ready; exits with status 1 if not, as container health checks expect
     Ready(Connection),
-    /// The keys that seal secrets: which ones nodes have, and moving to another one
+    /// Inspect and rotate the keys that encrypt secrets
     Keys(keys::Arguments),
-    /// Move all sealed secrets to the key that the configuration says: `keys rotate` under the name of earlier versions
+    /// Rewrap all secrets with the configured key; the name of `keys rotate` in earlier versions
     MigrateKeys(keys::MigrateArguments),
-    /// Backups: save the whole state, look into a snapshot, make a new cluster of it
+    /// Save, inspect and restore snapshots of the full state
     Snapshot(snapshot::Arguments),
 }
 
-/// Why a command failed: what to print, and how to end.
+/// A command failure: the message to print and the exit code.
 #[derive(Debug)]
 pub struct Failure {
     exit: Exit,
@@ -124,7 +124,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// Any failure with a code.
+    /// Creates a failure with an exit code and a message.
     pub fn new(exit: Exit, message: impl Into<String>) -> Self {
         Self { exit, message: message.into() }
     }
@@ -162,18 +162,18 @@ impl From<SnapshotError> for Failure {
     }
 }
 
-/// The organisation that a verb needs; a global option can't be demanded by the parser.
+/// Returns the organization that a subcommand requires. clap can't make a global option required.
 pub fn required_org(org: Option<&str>) -> Result<&str, Failure> {
-    org.ok_or_else(|| Failure::new(Exit::Usage, "say which organisation: --org ORG"))
+    org.ok_or_else(|| Failure::new(Exit::Usage, "specify an organization: --org ORG"))
 }
 
-/// The formation that a verb needs.
+/// Returns the formation that a subcommand requires.
 fn required_formation(formation: Option<&str>) -> Result<&str, Failure> {
-    let missing = || Failure::new(Exit::Usage, "say which formation: --formation APP");
+    let missing = || Failure::new(Exit::Usage, "specify a formation: --formation APP");
     formation.ok_or_else(missing)
 }
 
-/// The segments of a path within a formation.
+/// Returns the segments of a path under a formation.
 fn of_formation<'p>(org: &'p str, app: &'p str, rest: &[&'p str]) -> Vec<&'p str> {
     [&["orgs", org, "formations", app], rest].concat()
 }
@@ -186,7 +186,7 @@ pub fn parse_and_run<A: Parser>(
     if let Err(error) = parent::die_with_parent() {
         return report(&Failure::new(Exit::Failed, error.to_string()));
     }
-    // One provider for HTTP clients, peers and sinks; a second installation can't happen here.
+    // HTTP clients, peers and sinks share one crypto provider. None can have been installed before this point.
     drop(rustls::crypto::ring::default_provider().install_default());
     let arguments = match A::try_parse_from(line) {
         Ok(arguments) => arguments,
@@ -246,7 +246,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hexadecimal_digits_may_be_grouped_and_in_capitals() {
+    fn hexadecimal_digits_may_be_grouped_and_uppercase() {
         for text in ["ab01", "AB01", "AB:01", "0xAB01", " ab 01\n"] {
             assert_eq!(certificate::hexadecimal(text).as_deref(), Ok("ab01"), "{text}");
         }
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn the_organisation_must_be_said() {
+    fn organization_is_required() {
         assert_eq!(required_org(None).unwrap_err().exit, Exit::Usage);
         assert_eq!(required_org(Some("acme")).unwrap(), "acme");
     }

@@ -1,4 +1,4 @@
-//! Reads the first items of a list from as many pages as that takes.
+//! Fetches the first items of a list, across as many pages as needed.
 
 use peat_gateway_api_types::exact_json::ExactJson;
 use serde_json::Value;
@@ -6,10 +6,10 @@ use serde_json::Value;
 use super::client::Answer;
 use super::{Call, CallError, Client};
 
-/// Most items that a node shows at once.
+/// Maximum number of items that a node returns per page.
 const PAGE_ITEMS_MAX: usize = 1000;
 
-/// Returns at most `lines` items. `position` is the query parameter with which the list's next page is asked for.
+/// Returns at most `lines` items. `position` is the query parameter that requests the next page.
 pub(super) async fn newest(
     client: &Client,
     list: Call,

@@ -1,4 +1,4 @@
-//! `org`: organisations and their quotas.
+//! `org`: manages organizations and their quotas.
 
 use clap::{Args, Subcommand};
 use peat_gateway_config::Process;
@@ -21,44 +21,44 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Create an organisation
+    /// Create an organization
     Create {
-        /// Id of the organisation: 1-128 letters, digits, '_' and '-'; never changed
+        /// Organization ID: 1-128 letters, digits, '_' and '-'; can't be changed later
         org: String,
-        /// Name for people; the id where none is given
+        /// Display name; defaults to the ID
         #[arg(long)]
         display_name: Option<String>,
     },
-    /// List all organisations
+    /// List all organizations
     List,
-    /// Show what an organisation uses of each quota
+    /// Show an organization's quota usage
     Usage {
-        /// The organisation's id
+        /// Organization ID
         org: String,
     },
-    /// Show an organisation
+    /// Show an organization
     Get {
-        /// Id of the organisation
+        /// Organization ID
         org: String,
     },
-    /// Change an organisation's name or quotas; what isn't named stays
+    /// Update an organization's name or quotas; omitted settings are left unchanged
     Update {
-        /// Id of the organisation
+        /// Organization ID
         org: String,
-        /// Name for people
+        /// Display name
         #[arg(long)]
         display_name: Option<String>,
         #[command(flatten)]
         quotas: Quotas,
-        /// Refuse unless this is its revision
+        /// Fail unless the current revision matches
         #[arg(long, value_name = "REVISION")]
         if_match: Option<u64>,
     },
-    /// Delete an organisation with its formations, sinks, documents and journal
+    /// Delete an organization with its formations, sinks, documents and journal
     Delete {
-        /// Id of the organisation
+        /// Organization ID
         org: String,
-        /// Refuse unless this is its revision
+        /// Fail unless the current revision matches
         #[arg(long, value_name = "REVISION")]
         if_match: Option<u64>,
         #[command(flatten)]
@@ -70,22 +70,22 @@ enum Verb {
 
 #[derive(Args, Debug)]
 struct Quotas {
-    /// Most formations that may exist at once
+    /// Maximum number of formations
     #[arg(long, value_name = "N")]
     max_formations: Option<u32>,
-    /// Most valid certificates in one formation
+    /// Maximum number of valid certificates per formation
     #[arg(long, value_name = "N")]
     max_peers_per_formation: Option<u32>,
-    /// Most documents in one formation
+    /// Maximum number of documents per formation
     #[arg(long, value_name = "N")]
     max_documents_per_formation: Option<u32>,
-    /// Most sinks that may exist at once
+    /// Maximum number of sinks
     #[arg(long, value_name = "N")]
     max_cdc_sinks: Option<u32>,
-    /// Most enrolments in one hour
+    /// Maximum number of enrollments per hour
     #[arg(long, value_name = "N")]
     max_enrollments_per_hour: Option<u32>,
-    /// Most bytes of undelivered journal, as 512MiB or 4GiB
+    /// Maximum size of the undelivered journal, such as 512MiB or 4GiB
     #[arg(long, value_name = "SIZE", value_parser = amount::bytes)]
     max_journal_bytes: Option<u64>,
 }
@@ -99,10 +99,10 @@ const COLUMNS: &[Column] = &[
     ("REVISION", "/revision"),
 ];
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached.
+/// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let call = match arguments.verb {
@@ -149,7 +149,7 @@ async fn usage(session: &Session, org: &str) -> Result<(), Failure> {
         rows.extend(quotas.map(|(name, quota)| json!([name, owner["app_id"], quota])));
     }
     let columns =
-        [("QUOTA", "/0"), ("FORMATION", "/1"), ("USED", "/2/used"), ("ALLOWED", "/2/allowed")];
+        [("QUOTA", "/0"), ("FORMATION", "/1"), ("USED", "/2/used"), ("LIMIT", "/2/allowed")];
     Ok(output::write(&session.rows(&columns, &rows))?)
 }
 

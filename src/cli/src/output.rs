@@ -1,4 +1,4 @@
-//! What commands print: a table for people, JSON for programs.
+//! Command output: human-readable tables, or JSON.
 
 use std::io::{self, Write as _};
 
@@ -9,23 +9,23 @@ use serde_json::Value;
 
 use super::amount::{shown_period, shown_time};
 
-/// Form of the output.
+/// Output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// Aligned columns, for people.
+    /// Human-readable, aligned columns.
     #[default]
     Table,
-    /// The API's own JSON.
+    /// JSON as returned by the API.
     Json,
 }
 
 /// A column: heading and JSON pointer into the row.
 pub(crate) type Column = (&'static str, &'static str);
 
-/// Widest cell, as wide as a hash; longer text is cut in tables, never in JSON.
+/// Maximum cell width, which fits a hash. Longer text is truncated in tables, but never in JSON.
 const CELL_CHARACTERS_MAX: usize = 64;
 
-/// Writes to stdout. A reader that went away (`| head`) ends the output quietly.
+/// Writes to stdout. A broken pipe (`| head`) is silently ignored.
 ///
 /// # Errors
 /// Stdout can't be written for another reason.
@@ -37,8 +37,8 @@ pub fn write(text: &str) -> io::Result<()> {
     }
 }
 
-/// Whether the reader of stdout has gone. A command that runs until it is stopped must ask, because
-/// without a write no error tells it.
+/// Returns whether the reader of stdout has closed the pipe. A long-running command must poll for this,
+/// because it gets no error until its next write.
 pub(crate) fn is_unread() -> bool {
     let stdout = io::stdout();
     let mut output = [PollFd::new(&stdout, PollFlags::empty())];
@@ -47,7 +47,7 @@ pub(crate) fn is_unread() -> bool {
         && output.iter().any(|output| output.revents().intersects(PollFlags::ERR | PollFlags::HUP))
 }
 
-/// Renders rows as a table of `columns`, or whole as a JSON array.
+/// Renders rows as a table of `columns`, or in full as a JSON array.
 pub(crate) fn rows(format: Format, columns: &[Column], rows: &[Value]) -> String {
     match format {
         Format::Json => json(&Value::Array(rows.to_vec())),
@@ -55,7 +55,7 @@ pub(crate) fn rows(format: Format, columns: &[Column], rows: &[Value]) -> String
     }
 }
 
-/// Renders one record: a line per column in a table.
+/// Renders one record. The table format has one line per column.
 pub(crate) fn record(format: Format, columns: &[Column], record: &Value) -> String {
     match format {
         Format::Json => json(record),
@@ -71,7 +71,7 @@ pub(crate) fn record(format: Format, columns: &[Column], record: &Value) -> Stri
     }
 }
 
-/// Renders JSON for people to read.
+/// Pretty-prints JSON.
 pub(crate) fn json(value: &Value) -> String {
     format!("{value:#}\n")
 }
@@ -96,7 +96,7 @@ fn table(columns: &[Column], rows: &[Value]) -> String {
     text
 }
 
-/// Fields of the API that hold a moment, in Unix ms.
+/// API fields that contain a timestamp in Unix milliseconds.
 const MOMENTS: &[&str] = &[
     "admitted_at",
     "began_at",
@@ -128,7 +128,7 @@ const MOMENTS: &[&str] = &[
     "updated_at",
 ];
 
-/// Renders a field for people: moments as dates, and how long certificates are valid in days.
+/// Renders a field for a table, formatting timestamps as dates and certificate lifetimes as durations.
 fn field(record: &Value, pointer: &str) -> String {
     let value = record.pointer(pointer);
     let name = pointer.rsplit('/').next().unwrap_or_default();
@@ -139,12 +139,12 @@ fn field(record: &Value, pointer: &str) -> String {
     }
 }
 
-/// Renders one value, cut where it is long.
+/// Renders one value, truncating it if it is long.
 pub fn cell(value: Option<&Value>) -> String {
     cut(cell_whole(value))
 }
 
-/// Ids with their organisation in front are never cut: people copy them into the next command.
+/// Never truncates IDs that have an organization prefix, because users copy them into the next command.
 fn table_cell(row: &Value, pointer: &str) -> String {
     let text = field(row, pointer);
     if ["/api_token_id", "/binding_id", "/session_id"].contains(&pointer) {
@@ -161,7 +161,7 @@ fn cut(text: String) -> String {
     text.chars().take(CELL_CHARACTERS_MAX - 1).chain(['…']).collect()
 }
 
-/// Text from the network never reaches a terminal with control characters or invisible characters.
+/// Renders one value in full. Replaces control and invisible characters, which must not reach a terminal.
 pub(crate) fn cell_whole(value: Option<&Value>) -> String {
     let text = match value {
         None | Some(Value::Null) => "-".to_owned(),
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_show_moments_as_dates_and_json_as_the_api_has_them() {
+    fn tables_show_timestamps_as_dates_and_json_keeps_them_raw() {
         let row = json!({"created_at": 1_767_225_600_000_u64, "looked_at": 7, "expires_at": 0});
         let columns = [("MADE", "/created_at"), ("SEEN", "/looked_at"), ("ENDS", "/expires_at")];
         let text = table(&columns, std::slice::from_ref(&row));

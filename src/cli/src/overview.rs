@@ -1,4 +1,4 @@
-//! `search` and `watch`, and what other commands share to look over formations or to try a deletion out.
+//! `search` and `watch`, plus shared helpers for listing across formations and for dry-run deletions.
 
 use clap::Args;
 use peat_gateway_api_types::invisible_chars::with_marks;
@@ -14,7 +14,7 @@ use super::{Call, Connection, Exit, Failure, Session, output};
 pub struct SearchArguments {
     #[command(flatten)]
     connection: Connection,
-    /// The beginning of an id or a name, or at least 8 digits of a device's key
+    /// Prefix of an ID or a name, or at least 8 digits of a device's key
     text: String,
 }
 
@@ -23,10 +23,10 @@ pub struct SearchArguments {
 pub struct WatchArguments {
     #[command(flatten)]
     connection: Connection,
-    /// Only this organisation
+    /// Only this organization
     #[arg(long)]
     org: Option<String>,
-    /// What to print
+    /// Topics to print
     #[arg(long, value_delimiter = ',', default_value = "changed", value_parser = ["changed", "flow", "cluster"])]
     topics: Vec<String>,
 }
@@ -43,21 +43,21 @@ const REMOVAL: &[Column] = &[
     ("FORMATIONS", "/formations"),
     ("CERTIFICATES", "/certificates"),
     ("TOKENS", "/tokens"),
-    ("WAITING DEVICES", "/waiting_devices"),
+    ("PENDING DEVICES", "/waiting_devices"),
     ("DOCUMENTS", "/documents"),
     ("SINKS", "/sinks"),
     ("DEAD LETTERS", "/dead_letters"),
     ("UNDELIVERED EVENTS", "/undelivered_events"),
 ];
 
-/// Prints what the gateway finds.
+/// Prints the search results.
 pub(super) async fn search(arguments: SearchArguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let hits = session.client.list(Call::get(&["search"]).query("q", arguments.text)).await?;
     Ok(output::write(&session.rows(HITS, &hits))?)
 }
 
-/// Prints each message as a line of JSON, until stdout is closed or the node ends the stream.
+/// Prints each message as a line of JSON, until stdout is closed or the node closes the stream.
 pub(super) async fn watch(arguments: WatchArguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let call = Call::get(&["watch"]).query("topics", arguments.topics.join(","));
@@ -66,7 +66,7 @@ pub(super) async fn watch(arguments: WatchArguments) -> Result<(), Failure> {
     while !output::is_unread() {
         let chunk = stream.chunk().await?;
         pending.extend(chunk.ok_or_else(|| {
-            Failure::new(Exit::Unavailable, "the node ended the stream; watch again")
+            Failure::new(Exit::Unavailable, "the node closed the stream; run `watch` again")
         })?);
         while let Some(end) = pending.windows(2).position(|pair| pair == b"\n\n") {
             let message: Vec<u8> = pending.drain(..end + 2).collect();
@@ -78,7 +78,7 @@ pub(super) async fn watch(arguments: WatchArguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Reads a server-sent event; `None` for a comment.
+/// Parses a server-sent event. Returns `None` for a comment.
 fn read_message(text: &str) -> Option<Value> {
     let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
     let json = |name| serde_json::from_str::<Value>(field(name)?).ok();
@@ -87,12 +87,12 @@ fn read_message(text: &str) -> Option<Value> {
     )
 }
 
-/// Adds a query parameter where it has a value.
+/// Adds a query parameter if `value` is present.
 pub(super) fn with(call: Call, name: &str, value: Option<impl ToString>) -> Call {
     value.into_iter().fold(call, |call, value| call.query(name, value))
 }
 
-/// Prints a list over formations, each row with its organisation and formation.
+/// Prints a list that spans formations, prefixing each row with its organization and formation.
 pub(super) async fn list(
     session: &Session,
     call: Call,
@@ -104,16 +104,16 @@ pub(super) async fn list(
     Ok(output::write(&session.rows(&columns, &rows))?)
 }
 
-/// The option of commands that delete.
+/// The `--dry-run` option of delete commands.
 #[derive(Args, Debug)]
 pub(super) struct DryRun {
-    /// Delete nothing; show what would be removed
+    /// Show what would be removed without deleting anything
     #[arg(long)]
     dry_run: bool,
 }
 
 impl DryRun {
-    /// Sends a deletion, or prints what it would remove.
+    /// Sends a delete request, or prints what it would remove.
     pub(super) async fn delete(&self, session: &Session, call: Call) -> Result<(), Failure> {
         let answer =
             session.client.call(with(call, "dry_run", self.dry_run.then_some(true))).await?;

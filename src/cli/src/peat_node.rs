@@ -126,7 +126,7 @@ pub(super) fn read_shared_key(path: &Path) -> Result<Zeroizing<String>, Failure>
 /// Finds the key in a file that holds only the key, or in peat-node's environment file.
 fn shared_key_in(file: &[u8]) -> Result<Zeroizing<String>, &'static str> {
     let text = decode(file).map_err(|_| "the file is not text; it must hold the key in base64")?;
-    // As in a shell, the last assignment counts.
+    // As in a shell, the last assignment wins.
     let assigned = text.lines().rev().find_map(|line| {
         let (name, value) = line.split_once('=')?;
         (name.trim().trim_start_matches("export ").trim() == KEY_VARIABLE).then_some(value)

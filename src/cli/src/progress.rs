@@ -1,16 +1,16 @@
-//! How far long work is, on stderr: one line that changes on a terminal, a line now and then elsewhere.
+//! Reports progress on stderr: one updating line on a terminal, and periodic lines otherwise.
 
 use std::io::{IsTerminal, Write as _};
 use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::backup::Progress;
 
-/// The pause between two updates of the progress on a terminal.
+/// Interval between progress updates on a terminal.
 const TERMINAL_INTERVAL: Duration = Duration::from_millis(200);
-/// The pause between two lines in a log.
+/// Interval between progress lines if stderr is not a terminal.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Shows how far work is.
+/// Displays the progress of an operation.
 pub(super) struct Meter {
     doing: &'static str,
     terminal: bool,
@@ -19,13 +19,13 @@ pub(super) struct Meter {
 }
 
 impl Meter {
-    /// Begins; `doing` says what, as in `saving`.
+    /// Starts a meter. `doing` is its label, such as `saving`.
     pub(super) fn new(doing: &'static str) -> Self {
         let terminal = std::io::stderr().is_terminal();
         Self { doing, terminal, began: Instant::now(), shown: None }
     }
 
-    /// Shows the progress, unless that was shown just now.
+    /// Displays the progress, unless it was displayed very recently.
     pub(super) fn show(&mut self, progress: Progress) {
         let interval = if self.terminal { TERMINAL_INTERVAL } else { LOG_INTERVAL };
         let ended = progress.rows_total > 0 && progress.rows == progress.rows_total;
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_says_how_many_of_how_many_where_that_is_known() {
+    fn line_shows_the_total_if_it_is_known() {
         let progress = Progress { rows: 50, rows_total: 200 };
         let second = Duration::from_secs(1);
         assert_eq!(line("saving", progress, second), "saving: 50 of 200 rows, 25 %, 1.0 s");

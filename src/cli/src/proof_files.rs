@@ -1,4 +1,4 @@
-//! Reads credentials and proofs of identity from files as people save them.
+//! Reads credentials from user-saved files, tolerating common encodings.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use super::{Exit, Failure};
 
-/// A larger file is refused: the API wouldn't take its content.
+/// Maximum file size. The API would reject the content of a larger file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Returns the trimmed text of a file, or of standard input for `-`.
@@ -24,7 +24,7 @@ pub fn text(path: &Path) -> Result<Zeroizing<String>, Failure> {
         };
         let mut bytes = Zeroizing::new(Vec::new());
         if source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
-            return Err(io::Error::other(format!("it has more than {FILE_BYTES_MAX} bytes")));
+            return Err(io::Error::other(format!("it is larger than {FILE_BYTES_MAX} bytes")));
         }
         saved_text::decode(&bytes).map(Zeroizing::new)
     };
@@ -32,13 +32,13 @@ pub fn text(path: &Path) -> Result<Zeroizing<String>, Failure> {
     Ok(Zeroizing::new(saved_text::trim(&text).to_owned()))
 }
 
-/// Returns a SAML assertion in base64, whether the file has it so or as XML.
+/// Returns a SAML assertion in base64. The file may contain base64 or XML.
 pub fn assertion(path: &Path) -> Result<String, Failure> {
     let text = text(path)?;
     Ok(if text.starts_with('<') { STANDARD.encode(&text) } else { text.to_string() })
 }
 
-/// Returns only the certificates of a PEM file, so that a private key beside them never leaves the machine.
+/// Returns only the certificates in a PEM file, so that a private key in the same file never leaves the machine.
 pub fn certificates(path: &Path) -> Result<String, Failure> {
     let chain = pem::certificates(text(path)?.as_bytes()).map_err(|why| unusable(path, why))?;
     let encoded = chain.iter().map(|der| STANDARD.encode(der));

@@ -1,4 +1,4 @@
-//! `ready`: the health check of an image that has no other HTTP client.
+//! `ready`: a health check for container images that have no other HTTP client.
 
 use peat_gateway_config::Process;
 
@@ -7,10 +7,10 @@ use super::{Call, Connection, Exit, Failure};
 
 const COLUMNS: &[Column] = &[("STATUS", "/status"), ("VERSION", "/version")];
 
-/// Asks a node whether it can serve.
+/// Checks whether a node is ready.
 ///
 /// # Errors
-/// The node can't be reached, or isn't ready; the message has the node's reason.
+/// The node is unreachable or not ready. The message includes the node's reason.
 pub(super) async fn run(connection: Connection) -> Result<(), Failure> {
     let session = connection.open(&Process)?;
     let answer = session.client.call(Call::get(&["readyz"])).await;

@@ -1,4 +1,4 @@
-//! `cluster recover`: a cluster that lost its quorum for good goes on as a new one.
+//! `cluster recover`: creates a new cluster from one that has permanently lost its quorum.
 
 use std::path::PathBuf;
 
@@ -12,24 +12,24 @@ use super::progress::Meter;
 use super::snapshot::{operator, shown};
 use super::{Exit, Failure, output};
 
-/// Most entries that are listed one by one; the others are counted.
+/// Maximum number of entries to list individually. The rest are only counted.
 const ENTRIES_SHOWN_MAX: usize = 50;
-/// Digits of the state's hash that the command proposes to type.
+/// Number of state hash digits that the operator is asked to type.
 const TYPED_DIGITS: usize = 12;
 
 /// Arguments of `cluster recover`.
 #[derive(Args, Debug)]
 pub(super) struct Arguments {
-    /// Data directory of the stopped node that has most; becomes the new cluster's first node
+    /// Data directory of the most up-to-date stopped node, which becomes the new cluster's first node
     #[arg(long, value_name = "DIR", value_parser = path_argument())]
     data_dir: PathBuf,
-    /// Take the state from this snapshot, where the directory can't be read
+    /// Take the state from this snapshot, if the directory is unreadable
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     from_snapshot: Option<PathBuf>,
-    /// Also keep the log's last entries, which may never have been acknowledged
+    /// Also keep the last log entries, which may never have been acknowledged
     #[arg(long, conflicts_with = "from_snapshot")]
     keep_unconfirmed_entries: bool,
-    /// Recover, and accept the loss. Takes the beginning of the state's hash, as shown by a run without this option
+    /// Recover and accept the data loss. Takes the state hash prefix shown by a run without this option
     #[arg(long, value_name = "STATE HASH")]
     i_accept_data_loss: Option<String>,
 }
@@ -39,9 +39,9 @@ const SURVEYED: &[Column] = &[
     ("node", "/node_id"),
     ("last applied", "/applied_index"),
     ("last committed", "/committed_index"),
-    ("last in the log", "/last_log_index"),
-    ("gone from the disk", "/lost_entries"),
-    ("will be kept up to", "/kept_index"),
+    ("last log index", "/last_log_index"),
+    ("lost from disk", "/lost_entries"),
+    ("will keep up to", "/kept_index"),
     ("state hash", "/kept_hash"),
 ];
 
@@ -49,7 +49,7 @@ const MEMBERS: &[Column] = &[
     ("NODE", "/node_id"),
     ("NAME", "/name"),
     ("PEER ADDRESS", "/peer_address"),
-    ("VOTES", "/voter"),
+    ("VOTER", "/voter"),
 ];
 
 const ENTRIES: &[Column] = &[
@@ -57,13 +57,13 @@ const ENTRIES: &[Column] = &[
     ("TERM", "/term"),
     ("COMMITTED", "/committed"),
     ("KEPT", "/kept"),
-    ("WHAT", "/what"),
+    ("DESCRIPTION", "/what"),
 ];
 
-/// Looks, and recovers once the loss is accepted.
+/// Reports what recovery would keep, or recovers if the operator has accepted the data loss.
 ///
 /// # Errors
-/// The directory can't be used, or the loss isn't accepted.
+/// The directory is unusable, or the data loss has not been accepted.
 pub(super) fn run(arguments: Arguments, format: Format) -> Result<(), Failure> {
     let Arguments { data_dir, from_snapshot, keep_unconfirmed_entries, i_accept_data_loss } =
         arguments;
@@ -74,7 +74,7 @@ pub(super) fn run(arguments: Arguments, format: Format) -> Result<(), Failure> {
                 let mut meter = Meter::new("inspecting");
                 let inspection = backup::inspect(file, &mut |progress| meter.show(progress))?;
                 let text = format!(
-                    "the snapshot ends at index {} of cluster {}; all that came later is lost\n",
+                    "the snapshot ends at index {} of cluster {}; all later writes will be lost\n",
                     inspection.applied_index,
                     inspection.cluster_id.map(hex::encode).unwrap_or_default()
                 );
@@ -91,9 +91,9 @@ pub(super) fn run(arguments: Arguments, format: Format) -> Result<(), Failure> {
         return Err(Failure::new(
             Exit::Refused,
             format!(
-                "nothing was changed. Recover only when a majority of the members is gone for good and \
-                 no other\nnode has more: what this node doesn't have is lost. To do it, say so by \
-                 typing the state's hash:\n  --i-accept-data-loss={typed}"
+                "nothing was changed. Recover only if a majority of the members is permanently lost and \
+                 no other\nnode has more data: anything missing from this node will be lost. To proceed, \
+                 confirm with the state hash:\n  --i-accept-data-loss={typed}"
             ),
         ));
     };
@@ -127,29 +127,29 @@ fn surveyed(format: Format, survey: &Survey) -> String {
     text
 }
 
-/// What may be lost, in words.
+/// Describes what may be lost.
 fn losses(survey: &Survey) -> String {
     let discarded = survey.pending.iter().filter(|entry| !entry.kept).count();
     let risky = survey.pending.iter().filter(|entry| entry.kept && !entry.committed).count();
     let mut text = String::from(
-        "What only other nodes have is lost: the last writes that were acknowledged may be among it.\n",
+        "Data that only other nodes have will be lost. This may include the last acknowledged writes.\n",
     );
     if survey.lost_entries > 0 {
         text.push_str(&format!(
-            "This disk has lost {} entries that it had promised to keep: rather recover another node.\n",
+            "This disk has lost {} entries that it had acknowledged as durable. Recover another node if possible.\n",
             survey.lost_entries
         ));
     }
     if discarded > 0 {
         text.push_str(&format!(
-            "{discarded} entries are discarded: this node doesn't know whether a quorum had them, so some \
-             may have\nbeen acknowledged. --keep-unconfirmed-entries keeps them, those that never were \
-             included.\n"
+            "{discarded} entries will be discarded. This node doesn't know whether they reached a quorum, so some \
+             may have\nbeen acknowledged. --keep-unconfirmed-entries keeps them all, including those that \
+             never were.\n"
         ));
     }
     if risky > 0 {
         text.push_str(&format!(
-            "{risky} entries are kept although nobody may ever have been told that they were done.\n"
+            "{risky} entries will be kept although they may never have been acknowledged.\n"
         ));
     }
     text

@@ -1,4 +1,4 @@
-//! `rule`: which proofs of an identity provider admit a device, and as what.
+//! `rule`: admission rules, which determine which provider credentials admit a device and what they grant.
 
 use std::path::PathBuf;
 
@@ -16,7 +16,7 @@ use super::{Call, Connection, Exit, Failure, output, proof_files};
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Id of the organisation
+    /// Organization ID
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -27,52 +27,52 @@ pub struct Arguments {
 enum Verb {
     /// Add a rule
     Create(Terms),
-    /// List the rules in the order in which they are tried
+    /// List rules in evaluation order
     List,
     /// Show a rule
     Get {
-        /// The rule's id
+        /// Rule ID
         rule: String,
     },
-    /// Replace a rule as a whole: omitted options get their defaults
+    /// Replace a rule entirely; omitted options are reset to their defaults
     Replace {
-        /// The rule's id
+        /// Rule ID
         rule: String,
         #[command(flatten)]
         terms: Terms,
     },
-    /// Delete a rule. Devices that it admitted stay
+    /// Delete a rule. Devices that it admitted are not affected
     Delete {
-        /// The rule's id
+        /// Rule ID
         rule: String,
     },
-    /// Show each rule's verdict on a proof or on plain claims, without enrolling anything
+    /// Evaluate each rule against a credential or raw claims, without enrolling a device
     Simulate(Specimen),
 }
 
 #[derive(Args, Debug)]
 struct Terms {
-    /// A claim that must have or contain a value, as realm_access.roles=pilot; if given several times, all must
+    /// Claim that must equal or contain a value, such as realm_access.roles=pilot; if repeated, all must match
     #[arg(long = "claim", value_name = "PATH=VALUE", value_parser = equality, required_unless_present = "when")]
     claims: Vec<Value>,
-    /// A condition as JSON, which must hold besides any --claim
+    /// JSON condition that must hold in addition to any --claim
     #[arg(long, value_name = "JSON", value_parser = object)]
     when: Option<Value>,
-    /// Refuse matching devices instead of admitting them
+    /// Deny matching devices instead of admitting them
     #[arg(long, conflicts_with_all = ["tier", "permissions", "valid_for"])]
     deny: bool,
     #[command(flatten)]
     grant: Grant,
-    /// Lower numbers are tried first [default: 100]
+    /// Priority; lower numbers are evaluated first [default: 100]
     #[arg(long)]
     priority: Option<u32>,
     /// Limit the rule to one formation
     #[arg(long, value_name = "APP")]
     formation: Option<String>,
-    /// Limit the rule to the proofs of one provider
+    /// Limit the rule to credentials from one provider
     #[arg(long, value_name = "ID")]
     provider: Option<String>,
-    /// What the rule is for
+    /// Description of the rule
     #[arg(long)]
     label: Option<String>,
 }
@@ -97,21 +97,21 @@ impl Terms {
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("proof").required(true)))]
 struct Specimen {
-    /// The formation that the device would enrol in
+    /// Formation that the device would enroll in
     formation: String,
-    /// Plain claims as JSON
+    /// Raw claims as JSON
     #[arg(long, value_name = "JSON", value_parser = object, group = "proof")]
     claims: Option<Value>,
-    /// A provider's token: a file, or - for standard input
+    /// File with a token from a provider, or - for standard input
     #[arg(long, value_name = "FILE", group = "proof")]
     provider_token: Option<PathBuf>,
-    /// A SAML answer or assertion, as XML or base64
+    /// SAML response or assertion, as XML or base64
     #[arg(long, value_name = "FILE", group = "proof")]
     assertion: Option<PathBuf>,
-    /// A client certificate as PEM, followed by its intermediates
+    /// PEM client certificate, followed by its intermediates
     #[arg(long, value_name = "FILE", group = "proof")]
     certificate: Option<PathBuf>,
-    /// The provider of the proof or claims
+    /// Provider of the credential or claims
     #[arg(long, value_name = "ID")]
     provider: Option<String>,
 }
@@ -130,9 +130,9 @@ impl Specimen {
 }
 
 fn equality(text: &str) -> Result<Value, &'static str> {
-    let (claim, value) = text.split_once('=').ok_or("expected PATH=VALUE, as groups=pilots")?;
+    let (claim, value) = text.split_once('=').ok_or("expected PATH=VALUE, such as groups=pilots")?;
     if claim.ends_with(['!', '<', '>', '~']) || value.starts_with('=') {
-        return Err("only a single = is understood here; write other tests with --when");
+        return Err("only a single = is supported here; use --when for other comparisons");
     }
     Ok(json!({"claim": claim.trim(), "equals": value.trim()}))
 }
@@ -165,10 +165,11 @@ const VERDICT_COLUMNS: &[Column] = &[
 ];
 const DECISION_COLUMNS: &[Column] = &[("NAME", "/name"), ("DECISION", "/reason")];
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached. A simulation that doesn't admit ends with [`Exit::Failed`].
+/// The gateway rejects a request or is unreachable. A simulation that denies the device exits with
+/// [`Exit::Failed`].
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let org = super::required_org(arguments.org.as_deref())?;

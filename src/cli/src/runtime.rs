@@ -1,18 +1,18 @@
-//! The threads that commands run on.
+//! The Tokio runtimes that commands run on.
 
 use std::time::Duration;
 
 use tokio::runtime::Runtime;
 
-/// Threads for consensus and what nodes say to each other: a quarter of the processors, at least one.
+/// Builds the runtime for consensus and peer traffic, with threads for a quarter of the cores (at least one).
 ///
-/// So heartbeats and votes don't wait for the requests that a node is answering.
+/// A separate runtime keeps heartbeats and votes from queuing behind client requests.
 pub fn consensus_runtime() -> std::io::Result<Runtime> {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     runtime.worker_threads(processors().div_ceil(4)).thread_name("consensus").enable_all().build()
 }
 
-/// Runs work that fills a machine, with a thread for each processor.
+/// Runs CPU-intensive work with one thread per core.
 ///
 /// # Errors
 /// The runtime can't be started.
@@ -20,10 +20,10 @@ pub fn on_all_cores<T>(work: impl Future<Output = T>) -> std::io::Result<T> {
     on_threads(None, work)
 }
 
-/// Threads for a node's other tasks: half of the processors, unless `TOKIO_WORKER_THREADS` says how many.
+/// Returns the thread count for a node's other tasks: half the cores, unless `TOKIO_WORKER_THREADS` is set.
 ///
-/// The other half has the syncs, RocksDB's compaction, and what is hashed and sealed. A write is a chain of short
-/// tasks, and each that another thread takes over costs more to wake than to do.
+/// The other half is left for disk syncs, RocksDB compaction, hashing and encryption. A write is a chain of
+/// short tasks, and waking another thread to take over such a task costs more than running it.
 pub fn node_threads() -> Option<usize> {
     if std::env::var_os("TOKIO_WORKER_THREADS").is_some() {
         return None;
@@ -35,7 +35,7 @@ fn processors() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Runs on so many threads; `None`: as many as there are processors.
+/// Runs on `threads` worker threads, or on one per core for `None`.
 pub fn on_threads<T>(threads: Option<usize>, work: impl Future<Output = T>) -> std::io::Result<T> {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     if let Some(threads) = threads {
@@ -43,15 +43,15 @@ pub fn on_threads<T>(threads: Option<usize>, work: impl Future<Output = T>) -> s
     }
     let runtime = runtime.enable_all().build()?;
     let result = runtime.block_on(work);
-    // Tasks may hold the store: it must be closed before the process takes RocksDB's own threads down.
+    // Tasks may hold the store, which must be closed before process exit tears down RocksDB's threads.
     runtime.shutdown_timeout(TASKS_END_LIMIT);
     Ok(result)
 }
 
-/// How long tasks may take to end once the work is done; what still blocks then is left behind.
+/// How long tasks have to finish at shutdown. Tasks that are still blocked after that are abandoned.
 pub const TASKS_END_LIMIT: Duration = Duration::from_secs(5);
 
-/// Runs work that mostly waits on the calling thread.
+/// Runs I/O-bound work on the calling thread.
 ///
 /// # Errors
 /// The runtime can't be started.

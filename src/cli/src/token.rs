@@ -1,4 +1,4 @@
-//! `token`: secrets with which devices enrol.
+//! `token`: the tokens that devices use to enroll.
 
 use clap::{Args, Subcommand};
 use peat_gateway_config::Process;
@@ -15,7 +15,7 @@ use super::{Call, Connection, Failure, amount, output};
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Id of the organisation
+    /// Organization ID
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -24,17 +24,17 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Make a token and print it, this once only
+    /// Create a token and print its secret, which is shown only once
     Create {
-        /// The formation that the token lets devices into
+        /// Formation that the token admits devices to
         formation: String,
-        /// A note on what the token is for
+        /// Description of the token
         #[arg(long)]
         label: String,
-        /// How many devices the token may enrol; by default any number
+        /// Maximum number of devices that can enroll with the token; unlimited by default
         #[arg(long, value_name = "COUNT")]
         uses: Option<u32>,
-        /// How long the token is honoured, as 7d or 12h; by default until it is revoked
+        /// Token lifetime, such as 7d or 12h; by default, the token is valid until revoked
         #[arg(long, value_name = "TIME", value_parser = amount::days)]
         expires_in: Option<u64>,
         #[command(flatten)]
@@ -42,24 +42,24 @@ enum Verb {
     },
     /// List a formation's tokens
     List {
-        /// Id of the formation
+        /// Formation ID
         formation: String,
     },
     /// Show a token, without its secret
     Get {
-        /// Id of the token
+        /// Token ID
         #[arg(value_name = "TOKEN")]
         id: String,
     },
-    /// End a token, so that no further device enrols with it
+    /// Revoke a token, so that no more devices can enroll with it
     Revoke {
-        /// Id of the token
+        /// Token ID
         #[arg(value_name = "TOKEN")]
         id: String,
     },
     /// Delete a token
     Delete {
-        /// Id of the token
+        /// Token ID
         #[arg(value_name = "TOKEN")]
         id: String,
     },
@@ -70,18 +70,18 @@ const COLUMNS: &[Column] = &[
     ("FORMATION", "/app_id"),
     ("LABEL", "/label"),
     ("USES", "/uses"),
-    ("MOST", "/max_uses"),
+    ("MAX USES", "/max_uses"),
     ("EXPIRES", "/expires_at"),
     ("REVOKED", "/revoked"),
     ("TIER", "/tier"),
     ("PERMISSIONS", "/permissions"),
-    ("BY", "/created_by"),
+    ("CREATED BY", "/created_by"),
 ];
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached.
+/// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let org = super::required_org(arguments.org.as_deref())?;

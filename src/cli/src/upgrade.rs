@@ -1,4 +1,4 @@
-//! `cluster upgrade` and `cluster settings`: what all nodes share, and when a newer build's commands may be used.
+//! `cluster upgrade`, which enables a newer build's commands, and `cluster settings`.
 
 use clap::Args;
 use reqwest::Method;
@@ -9,13 +9,13 @@ use super::{Call, Failure, Session, amount, output};
 
 #[derive(Args, Debug)]
 pub(super) struct Changes {
-    /// Whether the leader finishes an upgrade by itself, or waits for an operator
+    /// Whether the leader finishes an upgrade automatically or waits for an operator
     #[arg(long, value_parser = ["auto", "manual"])]
     upgrade: Option<String>,
-    /// How long answers are kept for retries, as 24h; a mere number is in ms
+    /// Retention of idempotency keys, such as 24h; a number without a unit is in ms
     #[arg(long, value_name = "TIME", value_parser = amount::milliseconds)]
     idempotency_retention_ms: Option<u64>,
-    /// How long delivered journal rows are kept, as 1h; a mere number is in ms
+    /// Retention of delivered journal rows, such as 1h; a number without a unit is in ms
     #[arg(long, value_name = "TIME", value_parser = amount::milliseconds)]
     journal_retention_ms: Option<u64>,
 }
@@ -30,7 +30,7 @@ const SETTINGS: &[Column] = &[
 /// Finishes an upgrade.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached.
+/// The gateway rejects a request or is unreachable.
 pub(super) async fn upgrade(session: &Session, without: &[String]) -> Result<(), Failure> {
     let call = Call::new(Method::POST, &["cluster", "upgrade"]);
     let call = call.body(json!({ "without": without }));
@@ -38,11 +38,11 @@ pub(super) async fn upgrade(session: &Session, without: &[String]) -> Result<(),
     let text = match session.format {
         Format::Json => output::json(&raised),
         Format::Table if raised.get("from") == raised.get("to") => format!(
-            "nothing to finish: the cluster has version {}, the newest that every member supports\n",
+            "nothing to finish: the cluster is at version {}, the latest that every member supports\n",
             output::cell(raised.get("to"))
         ),
         Format::Table => format!(
-            "the cluster's version is {} now, it was {}\n",
+            "upgraded the cluster to version {} from {}\n",
             output::cell(raised.get("to")),
             output::cell(raised.get("from"))
         ),
@@ -69,7 +69,7 @@ pub(super) async fn settings(session: &Session, changes: Changes) -> Result<(), 
     Ok(output::write(&session.record(SETTINGS, &settings))?)
 }
 
-/// What an upgrade waits for, a line each.
+/// Describes what an upgrade is waiting for, one item per line.
 pub(super) fn waits_for(upgrade: &Value) -> String {
     let Some(to) = upgrade.get("to") else {
         return String::new();
@@ -80,13 +80,13 @@ pub(super) fn waits_for(upgrade: &Value) -> String {
         held_back.into_iter().flatten().map(|reason| output::cell_whole(Some(reason))).collect();
     if !held_back.is_empty() {
         let lines: String = held_back.iter().map(|reason| format!("  {reason}\n")).collect();
-        return format!("upgrade to version {to} is held back by\n{lines}");
+        return format!("upgrade to version {to} is blocked by\n{lines}");
     }
     match upgrade.get("automatic_in_ms").and_then(Value::as_u64) {
         Some(wait_ms) => format!(
-            "upgrade to version {to} is finished in {} s, or now by `peat-gateway cluster upgrade`\n",
+            "upgrade to version {to} finishes in {} s; run `peat-gateway cluster upgrade` to finish it now\n",
             wait_ms.div_ceil(1000)
         ),
-        None => format!("upgrade to version {to} waits for `peat-gateway cluster upgrade`\n"),
+        None => format!("upgrade to version {to} is waiting for `peat-gateway cluster upgrade`\n"),
     }
 }

@@ -1,4 +1,4 @@
-//! `cluster vitals` and `cluster backups`: what each node says of itself.
+//! `cluster vitals` and `cluster backups`: status reported by each node.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::output::Column;
 use super::{Call, Exit, Failure, Session, output};
 
-/// Pause between two questions whether the nodes have finished saving.
+/// Polling interval while waiting for the nodes to finish saving.
 const SAVING_INTERVAL: Duration = Duration::from_millis(300);
 
 const VITALS: &[Column] = &[
@@ -16,8 +16,8 @@ const VITALS: &[Column] = &[
     ("UPTIME MS", "/vitals/uptime_ms"),
     ("FREE BYTES", "/vitals/disk_free_bytes"),
     ("CLOCK OFFSET MS", "/vitals/clock_offset_ms"),
-    ("PEER CERTIFICATE ENDS", "/vitals/peer_certificate_expires_at"),
-    ("API CERTIFICATE ENDS", "/vitals/api_certificate_expires_at"),
+    ("PEER CERTIFICATE EXPIRES", "/vitals/peer_certificate_expires_at"),
+    ("API CERTIFICATE EXPIRES", "/vitals/api_certificate_expires_at"),
     ("PROBLEM", "/problem"),
 ];
 
@@ -38,7 +38,7 @@ pub(super) async fn vitals(session: &Session) -> Result<(), Failure> {
     Ok(output::write(&session.rows(VITALS, &nodes))?)
 }
 
-/// Prints each node's backups. With `now` the nodes save first, and the command fails unless all of them could.
+/// Prints each node's backups. With `now`, the nodes save one first, and the command fails unless all succeed.
 pub(super) async fn backups(session: &Session, now: bool) -> Result<(), Failure> {
     let path = ["cluster", "backups"];
     let method = if now { Method::POST } else { Method::GET };
@@ -55,9 +55,9 @@ pub(super) async fn backups(session: &Session, now: bool) -> Result<(), Failure>
     failed.filter(|_| now).map_or(Ok(()), Err)
 }
 
-/// Returns a failure for the first node that has a text at `pointer`.
+/// Returns a failure for the first node that has a string at `pointer`.
 fn trouble(nodes: &[Value], pointer: &str) -> Option<Failure> {
     let node = nodes.iter().find(|node| node.pointer(pointer).is_some_and(Value::is_string))?;
     let (name, why) = (output::cell(node.get("name")), output::cell_whole(node.pointer(pointer)));
-    Some(Failure::new(Exit::Failed, format!("{name} saved no backup: {why}")))
+    Some(Failure::new(Exit::Failed, format!("{name} failed to save a backup: {why}")))
 }

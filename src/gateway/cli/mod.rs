@@ -29,7 +29,7 @@ pub use crate::compat::cli_exports::*;
 use crate::measure;
 use crate::serve::{self, ServeError};
 
-/// The office of peer-to-peer Peat meshes. Without a command: `serve` with what the environment says.
+/// Control plane for Peat meshes. With no subcommand, runs `serve` with settings from the environment.
 #[derive(Parser, Debug)]
 #[command(name = "peat-gateway", version, propagate_version = true)]
 pub struct Cli {
@@ -39,7 +39,7 @@ pub struct Cli {
 
 #[derive(Subcommand, Debug)]
 enum Command {
-    /// Run a gateway node; with nothing set, a cluster of one on ./data
+    /// Run a gateway node; defaults to a single-node cluster in ./data
     Serve(Box<Flags>),
     /// Run three nodes, a mesh node that writes documents, and a file sink, in this terminal (source builds only)
     Dev(tool::Arguments),
@@ -47,28 +47,28 @@ enum Command {
     MeshNode(peat_gateway_mesh_node::Arguments),
     #[command(flatten)]
     Client(peat_gateway_cli::Command),
-    /// Measure this gateway, beside etcd where it is installed (source builds only)
+    /// Benchmark this gateway, and compare it with etcd if installed (source builds only)
     Bench(tool::Arguments),
-    /// A node that `bench` makes append to the journal
+    /// Run a node that appends to the journal on behalf of `bench`
     #[command(hide = true)]
     BenchJournalNode {
-        /// Directory of orders and results
+        /// Directory for commands and results
         #[arg(long)]
         orders: PathBuf,
     },
-    /// Check a node's configuration without starting the node
+    /// Validate a node's configuration without starting the node
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Print a completion script
+    /// Print a shell completion script
     Completions {
-        /// The shell that the script is for
+        /// Shell to generate the script for
         shell: Shell,
     },
 }
 
 #[derive(Subcommand, Debug)]
 enum ConfigCommand {
-    /// Check everything that `serve` would read, and start nothing
+    /// Validate everything that `serve` would read, without starting a node
     Check(Box<Flags>),
 }
 
@@ -108,7 +108,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         }
         Some(Command::Config(ConfigCommand::Check(flags))) => {
             let config = load(&flags)?;
-            // The log shows the warnings that a start would give.
+            // Start logging, to show the warnings that startup would log.
             start_log(&config)?;
             serve::check(&config).map_err(refused)?;
             Ok(output::write("the configuration is valid\n")?)
@@ -133,7 +133,7 @@ fn start_log(config: &Config) -> Result<(), Failure> {
     telemetry::start(&config.log).map_err(|error| Failure::new(Exit::Failed, error.to_string()))
 }
 
-/// Runs a node; a leading one does `more` beside its own work.
+/// Runs a node. While it is the leader, it runs `more` alongside its own leader tasks.
 fn run_node<W, F>(flags: &Flags, more: W) -> Result<(), Failure>
 where
     W: Fn(LeaderWork) -> F + Send + Sync + 'static,

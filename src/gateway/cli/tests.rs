@@ -1,4 +1,4 @@
-//! Arguments: what is accepted, what is refused, what the help says.
+//! Tests argument parsing and help text.
 
 use clap::error::ErrorKind;
 use peat_gateway_config::settings;
@@ -39,7 +39,7 @@ fn every_setting_is_a_flag_of_serve_and_secrets_only_as_files() {
 }
 
 #[test]
-fn client_verbs_take_their_options_anywhere() {
+fn client_commands_accept_options_in_any_position() {
     for line in [
         "peat-gateway org list -o json",
         "peat-gateway org -o json --url http://a:1,http://b:1 create acme --display-name Acme",

@@ -1,13 +1,13 @@
-//! The pauses and the result that enrolment over the mesh and over HTTP have in common.
+//! Retry delays and the result type shared by mesh enrollment and HTTP enrollment.
 
 use std::time::Duration;
 
 use peat_gateway_mesh::certificate::MeshCertificate;
 use zeroize::Zeroizing;
 
-/// First wait before a gateway that didn't answer, or didn't decide, is asked again; doubles.
+/// Initial retry delay if the gateway didn't respond or the request is pending. Doubles on each retry.
 pub(super) const ASK_DELAY_MIN: Duration = Duration::from_millis(500);
-/// The longest pause between two requests to be enrolled.
+/// Maximum delay between enrollment requests.
 pub(super) const ASK_DELAY_MAX: Duration = Duration::from_secs(10);
 
 /// A certificate, and the formation's secret.

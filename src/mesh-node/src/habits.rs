@@ -1,4 +1,4 @@
-//! The options that make `mesh-node` imitate a published kind of node.
+//! The options that make `mesh-node` emulate a released peer implementation.
 
 use clap::{Args, ValueEnum};
 use peat_gateway_cli::{Exit, Failure};
@@ -6,17 +6,17 @@ use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::node::History;
 use peat_gateway_mesh::node::habits::{Habits, PeatMesh, PeatProtocol};
 
-/// Arguments that say how the node treats its peers.
+/// Arguments that control how the node behaves toward its peers.
 #[derive(Args, Debug)]
 pub(super) struct Imitation {
-    /// The kind of published node to imitate
+    /// Released implementation to emulate
     #[arg(long, value_enum, default_value_t)]
     like: Like,
-    /// How the node authenticates; only with `--like peat-mesh-0.6` [default: versioned]
+    /// Handshake variant; only with `--like peat-mesh-0.6` [default: versioned]
     #[arg(long, value_enum)]
     dialect: Option<Spoken>,
-    /// After how many failures in a row it gives a peer up for ever, as CIRCUIT_FAILURE_THRESHOLD says to such nodes; only
-    /// with `--like peat-mesh-0.6` [default: 5]
+    /// Consecutive failures after which the node permanently gives up on a peer, like
+    /// CIRCUIT_FAILURE_THRESHOLD; only with `--like peat-mesh-0.6` [default: 5]
     #[arg(long, value_name = "N")]
     failures: Option<u32>,
     /// What a write does to a document's history [default: depends on --like]
@@ -34,21 +34,22 @@ enum HistoryOption {
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
 enum Like {
-    /// Unlike published nodes, always reads incoming frames and never gives a peer up
+    /// Unlike released implementations, always reads incoming frames and never gives up on a peer
     #[default]
     Gentle,
-    /// Applications on peat-mesh 0.6: they offer everything every 5 seconds, and wait for ever on a peer that doesn't read
+    /// Applications on peat-mesh 0.6, which offer everything every 5 seconds and block indefinitely on a peer
+    /// that doesn't read
     #[value(name = "peat-mesh-0.6")]
     PeatMesh,
-    /// Devices with peat-protocol 0.9.0-rc.1, such as ATAK plugins: they dial the gateway and can't be dialled by it
+    /// Devices with peat-protocol 0.9.0-rc.1, such as ATAK plugins, which dial the gateway but can't be dialed by it
     PeatProtocol,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Spoken {
-    /// The dialling side begins with the version, as since 0.8.1
+    /// The dialer sends the version first, as in 0.8.1 and later
     Versioned,
-    /// The dialling side begins with nothing, as before 0.8.1: such a node has to be dialled
+    /// The dialer sends nothing first, as before 0.8.1; such a node has to be dialed
     Unversioned,
     /// No handshake, as on nodes without a formation key
     Keyless,
@@ -63,10 +64,10 @@ impl Imitation {
         }
     }
 
-    /// Returns the habits.
+    /// Returns the peer profile.
     ///
     /// # Errors
-    /// The dialect is not for such nodes.
+    /// An option doesn't apply to the selected implementation.
     pub(super) fn habits(&self) -> Result<Habits, Failure> {
         let dialect = match self.dialect {
             None | Some(Spoken::Versioned) => Dialect::Versioned,
@@ -80,7 +81,7 @@ impl Imitation {
                 Ok(Habits::PeatMesh(PeatMesh { dialect, pushes: true, failures_max, ..published }))
             }
             _ if self.dialect.is_some() || self.failures.is_some() => {
-                let alone = "--dialect and --failures are only for nodes --like peat-mesh-0.6";
+                let alone = "--dialect and --failures require --like peat-mesh-0.6";
                 Err(Failure::new(Exit::Usage, alone))
             }
             Like::Gentle => Ok(Habits::Gentle),
@@ -107,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_are_gentle_unless_they_are_like_others() {
+    fn like_option_selects_the_peer_profile_and_defaults_to_gentle() {
         assert_eq!(habits("").unwrap(), Habits::Gentle);
         assert_eq!(habits("--like gentle").unwrap(), Habits::Gentle);
         let device = Habits::PeatProtocol(PeatProtocol::default());

@@ -1,4 +1,4 @@
-//! `mesh-node`: a node of a mesh, as the field has them, that writes documents.
+//! `mesh-node`: a mesh node that behaves like a field device and writes documents.
 
 mod enrolling;
 mod habits;
@@ -30,13 +30,13 @@ use habits::Imitation;
 use input::Input;
 use membership::{Certified, Joining, Member};
 
-/// Shortest time between two lots of writes: below it the timer itself would cost more than the writes.
+/// Minimum interval between write batches. Below it, the timer would cost more than the writes.
 const WRITE_INTERVAL_MIN: Duration = Duration::from_millis(5);
 
 /// Arguments of `mesh-node`.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// The node's name in its mesh. With --credentials its endpoint id is derived from it
+    /// Node name in the mesh. With --credentials, the endpoint ID is derived from it
     #[arg(long)]
     name: String,
     #[command(flatten)]
@@ -44,49 +44,49 @@ pub struct Arguments {
     /// UDP address to listen on
     #[arg(long, default_value = "127.0.0.1:0")]
     bind: SocketAddr,
-    /// Mesh node to dial, `<endpoint id or name>@address:port`; may be given several times. Nodes that enrolled
-    /// have an id of their own and aren't found by name
+    /// Peer to dial, as `<endpoint id or name>@address:port`; can be repeated. Enrolled nodes have their own
+    /// ID and can't be addressed by name
     #[arg(long = "peer", value_name = "ID@ADDRESS")]
     peers: Vec<String>,
     #[command(flatten)]
     imitation: Imitation,
-    /// Write the documents on standard input instead of generated ones, and keep running at its end
+    /// Write documents from standard input instead of generated ones, and keep running after the input ends
     ///
     /// One JSON object per line: `{"key":"units:a","fields":{"speed":3}}` writes Automerge fields,
     /// `{"key":"units:a","json":{"speed":3}}` writes JSON text, and `{"key":"units:a","delete":"tombstone"}`
-    /// deletes. `"delete":"local"` deletes without telling peers, as peat-node does.
+    /// deletes. `"delete":"local"` deletes without notifying peers, as peat-node does.
     #[arg(long, conflicts_with_all = ["rate", "documents", "changes", "seed"])]
     stdin: bool,
-    /// Changes to write each second; 0 writes nothing
+    /// Changes to write per second; 0 disables writes
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(0..=i64::from(WRITES_PER_SECOND_MAX)))]
     rate: u32,
-    /// Units and sensors that the changes are about
+    /// Number of units and sensors to generate changes for
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     documents: u32,
-    /// Stop writing after this many changes, and stay
+    /// Stop writing after this many changes, but keep running
     #[arg(long, value_name = "N")]
     changes: Option<u64>,
-    /// Decides what is written; random where none is given and none is saved
+    /// Seed for the generated changes; defaults to the saved seed, or a random one
     #[arg(long)]
     seed: Option<u64>,
-    /// Directory where documents, and what enrolment gave, are kept between runs
+    /// Directory in which documents and enrollment results are saved between runs
     #[arg(long, value_name = "DIR")]
     state: Option<PathBuf>,
     /// Seconds between status lines
     #[arg(long, value_name = "SECONDS", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=3600))]
     status_every: u64,
-    /// Go offline after as many seconds, again and again; writing goes on meanwhile
+    /// Go offline each time the node has been online for this many seconds; writes continue while offline
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     offline_every: Option<u64>,
-    /// Seconds until an offline node returns
+    /// Seconds to stay offline
     #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     offline_for: u64,
-    /// Form of the status lines
+    /// Output format of the status lines
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
 }
 
-/// How far the workload has got: a second run goes on with the changes that come next.
+/// The workload's progress, so that the next run resumes with the next change.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Progress {
@@ -94,10 +94,10 @@ struct Progress {
     written: u64,
 }
 
-/// Runs the node until a signal.
+/// Runs the node until it receives a signal.
 ///
 /// # Errors
-/// The credentials, an address or the state can't be used, or the gateway doesn't enrol the node.
+/// The credentials, an address or the saved state are unusable, or enrollment fails.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let filter = Process.variables().get("PEAT_LOG").cloned().unwrap_or_else(|| "warn".into());
     telemetry::start(&Log { filter, format: "text".into() })
@@ -110,7 +110,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let shutdown = signals::shutdown_on_signals()?;
     let (name, bind) = (&arguments.name, arguments.bind.ip());
     let joining = arguments.membership.member(name, bind, arguments.state.as_deref());
-    // In a box: a whole QUIC handshake is in it.
+    // Box the future, because it contains an entire QUIC handshake.
     let joining = shutdown.run_until_cancelled(Box::pin(joining));
     let Some(member) = joining.await else { return Ok(()) };
     let member = member?;
@@ -121,7 +121,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     if let Some(Certified { certificate, .. }) = &member.certified
         && let Err(error) = certificates::publish(&node, certificate, unix_ms())
     {
-        tracing::warn!(%error, "the other nodes don't learn of this node's certificate");
+        tracing::warn!(%error, "failed to publish this node's certificate to its peers");
     }
 
     let mut writer = Writer::new(&arguments, &progress);
@@ -133,9 +133,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             () = shutdown.cancelled() => break Ok(()),
             count = writer.due() => {
                 for change in writer.changes.by_ref().take(count) {
-                    // A change of a document that a peer has deleted is refused; the next one counts.
+                    // A change to a document that a peer has deleted is rejected. Continue with the next one.
                     if let Err(error) = node.write(&change) {
-                        tracing::debug!(%error, "a change was not written");
+                        tracing::debug!(%error, "failed to write a change");
                     }
                 }
                 progress.written += count as u64;
@@ -163,9 +163,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     ended.and(saved)
 }
 
-/// Says when the node goes offline and when it returns.
+/// Schedules the node's offline periods.
 struct Absence {
-    /// How long the node stays online; `None`: for ever.
+    /// How long the node stays online; `None` means indefinitely.
     every: Option<Duration>,
     lasts: Duration,
     online: bool,
@@ -179,7 +179,7 @@ impl Absence {
         Self { every, lasts, online: true, next: Instant::now() + every.unwrap_or_default() }
     }
 
-    /// Waits until the node is to turn. Cancel-safe.
+    /// Waits until the node is due to go offline or come back online. Cancel-safe.
     async fn due(&self) {
         match self.every {
             Some(_) => sleep_until(self.next).await,
@@ -187,7 +187,7 @@ impl Absence {
         }
     }
 
-    /// Turns, and returns whether the node is online from now on.
+    /// Toggles the state, and returns whether the node is now online.
     fn turn(&mut self) -> bool {
         self.online = !self.online;
         let stay = if self.online { self.every.unwrap_or_default() } else { self.lasts };
@@ -196,12 +196,12 @@ impl Absence {
     }
 }
 
-/// Says when how many changes are to be written.
+/// Paces the generated writes.
 struct Writer {
     changes: Changes,
     rate: u32,
     begin: Instant,
-    /// Changes given out since `begin`.
+    /// Changes scheduled since `begin`.
     given: u64,
     left: u64,
     ticks: tokio::time::Interval,
@@ -216,7 +216,7 @@ impl Writer {
             prefix: arguments.name.clone(),
         };
         let mut changes = workload.changes();
-        // The same seed gives the same changes: the changes of earlier runs are skipped.
+        // The same seed generates the same changes, so skip those that earlier runs wrote.
         for _ in 0..progress.written {
             changes.next();
         }
@@ -239,7 +239,7 @@ impl Writer {
         self.ticks.tick().await;
         let elapsed_ms = u64::try_from(self.begin.elapsed().as_millis()).unwrap_or(u64::MAX);
         let target = (elapsed_ms.saturating_mul(self.rate.into()) / 1000).saturating_add(1);
-        // A machine that stood still doesn't write all that it missed at once.
+        // After the machine was paused, don't write all missed changes in one burst.
         let count = target.saturating_sub(self.given).min(self.left).min(self.rate.into());
         self.given = target;
         self.left -= count;
@@ -287,7 +287,7 @@ impl Arguments {
         }
         let mut random = [0; 8];
         getrandom::fill(&mut random)
-            .map_err(|error| Failure::new(Exit::Failed, format!("no random seed: {error}")))?;
+            .map_err(|error| Failure::new(Exit::Failed, format!("could not generate a seed: {error}")))?;
         let seed = self.seed.unwrap_or_else(|| u64::from_le_bytes(random));
         Ok(Progress { seed, written: 0 })
     }
@@ -295,7 +295,7 @@ impl Arguments {
     fn save(&self, progress: Progress) -> Result<(), Failure> {
         let Some(path) = self.progress_file() else { return Ok(()) };
         let unfinished = path.with_extension("unfinished");
-        std::fs::write(&unfinished, serde_json::to_vec(&progress).expect("numbers are JSON"))?;
+        std::fs::write(&unfinished, serde_json::to_vec(&progress).expect("numbers always serialize"))?;
         Ok(std::fs::rename(&unfinished, &path)?)
     }
 
@@ -331,7 +331,7 @@ fn status_json(name: &str, node: &MeshNode, progress: Progress) -> Value {
     })
 }
 
-/// Reads `<endpoint id or name>@address:port`.
+/// Parses `<endpoint id or name>@address:port`.
 fn peer_address(text: &str, formation_secret: &[u8]) -> Result<PeerAddress, Failure> {
     let unusable =
         || Failure::new(Exit::Usage, format!("{text:?} is not <endpoint id or name>@address:port"));
@@ -367,7 +367,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_node_goes_offline_and_returns_in_turn() {
+    async fn node_alternates_between_offline_and_online() {
         let unit = Duration::from_millis(1);
         let begin = Instant::now();
         let mut absence = Absence { every: Some(3 * unit), lasts: unit, online: true, next: begin };
@@ -379,7 +379,7 @@ mod tests {
         assert!(absence.next >= begin + 4 * unit);
     }
 
-    /// An enrolment service that certifies every device.
+    /// An enrollment service that certifies every device.
     #[derive(Debug)]
     struct Authority(Genesis);
 
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_enrolled_is_let_in_where_certificates_are_demanded() {
+    async fn enrolled_node_is_admitted_by_a_peer_that_requires_certificates() {
         let genesis = || Genesis::create("acme", Policy::Open, 1, Zeroizing::new([7; 32])).unwrap();
         let (secret, loopback) = (genesis().formation_secret(), IpAddr::from([127, 0, 0, 1]));
         let gateway = endpoint_secret(secret.as_slice(), "gateway");
@@ -442,7 +442,7 @@ mod tests {
                 sleep(Duration::from_millis(10)).await;
             }
         };
-        timeout(Duration::from_secs(30), let_in).await.expect("the node is let in");
+        timeout(Duration::from_secs(30), let_in).await.expect("the node is admitted");
         serving.abort();
     }
 

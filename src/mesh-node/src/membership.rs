@@ -1,14 +1,13 @@
-//! How `mesh-node` becomes a member: with the mesh's credentials, or by enrolling and keeping the
-//! result.
+//! How `mesh-node` joins a mesh: with the mesh's credentials, or by enrolling and saving the result.
 //!
 //! ```text
-//!   STATE/device.key         the key that is certified, and the endpoint's; 32 bytes. Secret
-//!   STATE/formation.secret   what every member shares, 32 bytes. Secret
-//!   STATE/certificate        the certificate as it travels
+//!   STATE/device.key         the certified key, which is also the endpoint key; 32 bytes. Secret
+//!   STATE/formation.secret   the secret shared by all members; 32 bytes. Secret
+//!   STATE/certificate        the certificate in wire format
 //! ```
 //!
-//! Nodes that demand certificates look for one of the peer's endpoint id. So an enrolled node connects with the
-//! key that is certified, and is known by that key. A node with credentials derives the id from its name.
+//! Nodes that require certificates look one up by the peer's endpoint ID, so an enrolled node connects with its
+//! certified key and is identified by that key. A node with credentials derives its ID from its name.
 
 use std::fs;
 use std::io;
@@ -34,29 +33,29 @@ use zeroize::Zeroizing;
 use super::enrolling::{ASK_DELAY_MAX, ASK_DELAY_MIN, Membership};
 use super::over_http::OverHttp;
 
-/// How long a node whose certificate is due for renewal, or has expired, waits for another before it goes on without.
+/// How long a node waits to renew a due or expired certificate before it continues with the old one.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same limit where a person must first approve a device code.
+/// The renewal timeout if a user must first approve a device code.
 const APPROVAL_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Either credentials, or where and how to enrol.
+/// Either credentials or enrollment options.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("enrolling").conflicts_with("credentials").requires_all(["mesh", "formation", "state"])))]
 pub(super) struct Joining {
-    /// What `formation credentials` printed: a file, or - for standard input
+    /// File with the output of `formation credentials`, or - for standard input
     #[arg(long, value_name = "FILE", required_unless_present = "enrolling")]
     credentials: Option<PathBuf>,
-    /// Enrol here before syncing, `<endpoint id>@address:port`; again for each address where the gateway
-    /// may be. The gateway's answer is kept in --state
+    /// Enroll at `<endpoint id>@address:port` before syncing; repeat for each gateway address. The response
+    /// is saved in --state
     #[arg(long, value_name = "ID@ADDRESS", group = "enrolling")]
     enroll: Vec<String>,
-    /// An enrolment token, or a token of the organisation's provider: a file, or - for standard input
+    /// File with an enrollment token or a token from the organization's provider, or - for standard input
     #[arg(long, value_name = "FILE", group = "proof", requires = "enrolling")]
     token_file: Option<PathBuf>,
-    /// The id of the mesh to enrol in: 8 hexadecimal digits
+    /// ID of the mesh to enroll in, as 8 hexadecimal digits
     #[arg(long, value_name = "MESH", requires = "enrolling")]
     mesh: Option<String>,
-    /// The formation's id, where it isn't the mesh's name
+    /// Formation ID, if it differs from the mesh name
     #[arg(long, value_name = "APP")]
     formation: Option<String>,
     #[command(flatten)]
@@ -79,11 +78,11 @@ pub(super) struct Certified {
     pub(super) certificate: MeshCertificate,
 }
 
-/// How a node reaches the gateway to enrol.
+/// How a node reaches the gateway to enroll.
 enum Way<'a> {
-    /// By the mesh's own protocol, from this local address.
+    /// Over the mesh protocol, from this local address.
     Mesh(PeerAddress, IpAddr),
-    /// By the HTTP API, into this formation.
+    /// Over the HTTP API, into this formation.
     Http(&'a OverHttp, &'a str),
 }
 
@@ -96,10 +95,10 @@ impl Joining {
             .any(|path| path.as_os_str() == "-")
     }
 
-    /// Returns the node's membership. Enrols if necessary, and asks until the gateway has decided.
+    /// Returns the node's membership. Enrolls if necessary, retrying until the gateway has decided.
     ///
     /// # Errors
-    /// The credentials or the state can't be used, or the gateway refuses the node.
+    /// The credentials or the saved state are unusable, or the gateway denies the node.
     pub(super) async fn member(
         &self,
         name: &str,
@@ -117,7 +116,7 @@ impl Joining {
         }
         let (Some(mesh_id), Some(formation_id), Some(state)) = (&self.mesh, &self.formation, state)
         else {
-            let needed = "--enroll needs --mesh, --formation and --state";
+            let needed = "--enroll requires --mesh, --formation and --state";
             return Err(Failure::new(Exit::Usage, needed));
         };
         let application = Application {
@@ -149,7 +148,7 @@ impl Joining {
         Ok(Zeroizing::new(proof_files::text(path)?.as_bytes().to_vec()))
     }
 
-    /// All nodes of a gateway have one endpoint id in a mesh; whichever leads answers.
+    /// All gateway nodes share one endpoint ID in a mesh, and the current leader responds.
     fn gateway(&self) -> Result<Option<PeerAddress>, Failure> {
         let mut gateway: Option<PeerAddress> = None;
         for text in &self.enroll {
@@ -160,7 +159,7 @@ impl Joining {
             let socket: SocketAddr = address.parse().map_err(|_| unusable())?;
             let known = gateway.get_or_insert_with(|| PeerAddress { id, sockets: Vec::new() });
             if known.id != id {
-                let several = "--enroll names several gateways; all addresses must have one id";
+                let several = "--enroll specifies several gateways; all addresses must have the same ID";
                 return Err(Failure::new(Exit::Usage, several));
             }
             known.sockets.push(socket);
@@ -169,7 +168,7 @@ impl Joining {
     }
 }
 
-/// Returns what was kept, or enrols. Asking again is how a certificate is renewed.
+/// Returns the saved membership, or enrolls. A certificate is renewed by enrolling again.
 async fn membership(
     kept: &Kept,
     device: &SigningKey,
@@ -204,17 +203,17 @@ async fn membership(
         !is_member && matches!(way, Way::Http(http, _) if http.waits_for_person());
     let limit = if waits_for_person { APPROVAL_TIMEOUT } else { RENEWAL_TIMEOUT };
     let Some(old) = old else { return enrolling.await };
-    // The mesh does without a gateway, and so must its nodes.
+    // The mesh works without a gateway, so a node must be able to start without one too.
     let reason = match timeout(limit, enrolling).await {
         Ok(Ok(new)) => return Ok(new),
         Ok(Err(refused)) => refused.message().to_owned(),
-        Err(_) => "no decision in time".to_owned(),
+        Err(_) => "timed out waiting for a decision".to_owned(),
     };
     let expires_at_ms = old.0.claims().expires_at_ms;
     tracing::warn!(
         reason,
         expires_at_ms,
-        "the certificate is not renewed; syncing with the old one"
+        "failed to renew the certificate; syncing with the old one"
     );
     Ok(old)
 }
@@ -226,7 +225,7 @@ fn is_fresh(certificate: &MeshCertificate, now_ms: u64) -> bool {
     certificate.valid_at(now_ms) && due.is_none_or(|due| now_ms < due)
 }
 
-/// Asks until there is a decision, always with the same key: it is admitted once.
+/// Retries until there is a decision. Every request uses the same key, so the device is admitted only once.
 async fn enrol(
     gateway: &PeerAddress,
     application: &Application,
@@ -239,7 +238,7 @@ async fn enrol(
         .map_err(|error| Failure::new(Exit::Failed, chain(&error)))?;
     let mut delay = ASK_DELAY_MIN;
     let decided = loop {
-        // Each request is signed anew, because the gateway refuses an old signature as a replay.
+        // Sign each request again, because the gateway rejects an old signature as a replay.
         let application = Application { timestamp_ms: unix_ms(), ..application.clone() };
         let request = EnrollmentRequest::sign(application, device)
             .map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
@@ -248,17 +247,17 @@ async fn enrol(
                 break Ok((*certificate, secret));
             }
             Ok(Decision::Approved { formation_secret: None, .. }) => {
-                let missing = "the gateway admits this node but keeps the formation's secret";
+                let missing = "the gateway admitted this node but doesn't share the formation's secret";
                 break Err(Failure::new(Exit::Failed, missing));
             }
             Ok(Decision::Denied { reason } | Decision::Revoked { reason }) => {
-                let refused = format!("the gateway refuses to enrol this node: {reason}");
+                let refused = format!("the gateway denied this node's enrollment: {reason}");
                 break Err(Failure::new(Exit::Forbidden, refused));
             }
             Ok(Decision::Pending) => {
-                tracing::warn!("this node is not admitted yet; asking again")
+                tracing::warn!("enrollment is pending; retrying")
             }
-            Err(error) => tracing::warn!(error = chain(&error), "not enrolled; trying on"),
+            Err(error) => tracing::warn!(error = chain(&error), "failed to enroll; retrying"),
         }
         sleep(delay).await;
         delay = (delay * 2).min(ASK_DELAY_MAX);
@@ -267,13 +266,13 @@ async fn enrol(
     decided
 }
 
-/// What an enrolled node keeps between runs.
+/// The state that an enrolled node persists between runs.
 struct Kept {
     directory: PathBuf,
 }
 
 impl Kept {
-    /// Returns the device's key; makes it at the first run.
+    /// Returns the device's key, generating it on the first run.
     fn device_key(&self) -> Result<SigningKey, Failure> {
         let path = self.directory.join("device.key");
         if let Some(secret) = read_secret(&path)? {
@@ -298,14 +297,14 @@ impl Kept {
         Ok(secret.map(|secret| (certificate, secret)))
     }
 
-    /// The certificate is written last: with it everything is there.
+    /// Writes the certificate last, so that its presence implies that the state is complete.
     fn keep(&self, certificate: &MeshCertificate, secret: &[u8; 32]) -> Result<(), Failure> {
         private_file::replace(&self.directory.join("formation.secret"), secret)?;
         Ok(private_file::replace(&self.directory.join("certificate"), &certificate.encode())?)
     }
 }
 
-/// Reads a file of 32 secret bytes, if it is there.
+/// Reads a 32-byte secret from a file, if the file exists.
 fn read_secret(path: &Path) -> Result<Option<Zeroizing<[u8; 32]>>, Failure> {
     let bytes = match fs::read(path) {
         Ok(bytes) => Zeroizing::new(bytes),
@@ -324,7 +323,7 @@ fn read_secret(path: &Path) -> Result<Option<Zeroizing<[u8; 32]>>, Failure> {
 fn random() -> Result<Zeroizing<[u8; 32]>, Failure> {
     let mut random = Zeroizing::new([0; 32]);
     getrandom::fill(random.as_mut_slice())
-        .map_err(|error| Failure::new(Exit::Failed, format!("no random key: {error}")))?;
+        .map_err(|error| Failure::new(Exit::Failed, format!("could not generate a key: {error}")))?;
     Ok(random)
 }
 
@@ -351,7 +350,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_that_are_none_are_refused_without_being_shown() {
+    fn invalid_credentials_are_rejected_without_being_shown() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("credentials");
         fs::write(&path, "canary-secret!").unwrap();
@@ -372,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_fresh_for_two_thirds_of_its_time() {
+    fn certificate_is_fresh_for_two_thirds_of_its_lifetime() {
         let claims = |expires_at_ms| Claims {
             subject_key: [1; 32],
             mesh_id: "0123ABCD".into(),

@@ -1,4 +1,4 @@
-//! Enrolment through the gateway's HTTP API, which takes the proofs that the mesh's own protocol has no field for.
+//! Enrollment through the gateway's HTTP API, which accepts credentials that the mesh protocol can't carry.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -26,46 +26,46 @@ use zeroize::Zeroizing;
 
 use super::enrolling::{ASK_DELAY_MAX, ASK_DELAY_MIN, Membership};
 
-/// What a device adds to its pause when the provider says `slow_down` (RFC 8628 §3.5).
+/// Added to the polling interval when the provider returns `slow_down` (RFC 8628 §3.5).
 const SLOW_DOWN: Duration = Duration::from_secs(5);
 
-/// The API's address, and the proof with which the node enrols there.
+/// The API's address, and the credential with which the node enrolls.
 #[derive(Args, Debug)]
 #[group(conflicts_with_all = ["enroll", "credentials"])]
 pub(super) struct OverHttp {
-    /// Enrol through the HTTP API before syncing: URLs of nodes, separated by commas
+    /// Enroll through the HTTP API at these comma-separated node URLs before syncing
     #[arg(long, value_name = "URL", value_delimiter = ',', group = "enrolling", requires = "org")]
     enroll_url: Vec<String>,
-    /// The organisation to enrol in
+    /// Organization to enroll in
     #[arg(long, requires = "enroll_url")]
     org: Option<String>,
-    /// PEM file of the only authorities that may sign the API's certificate
+    /// PEM file with the only CAs trusted to sign the API's certificate
     #[arg(long, value_name = "FILE", requires = "enroll_url")]
     ca: Option<PathBuf>,
-    /// Enrol with a SAML answer or assertion, as XML or base64
+    /// Enroll with a SAML response or assertion, as XML or base64
     #[arg(long, value_name = "FILE", group = "proof", requires = "enroll_url")]
     assertion: Option<PathBuf>,
-    /// Enrol with a client certificate: PEM, followed by its intermediates
+    /// Enroll with a PEM client certificate, followed by its intermediates
     #[arg(long, value_name = "FILE", group = "proof", requires = "enroll_url")]
     certificate: Option<PathBuf>,
-    /// The key of that certificate, unless it is in the same file
+    /// Private key for --certificate, unless it is in the same file
     #[arg(long, value_name = "FILE", requires = "certificate")]
     certificate_key: Option<PathBuf>,
-    /// Print a code, and enrol once a person has approved it at the organisation's provider
+    /// Print a code, and enroll once a user has approved it at the organization's provider
     #[arg(long, group = "proof", requires = "enroll_url")]
     device_code: bool,
-    /// The provider of the proof, where the organisation has several
+    /// Provider that issued the credential, if the organization has several
     #[arg(long, value_name = "ID", requires = "enroll_url")]
     provider: Option<String>,
 }
 
 impl OverHttp {
-    /// Whether enrolment takes as long as a person needs.
+    /// Returns whether enrollment waits for a user's approval.
     pub(super) fn waits_for_person(&self) -> bool {
         self.device_code
     }
 
-    /// Asks until there is a decision. A node whose certificate is still valid renews it without any proof.
+    /// Retries until there is a decision. A node whose certificate is still valid renews it without a credential.
     pub(super) async fn enrol(
         &self,
         app: &str,
@@ -90,7 +90,7 @@ impl OverHttp {
                 serde_json::from_value(code).map_err(|_| lacks("a device code"))?;
             let (page, typed) =
                 (code.verification_uri.escape_debug(), code.user_code.escape_debug());
-            eprintln!("To enrol {node}, open {page} and enter {typed}");
+            eprintln!("To enroll {node}, open {page} and enter {typed}");
             body["device_code"] = code.device_code.into();
             pause = Duration::from_secs(code.interval.max(1));
         } else if !is_member {
@@ -106,7 +106,7 @@ impl OverHttp {
         loop {
             let answer = persist(&client, signed_now).await?;
             match answer["decision"].as_str() {
-                Some("Pending") => tracing::warn!("this node is not admitted yet; asking again"),
+                Some("Pending") => tracing::warn!("enrollment is pending; retrying"),
                 Some("SlowDown") => pause = pause.saturating_add(SLOW_DOWN),
                 _ => return membership(&answer),
             }
@@ -136,7 +136,7 @@ impl OverHttp {
     }
 }
 
-/// Repeats a call for as long as the gateway is away or busy.
+/// Retries a call for as long as the gateway is unavailable or overloaded.
 async fn persist(client: &Client, call: impl Fn() -> Call) -> Result<Value, CallError> {
     let mut delay = ASK_DELAY_MIN;
     loop {
@@ -146,7 +146,7 @@ async fn persist(client: &Client, call: impl Fn() -> Call) -> Result<Value, Call
                 | CallError::Lost { .. }
                 | CallError::Problem { status: 429 | 500.., .. }),
             ) => {
-                tracing::warn!(%error, "not enrolled; trying on");
+                tracing::warn!(%error, "failed to enroll; retrying");
             }
             decided => return decided.map(|answer| answer.body),
         }
@@ -168,5 +168,5 @@ fn membership(answer: &Value) -> Result<Membership, Failure> {
 }
 
 fn lacks(what: &str) -> Failure {
-    Failure::new(Exit::Failed, format!("could not enrol: the gateway's answer lacks {what}"))
+    Failure::new(Exit::Failed, format!("could not enroll: the gateway's response is missing {what}"))
 }

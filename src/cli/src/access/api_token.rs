@@ -1,4 +1,4 @@
-//! `api-token`: credentials of programs.
+//! `api-token`: credentials for programs.
 
 use clap::Subcommand;
 use peat_gateway_config::Process;
@@ -11,39 +11,39 @@ use crate::{Call, Exit, Failure, amount};
 
 #[derive(Subcommand, Debug)]
 pub enum Verb {
-    /// Make an API token and print its secret, this once
+    /// Create an API token and print its secret, which is shown only once
     Create {
-        /// The name in the audit log
+        /// Name that identifies the token in the audit log
         name: String,
         /// The token's role, such as monitor or org-operator
         #[arg(long)]
         role: String,
-        /// Give the role for this formation only
+        /// Restrict the role to this formation
         #[arg(long)]
         formation: Option<String>,
-        /// Take the token only from this network, such as 10.0.0.0/8; may be given several times
+        /// Accept the token only from this network, such as 10.0.0.0/8; can be repeated
         #[arg(long = "network", value_delimiter = ',')]
         networks: Vec<String>,
-        /// How long the secret lasts, as 30d or 12h; 90 days without it
+        /// Lifetime of the secret, such as 30d or 12h; defaults to 90 days
         #[arg(long, value_name = "TIME", value_parser = amount::days)]
         valid_for: Option<u64>,
     },
     /// List API tokens, without their secrets
     List,
-    /// Give an API token a new secret and print the secret
+    /// Rotate an API token's secret and print the new secret
     Rotate {
-        /// The token's id, as `api-token list` shows it
+        /// Token ID, as shown by `api-token list`
         id: String,
-        /// How long the old secret still works, as 10m or 0s; an hour without it
+        /// How long the old secret remains valid, such as 10m or 0s; defaults to 1 hour
         #[arg(long, value_name = "TIME", value_parser = amount::milliseconds)]
         overlap: Option<u64>,
-        /// How long the secret lasts, as 30d or 12h; 90 days without it
+        /// Lifetime of the secret, such as 30d or 12h; defaults to 90 days
         #[arg(long, value_name = "TIME", value_parser = amount::days)]
         valid_for: Option<u64>,
     },
     /// Delete an API token
     Delete {
-        /// The token's id, as `api-token list` shows it
+        /// Token ID, as shown by `api-token list`
         id: String,
     },
 }
@@ -56,7 +56,7 @@ const COLUMNS: &[Column] = &[
     ("NETWORKS", "/networks"),
     ("EXPIRES", "/expires_at"),
     ("LAST USED", "/last_used_at"),
-    ("BY", "/changed_by"),
+    ("CHANGED BY", "/changed_by"),
 ];
 
 pub(crate) async fn run(
@@ -90,7 +90,7 @@ pub(crate) async fn run(
         (_, None) => {
             let id = output::cell_whole(made.get("api_token_id"));
             let message = format!(
-                "the answer with the secret was lost; get a new secret: api-token rotate {id}"
+                "the response with the secret was lost; to get a new secret, run: api-token rotate {id}"
             );
             return Err(Failure::new(Exit::Failed, message));
         }

@@ -1,4 +1,4 @@
-//! `approval`: a second person's consent to what is dangerous.
+//! `approval`: two-person approval of dangerous actions.
 
 use clap::Subcommand;
 use peat_gateway_config::Process;
@@ -11,46 +11,46 @@ use crate::{Call, Failure, required_formation, required_org};
 
 #[derive(Subcommand, Debug)]
 pub enum Verb {
-    /// Show whether dangerous acts take two people, or switch the rule on or off
+    /// Show, enable or disable the two-person rule for dangerous actions
     Rule {
-        /// The rule's new state. Switching it off takes two people
+        /// New state of the rule. Disabling it requires a second person's approval
         #[arg(value_parser = ["on", "off"])]
         state: Option<String>,
     },
-    /// Ask for a second person's consent; do the act yourself once it is approved
+    /// Request a second person's approval; once approved, perform the action yourself
     Request {
-        /// What you want to do
+        /// Action to request approval for
         #[arg(value_parser = ["delete-organization", "export-credentials", "eject-node", "lift-rule"])]
         act: String,
-        /// The formation whose credentials are shown, or whose node is ejected
+        /// Formation to export credentials from, or to eject a device from
         #[arg(long)]
         formation: Option<String>,
-        /// The mesh node to eject
+        /// Device to eject
         #[arg(long, required_if_eq("act", "eject-node"))]
         node: Option<String>,
-        /// The reason, for the second person and the audit log
+        /// Reason, shown to the approver and recorded in the audit log
         #[arg(long)]
         reason: String,
     },
-    /// List the open requests
+    /// List open requests
     List,
-    /// Consent to another person's request
+    /// Approve another person's request
     Approve {
-        /// The request's id, as `approval list` shows it
+        /// Request ID, as shown by `approval list`
         id: String,
     },
     /// Deny a request, or withdraw your own
     Deny {
-        /// The request's id, as `approval list` shows it
+        /// Request ID, as shown by `approval list`
         id: String,
     },
 }
 
 const COLUMNS: &[Column] = &[
     ("APPROVAL", "/approval_id"),
-    ("ACT", "/description"),
+    ("ACTION", "/description"),
     ("REASON", "/reason"),
-    ("ASKED BY", "/requested_by"),
+    ("REQUESTED BY", "/requested_by"),
     ("APPROVED BY", "/approved_by"),
     ("EXPIRES", "/expires_at"),
 ];
@@ -69,7 +69,7 @@ pub(crate) async fn run(
                 }
                 None => Call::get(&path),
             };
-            session.record(&[("TWO PEOPLE", "/enabled")], &session.client.call(call).await?.body)
+            session.record(&[("TWO-PERSON RULE", "/enabled")], &session.client.call(call).await?.body)
         }
         Verb::Request { act, formation, node, reason } => {
             let mut body = json!({ "act": { "kind": act.replace('-', "_") }, "reason": reason });

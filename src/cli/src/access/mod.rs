@@ -1,4 +1,4 @@
-//! `role`, `api-token`, `session` and `approval`: who may use the gateway.
+//! `role`, `api-token`, `session` and `approval`: access control.
 
 pub(super) mod api_token;
 pub(super) mod approval;
@@ -9,19 +9,19 @@ use clap::{Args, Subcommand};
 
 use super::{Call, Connection};
 
-/// Arguments of a command about access, with that command's verbs.
+/// Arguments shared by the access control commands, generic over their subcommands.
 #[derive(Args, Debug)]
 pub struct Arguments<Verb: Subcommand> {
     #[command(flatten)]
     connection: Connection,
-    /// The organisation; without it, the whole platform
+    /// Organization; defaults to the whole platform
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
     verb: Verb,
 }
 
-/// Returns the call that lists `/access/<what>`, of one organisation or of all.
+/// Returns the call that lists `/access/<what>` for one organization or for all of them.
 fn listing(what: &str, org: Option<&str>) -> Call {
     let call = Call::get(&["access", what]);
     match org {

@@ -1,4 +1,4 @@
-//! `role`: what people and groups may do.
+//! `role`: permissions of users and groups.
 
 use clap::Subcommand;
 use peat_gateway_config::Process;
@@ -11,53 +11,53 @@ use crate::{Call, Exit, Failure};
 
 #[derive(Subcommand, Debug)]
 pub enum Verb {
-    /// List the roles that there are; JSON output has their permissions too
+    /// List the available roles; JSON output includes their permissions
     List,
-    /// List which people and groups have which roles
+    /// List the role bindings of users and groups
     Bindings,
-    /// Give a role to a person or a group
+    /// Grant a role to a user or a group
     Grant {
         /// The role, such as org-operator
         role: String,
-        /// The person's name at the provider, or with --group the group's
+        /// User name at the provider, or group name with --group
         name: String,
-        /// The identity provider: ORG:ID, or ID for one of the platform
+        /// Identity provider: ORG:ID, or ID for a platform provider
         #[arg(long)]
         provider: String,
-        /// The name is a group's
+        /// Treat the name as a group name
         #[arg(long)]
         group: bool,
-        /// Give the role for this formation only
+        /// Restrict the role to this formation
         #[arg(long)]
         formation: Option<String>,
-        /// Only show what the role would allow
+        /// Show what the role would allow without granting it
         #[arg(long)]
         dry_run: bool,
     },
-    /// Take a role away
+    /// Revoke a role
     Withdraw {
-        /// The binding's id, as `role bindings` shows it
+        /// Binding ID, as shown by `role bindings`
         binding: String,
     },
-    /// Say whether a person may do something, and why; fails where the answer is no
+    /// Check whether a user has a permission, and why; fails if access is denied
     Try {
-        /// The person's name at the provider
+        /// User name at the provider
         name: String,
-        /// What the person would do, such as certificate:revoke
+        /// Permission to check, such as certificate:revoke
         permission: String,
-        /// The identity provider: ORG:ID, or ID for one of the platform
+        /// Identity provider: ORG:ID, or ID for a platform provider
         #[arg(long)]
         provider: String,
-        /// A group of the person; may be given several times. Without it, the groups of the newest session
+        /// Group that the user belongs to; can be repeated. Defaults to the groups of the user's latest session
         #[arg(long = "group")]
         groups: Option<Vec<String>>,
-        /// The formation in which the person would act
+        /// Formation in which to check the permission
         #[arg(long)]
         formation: Option<String>,
     },
 }
 
-const ROLES: &[Column] = &[("ROLE", "/role"), ("SCOPE", "/scope"), ("PURPOSE", "/description")];
+const ROLES: &[Column] = &[("ROLE", "/role"), ("SCOPE", "/scope"), ("DESCRIPTION", "/description")];
 
 const BINDINGS: &[Column] = &[
     ("BINDING", "/binding_id"),
@@ -67,7 +67,7 @@ const BINDINGS: &[Column] = &[
     ("ROLE", "/role"),
     ("ORG", "/org_id"),
     ("FORMATION", "/app_id"),
-    ("BY", "/changed_by"),
+    ("CHANGED BY", "/changed_by"),
 ];
 
 pub(crate) async fn run(
@@ -89,7 +89,7 @@ pub(crate) async fn run(
                 .client
                 .call(Call::new(Method::POST, &["access", "bindings"]).body(body))
                 .await?;
-            session.record(&[BINDINGS, &[("MAY", "/permissions")]].concat(), &made.body)
+            session.record(&[BINDINGS, &[("PERMISSIONS", "/permissions")]].concat(), &made.body)
         }
         Verb::Withdraw { binding } => {
             session
@@ -113,10 +113,10 @@ pub(crate) async fn run(
                     ["reason", "roles"].map(|name| output::cell_whole(verdict.get(name)));
                 return Err(Failure::new(
                     Exit::Failed,
-                    format!("{reason}; roles that have it: {roles}"),
+                    format!("{reason}; roles with this permission: {roles}"),
                 ));
             }
-            session.record(&[("ALLOWED", "/allowed"), ("BECAUSE", "/reason")], &verdict)
+            session.record(&[("ALLOWED", "/allowed"), ("REASON", "/reason")], &verdict)
         }
     };
     Ok(output::write(&text)?)

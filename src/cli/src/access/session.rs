@@ -1,4 +1,4 @@
-//! `session`: who is signed in.
+//! `session`: sign-in sessions.
 
 use clap::Subcommand;
 use peat_gateway_config::Process;
@@ -10,17 +10,17 @@ use crate::{Call, Failure};
 
 #[derive(Subcommand, Debug)]
 pub enum Verb {
-    /// Say who you are and which roles you have
+    /// Show your identity and roles
     Show,
-    /// List who is signed in
+    /// List active sessions
     List {
-        /// Only your own sessions
+        /// List only your own sessions
         #[arg(long)]
         mine: bool,
     },
-    /// End a session, on every node
+    /// Revoke a session on all nodes
     End {
-        /// The session's id, as `session list` shows it
+        /// Session ID, as shown by `session list`
         id: String,
     },
 }
@@ -38,7 +38,7 @@ const SESSIONS: &[Column] = &[
     ("SESSION", "/session_id"),
     ("NAME", "/principal"),
     ("METHOD", "/method"),
-    ("FROM", "/source"),
+    ("SOURCE", "/source"),
     ("LAST USED", "/last_used_at"),
 ];
 

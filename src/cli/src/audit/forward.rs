@@ -1,4 +1,4 @@
-//! `audit forward`: where a chain is copied to.
+//! `audit forward`: forwards an audit chain to an external destination.
 
 use clap::Subcommand;
 use peat_gateway_config::Process;
@@ -10,7 +10,7 @@ use crate::output::{self, Column};
 use crate::sink::destination::Destination;
 use crate::{Exit, Failure};
 
-/// Options of sinks that make sense for documents only.
+/// Sink options that apply only to documents.
 const FOR_DOCUMENTS: [&str; 8] = [
     "formations",
     "collections",
@@ -24,21 +24,21 @@ const FOR_DOCUMENTS: [&str; 8] = [
 
 #[derive(Subcommand, Debug)]
 pub(super) enum Verb {
-    /// Forward the chain from its first entry on, or replace the destination and its credentials
+    /// Forward the chain from its first entry, or replace the destination and its credentials
     #[command(mut_args = hide_if_for_documents)]
     Set {
         #[command(flatten)]
         destination: Box<Destination>,
-        /// Leave out all entries but checkpoints
+        /// Forward only checkpoints
         #[arg(long)]
         checkpoints_only: bool,
-        /// Forward the chains of all organisations with the cluster's
+        /// Forward the chains of all organizations along with the cluster's
         #[arg(long)]
         all_chains: bool,
     },
-    /// Show the destination, how far it is, and why it fails
+    /// Show the destination, forwarding progress and any failure
     Show,
-    /// End the forwarding
+    /// Stop forwarding
     Delete,
 }
 
@@ -46,7 +46,7 @@ const COLUMNS: &[Column] = &[
     ("DESTINATION", "/forwarding/sink_type"),
     ("CHECKPOINTS ONLY", "/forwarding/checkpoints_only"),
     ("ALL CHAINS", "/forwarding/all_chains"),
-    ("THROUGH ENTRY", "/forwarding/forwarded_through"),
+    ("FORWARDED THROUGH", "/forwarding/forwarded_through"),
     ("FAILURE", "/forwarding/failure"),
     ("NEW SIGNING SECRET", "/signing_secret"),
 ];
@@ -64,7 +64,7 @@ impl Verb {
                 let mut body = destination.body(None, &Process)?;
                 if ["filter", "order", "attempts_max"].iter().any(|field| body.get(field).is_some())
                 {
-                    let text = "a chain is forwarded whole and in order; leave out filters, --order and --attempts-max";
+                    let text = "a chain is forwarded in full and in order; omit filters, --order and --attempts-max";
                     return Err(Failure::new(Exit::Usage, text));
                 }
                 body["checkpoints_only"] = checkpoints_only.into();

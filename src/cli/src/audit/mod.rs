@@ -1,4 +1,4 @@
-//! `audit`: who did what, in a chain that shows tampering.
+//! `audit`: the tamper-evident audit log.
 
 mod forward;
 mod offline;
@@ -17,7 +17,7 @@ use super::{Call, Connection, Exit, Failure, of_formation, output, required_org}
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// The organisation; without it, the cluster's own chain
+    /// Organization; defaults to the cluster's own chain
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -26,34 +26,34 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Search the entries, the newest first
+    /// Search entries, newest first
     List(List),
-    /// Count the entries that a search finds
+    /// Count the entries that match a search
     Count(Count),
     /// Show one entry
     Show {
-        /// The entry's number in its chain
+        /// Entry number within the chain
         number: u64,
     },
-    /// Say who let a device in, and when
+    /// Show who admitted a device, and when
     Device {
-        /// The device's node id
+        /// Node ID of the device
         node: String,
-        /// The device's formation
+        /// Formation of the device
         #[arg(long, value_name = "APP")]
         formation: String,
     },
-    /// List refused requests of an organisation's devices, the newest first; they stand in the cluster's own chain
+    /// List rejected requests from an organization's devices, newest first; these are stored in the cluster's chain
     RefusedDevices(List),
-    /// Write the entries to stdout as JSON lines or CSV, the oldest first
+    /// Write entries to stdout as JSON lines or CSV, oldest first
     Export(Export),
-    /// Show the chain's head, how far the chain is signed, and the key that signs
+    /// Show the chain's head, the last signed entry, and the signing key
     Status,
-    /// Sign the chain now
+    /// Create a signed checkpoint now
     Checkpoint,
-    /// Recompute the chain in the gateway, or exported files without a gateway; fail where an entry is wrong
+    /// Verify the chain on the gateway, or verify exported files offline; fails if an entry is invalid
     Verify(offline::Files),
-    /// Copy the chain to a SIEM or into files, continuously
+    /// Continuously forward the chain to a SIEM or to files
     #[command(subcommand)]
     Forward(forward::Verb),
 }
@@ -63,7 +63,7 @@ const REPORT_COLUMNS: &[Column] = &[
     ("ENTRIES", "/entries"),
     ("HEAD", "/head"),
     ("BROKEN AT", "/broken_at"),
-    ("FAULT", "/fault"),
+    ("ERROR", "/fault"),
 ];
 const STATUS_COLUMNS: &[Column] = &[
     ("FIRST", "/first"),
@@ -75,17 +75,17 @@ const STATUS_COLUMNS: &[Column] = &[
 ];
 const ADMISSION_COLUMNS: &[Column] = &[
     ("DEVICE", "/node_id"),
-    ("LET IN BY", "/admitted_by"),
-    ("AT", "/admitted_at"),
-    ("GROUNDS", "/grounds"),
+    ("AUTHORIZED BY", "/admitted_by"),
+    ("TIME", "/admitted_at"),
+    ("ADMITTED BY", "/grounds"),
     ("KEY", "/public_key"),
     ("ENTRY", "/entry/number"),
 ];
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached; a broken chain.
+/// The gateway rejects a request or is unreachable, or the chain is broken.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let org = arguments.org.as_deref();
     if let Verb::Verify(files) = &arguments.verb
@@ -124,7 +124,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns a request on a path below an organisation's chain, or below the cluster's.
+/// Returns a request for a path under an organization's chain, or under the cluster's.
 fn of_chain(method: Method, org: Option<&str>, rest: &[&str]) -> Call {
     let owner = org.map_or_else(|| vec!["cluster"], |org| vec!["orgs", org]);
     Call::new(method, &[owner.as_slice(), &["audit"], rest].concat())

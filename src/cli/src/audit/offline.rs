@@ -1,4 +1,4 @@
-//! `audit verify FILE`: checks exports without a gateway.
+//! `audit verify FILE`: verifies exports offline.
 
 use std::fmt::Display;
 use std::fs::File;
@@ -19,13 +19,13 @@ use crate::{Exit, Failure};
 
 #[derive(Args, Debug)]
 pub(super) struct Files {
-    /// Exports or forwarded files in JSON lines, the oldest first; `-` is stdin
+    /// Exported or forwarded files in JSON lines, oldest first; `-` reads stdin
     #[arg(value_name = "FILE", value_parser = path_argument())]
     exports: Vec<PathBuf>,
-    /// The key that must have signed the checkpoints, as `audit status` showed it earlier
+    /// Public key that must have signed the checkpoints, as previously shown by `audit status`
     #[arg(long, value_name = "HEX", value_parser = key, requires = "exports")]
     key: Option<PublicKey>,
-    /// Files with checkpoints that were kept elsewhere; the export must agree with each
+    /// Files with separately stored checkpoints; the export must match all of them
     #[arg(long, value_name = "FILE", value_parser = path_argument(), num_args = 1.., requires = "exports")]
     checkpoints: Vec<PathBuf>,
 }
@@ -42,7 +42,7 @@ const COLUMNS: &[Column] = &[
 ];
 
 fn key(text: &str) -> Result<PublicKey, &'static str> {
-    PublicKey::from_hex(trim(text)).ok_or("a key has 64 hexadecimal digits")
+    PublicKey::from_hex(trim(text)).ok_or("expected 64 hexadecimal digits")
 }
 
 impl Files {
@@ -64,7 +64,7 @@ impl Files {
         if reports.is_empty() {
             return Err(Failure::new(
                 Exit::Failed,
-                format!("the files hold no entry of {}", org.unwrap_or("any chain")),
+                format!("the files contain no entries of {}", org.unwrap_or("any chain")),
             ));
         }
         let rows: Vec<_> = reports.iter().map(|report| json!(report)).collect();
@@ -79,7 +79,7 @@ impl Files {
         }
         if self.key.is_none() && self.checkpoints.is_empty() {
             eprintln!(
-                "the files agree with themselves; --key or --checkpoints would also show a chain that was rewritten"
+                "the files are internally consistent; pass --key or --checkpoints to also detect a rewritten chain"
             );
         }
         Ok(())
@@ -96,14 +96,14 @@ fn read(path: &Path, mut take: impl FnMut(AuditEntryView)) -> Result<(), Failure
             "" => {}
             csv if csv.starts_with("chain,") => {
                 return Err(unusable(
-                    &"CSV is changed for spreadsheets and can't be verified; export with --format jsonl",
+                    &"CSV exports are altered for spreadsheets and can't be verified; export with --format jsonl",
                 ));
             }
             line => take(serde_json::from_str(line).map_err(|error| {
                 let why = with_marks(&error.to_string());
                 Failure::new(
                     Exit::Failed,
-                    format!("line {number} of {} is no audit entry: {why}", path.display()),
+                    format!("line {number} of {} is not an audit entry: {why}", path.display()),
                 )
             })?),
         }

@@ -14,14 +14,14 @@ use crate::newest::newest;
 use crate::output::{self, Column, Format};
 use crate::{Call, Failure, amount, required_org};
 
-/// All that is shown of one entry; a list shows the first [`LISTED_COLUMNS`].
+/// The columns for a single entry. A list shows the first [`LISTED_COLUMNS`].
 pub(super) const ENTRY_COLUMNS: &[Column] = &[
     ("NUMBER", "/number"),
     ("TIME", "/timestamp_ms"),
-    ("WHO", "/actor/principal"),
-    ("FROM", "/actor/source"),
-    ("WHAT", "/action"),
-    ("ON", "/target"),
+    ("ACTOR", "/actor/principal"),
+    ("SOURCE", "/actor/source"),
+    ("ACTION", "/action"),
+    ("TARGET", "/target"),
     ("RESULT", "/result"),
     ("COUNT", "/count"),
     ("METHOD", "/actor/method"),
@@ -35,34 +35,34 @@ const LISTED_COLUMNS: usize = 10;
 // Each field is the API's query parameter of the same name.
 #[derive(Args, Debug, Serialize)]
 struct Conditions {
-    /// Only entries about this formation, its certificates, tokens and documents
+    /// Only entries for this formation and its certificates, tokens and documents
     #[arg(long = "formation", value_name = "APP")]
     app_id: Option<String>,
-    /// A part of the caller's name
+    /// Only entries whose caller name contains this text
     #[arg(long, value_name = "NAME")]
     actor: Option<String>,
-    /// Actions, separated by commas, as read_document,export_credentials
+    /// Only these comma-separated actions, such as read_document,export_credentials
     #[arg(long, value_name = "ACTIONS")]
     action: Option<String>,
-    /// This target and all below, as certificate/acme/field
+    /// Only this target and everything under it, such as certificate/acme/field
     #[arg(long)]
     target: Option<String>,
-    /// `done`, `refused`, or a refusal's code
+    /// Only this result: `done`, `refused`, or an error code
     #[arg(long)]
     result: Option<String>,
-    /// The id of the request
+    /// Only entries with this request ID
     #[arg(long, value_name = "ID")]
     request_id: Option<String>,
-    /// A part of the target or of a detail, such as a key or a reason
+    /// Only entries whose target or details contain this text, such as a key or a reason
     #[arg(long)]
     text: Option<String>,
-    /// Written at this time or later, as 2026-03-01 or '2026-03-01 14:30' (UTC)
+    /// Only entries written at or after this time, such as 2026-03-01 or '2026-03-01 14:30' (UTC)
     #[arg(long, value_name = "TIME", value_parser = amount::moment)]
     from: Option<u64>,
-    /// Written before this time
+    /// Only entries written before this time
     #[arg(long, value_name = "TIME", value_parser = amount::moment)]
     until: Option<u64>,
-    /// Only entries after this one
+    /// Only entries after this entry number
     #[arg(long, value_name = "NUMBER")]
     after: Option<u64>,
 }
@@ -71,7 +71,7 @@ struct Conditions {
 pub(super) struct List {
     #[command(flatten)]
     conditions: Box<Conditions>,
-    /// How many entries to list
+    /// Maximum number of entries to list
     #[arg(short = 'n', long, default_value_t = 50)]
     lines: usize,
 }
@@ -86,7 +86,7 @@ pub(super) struct Count {
 pub(super) struct Export {
     #[command(flatten)]
     conditions: Box<Conditions>,
-    /// `jsonl` can be verified; `csv` is for spreadsheets
+    /// Export format: `jsonl` can be verified; `csv` is for spreadsheets
     #[arg(long, value_parser = ["jsonl", "csv"], default_value = "jsonl", ignore_case = true)]
     format: String,
 }
@@ -150,7 +150,7 @@ impl Export {
     }
 }
 
-/// Prepares an entry for a table: details as one line, and a download of the whole state under its own name.
+/// Prepares an entry for table output: joins its details into one line, and labels a snapshot download as such.
 pub(super) fn for_people(format: Format, mut entry: Value) -> Value {
     if format == Format::Table {
         if entry["action"] == "refused" && entry["result"] == "done" {

@@ -1,7 +1,7 @@
-//! The HTTP client of the client verbs and of `dev`.
+//! The HTTP client used by the client commands and by `dev`.
 //!
-//! Several URLs are tried in turn. A write carries one `Idempotency-Key` through all attempts, so that
-//! trying the next node after a lost connection can't do it twice.
+//! URLs are tried in order. A write uses the same `Idempotency-Key` for all attempts, so that retrying on the
+//! next node after a lost connection can't apply it twice.
 
 use std::time::Duration;
 
@@ -16,59 +16,59 @@ use rustls::pki_types::CertificateDer;
 use serde_json::Value;
 use thiserror::Error;
 
-/// Longest time to connect; the next URL is tried then.
+/// Connection timeout, after which the next URL is tried.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Longest time for one answer. The server's own limits are shorter.
+/// Timeout for one request. The server's own timeouts are shorter.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// Longest time without a byte in an answer that is streamed; the node counts rows before it begins.
+/// Idle timeout for a streamed response. It is long because the node counts rows before it starts sending.
 pub const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(300);
-/// Largest body that is read; a larger answer is refused.
+/// Maximum size of a response body. A larger response is rejected.
 const BODY_BYTES_MAX: usize = 64 << 20;
 
-/// A call that brought no result.
+/// A failed API call.
 #[derive(Debug, Error)]
 pub enum CallError {
-    /// The URL or the token can't be used.
+    /// The URL or the token is invalid.
     #[error("{0}")]
     Usage(String),
-    /// No node was reached; nothing happened.
+    /// No node was reachable, so the request had no effect.
     #[error("could not reach {urls}: {reason}")]
     Unreachable {
         /// The URLs that were tried.
         urls: String,
-        /// The failure of the last URL that was tried.
+        /// The error from the last URL that was tried.
         reason: String,
     },
-    /// A connection was lost after a write was sent; it may have happened.
-    #[error("the connection to {url} was lost, the outcome is unknown: {reason}")]
+    /// The connection was lost after a write was sent, so the write may have been applied.
+    #[error("the connection to {url} was lost; the outcome is unknown: {reason}")]
     Lost {
         /// The URL that the write was sent to.
         url: String,
-        /// How the connection was lost, in words.
+        /// A description of the connection error.
         reason: String,
     },
-    /// The gateway answered with a problem document.
+    /// The gateway responded with a problem document.
     #[error("{detail} ({code})")]
     Problem {
-        /// The HTTP status code of the answer.
+        /// The HTTP status code of the response.
         status: u16,
-        /// The stable code.
+        /// The stable error code.
         code: String,
-        /// The reason for people.
+        /// The human-readable reason.
         detail: String,
     },
-    /// The answer is not what the API promises.
-    #[error("{url} gave an answer that is not the gateway's: {reason}")]
+    /// The response doesn't conform to the API.
+    #[error("unexpected response from {url}: {reason}")]
     Unexpected {
-        /// The URL that gave the answer.
+        /// The URL that returned the response.
         url: String,
-        /// What is wrong with the answer.
+        /// What is wrong with the response.
         reason: String,
     },
 }
 
 impl CallError {
-    /// The exit code of a command that ends with this.
+    /// Returns the exit code for a command that fails with this error.
     pub fn exit(&self) -> Exit {
         match self {
             CallError::Usage(_) => Exit::Usage,
@@ -81,10 +81,10 @@ impl CallError {
     }
 }
 
-/// The body of a successful answer, and where its next page is.
+/// The body of a successful response, and the link to its next page.
 #[derive(Clone, Debug)]
 pub struct Answer {
-    /// The JSON body; `Null` where there is none.
+    /// The JSON body, or `Null` if there is none.
     pub body: Value,
     /// Target of the `Link` header with `rel="next"`.
     pub next: Option<String>,
@@ -98,7 +98,7 @@ impl Answer {
         ExactJson::parse(&self.bytes).unwrap_or(ExactJson::Plain(Value::Null))
     }
 
-    /// A query parameter of the next page.
+    /// Returns a query parameter of the next page's URL.
     pub fn next_parameter(&self, name: &str) -> Option<String> {
         let base = Url::parse("http://localhost").ok()?;
         let next = base.join(self.next.as_deref()?).ok()?;
@@ -106,7 +106,7 @@ impl Answer {
     }
 }
 
-/// A request, before it is sent.
+/// A request that has not been sent yet.
 #[derive(Clone, Debug)]
 pub struct Call {
     method: Method,
@@ -117,7 +117,7 @@ pub struct Call {
 }
 
 impl Call {
-    /// A request on a path given by its segments, which are escaped.
+    /// Returns a request for the path with these segments, which are escaped.
     pub fn new(method: Method, segments: &[&str]) -> Self {
         let segments = segments.iter().map(|segment| (*segment).to_owned()).collect();
         Self { method, segments, query: Vec::new(), body: None, revision: None }
@@ -135,7 +135,7 @@ impl Call {
         self
     }
 
-    /// Adds a query parameter that has a value.
+    /// Adds a query parameter if `value` is present.
     #[must_use]
     pub fn query_if(self, name: &str, value: Option<impl ToString>) -> Self {
         value.into_iter().fold(self, |call, value| call.query(name, value))
@@ -148,7 +148,7 @@ impl Call {
         self
     }
 
-    /// Demands a revision (`If-Match`).
+    /// Makes the request conditional on a revision (`If-Match`).
     #[must_use]
     pub fn revision(mut self, revision: Option<u64>) -> Self {
         self.revision = revision;
@@ -158,7 +158,7 @@ impl Call {
     fn url(&self, base: &Url) -> Result<Url, CallError> {
         let mut url = base.clone();
         url.path_segments_mut()
-            .map_err(|()| CallError::Usage(format!("{base} can't be a base of requests")))?
+            .map_err(|()| CallError::Usage(format!("{base} can't be used as a base URL")))?
             .pop_if_empty()
             .extend(&self.segments);
         if !self.query.is_empty() {
@@ -168,47 +168,46 @@ impl Call {
     }
 }
 
-/// Talks to the nodes of one cluster. Cheap to clone.
+/// A client for the nodes of one cluster. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Client {
     http: reqwest::Client,
     urls: Vec<Url>,
-    /// Why the client's writes are made, percent-encoded, for the audit log.
+    /// The percent-encoded reason that is recorded in the audit log for this client's writes.
     pub(super) reason: Option<String>,
     token: Option<Secret>,
 }
 
-/// An answer that is still arriving.
+/// A streaming response.
 pub struct Streamed {
     response: reqwest::Response,
     url: String,
 }
 
 impl Streamed {
-    /// Waits for the next bytes; `None` at the end.
+    /// Waits for the next chunk. Returns `None` at the end of the stream.
     ///
     /// # Errors
-    /// The connection was lost or nothing came for [`STREAM_STALL_TIMEOUT`].
+    /// The connection was lost, or no data arrived for [`STREAM_STALL_TIMEOUT`].
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, CallError> {
         let broken = |reason| CallError::Unexpected { url: self.url.clone(), reason };
         match tokio::time::timeout(STREAM_STALL_TIMEOUT, self.response.chunk()).await {
             Ok(Ok(chunk)) => Ok(chunk),
-            Ok(Err(error)) => Err(broken(format!("the stream broke off: {}", reason(&error)))),
+            Ok(Err(error)) => Err(broken(format!("the stream was interrupted: {}", reason(&error)))),
             Err(_) => {
                 let seconds = STREAM_STALL_TIMEOUT.as_secs();
-                Err(broken(format!("nothing arrived for {seconds} s")))
+                Err(broken(format!("no data received for {seconds} s")))
             }
         }
     }
 }
 
 impl Client {
-    /// Builds a client for `http(s)://host:port` URLs, tried in this order. `authorities` are the
-    /// only ones that may sign the nodes' certificates; `None` means the authorities that this
-    /// machine trusts.
+    /// Builds a client for `http(s)://host:port` URLs, which are tried in order. `authorities` are the only
+    /// CAs trusted to sign the nodes' certificates; `None` uses the system trust store.
     ///
     /// # Errors
-    /// A URL is malformed, or TLS can't start.
+    /// A URL is malformed, or TLS can't be initialized.
     pub fn new(
         urls: &[String],
         token: Option<Secret>,
@@ -217,7 +216,7 @@ impl Client {
         Self::with_tls(urls, token, net::trust::settings(authorities))
     }
 
-    /// Builds a client like [`Client::new`] that judges the nodes' certificates by `tls`.
+    /// Like [`Client::new`], but verifies the nodes' certificates according to `tls`.
     pub(super) fn with_tls(
         urls: &[String],
         token: Option<Secret>,
@@ -236,7 +235,7 @@ impl Client {
             .connect_timeout(CONNECT_TIMEOUT)
             .redirect(reqwest::redirect::Policy::none())
             .build()
-            .map_err(|error| CallError::Usage(format!("could not start TLS: {error}")))?;
+            .map_err(|error| CallError::Usage(format!("could not initialize TLS: {error}")))?;
         Ok(Self { http, urls, reason: None, token })
     }
 
@@ -251,7 +250,7 @@ impl Client {
         Self { token, ..self }
     }
 
-    /// Sends a request to the first node that answers.
+    /// Sends a request to the first node that responds.
     ///
     /// # Errors
     /// See [`CallError`].
@@ -265,7 +264,7 @@ impl Client {
                 Err(error) if error.is_builder() => {
                     return Err(CallError::Usage(reason(&error)));
                 }
-                // Only a connection that was never made is sure to have done nothing.
+                // A write is known to have had no effect only if the connection was never established.
                 Err(error) if error.is_connect() || call.method == Method::GET => {
                     unreachable = reason(&error);
                 }
@@ -280,8 +279,8 @@ impl Client {
         }))
     }
 
-    /// Returns a streamed answer from the first node that answers. The stream may last as long as
-    /// something arrives within [`STREAM_STALL_TIMEOUT`].
+    /// Returns a streaming response from the first node that responds. The stream has no overall timeout, as
+    /// long as data arrives at least every [`STREAM_STALL_TIMEOUT`].
     ///
     /// # Errors
     /// See [`CallError`].
@@ -307,7 +306,7 @@ impl Client {
                     });
                 }
                 Ok(Err(error)) => unreachable = reason(&error),
-                Err(_) => unreachable = "no answer in time".to_owned(),
+                Err(_) => unreachable = "the request timed out".to_owned(),
             }
         }
         Err(CallError::Unreachable {
@@ -316,7 +315,7 @@ impl Client {
         })
     }
 
-    /// Returns the items of one page of a list, and the rest of the answer, which names the next page.
+    /// Returns the items of one page of a list, and the rest of the response, which links to the next page.
     ///
     /// # Errors
     /// See [`CallError`].
@@ -329,7 +328,7 @@ impl Client {
         Ok((items, answer))
     }
 
-    /// Follows a list from page to page and returns all its items.
+    /// Fetches every page of a list and returns all items.
     ///
     /// # Errors
     /// See [`CallError`].
@@ -351,7 +350,7 @@ impl Client {
     }
 
     fn request(&self, base: &Url, call: &Call, key: &str) -> reqwest::RequestBuilder {
-        // A path that can't be built shows up as a builder error when it is sent.
+        // An invalid path surfaces as a builder error when the request is sent.
         let url = call.url(base).map(|url| url.to_string()).unwrap_or_default();
         let mut request = self.http.request(call.method.clone(), url).timeout(REQUEST_TIMEOUT);
         if let Some(token) = &self.token {
@@ -392,7 +391,7 @@ fn page_items(body: &mut Value) -> Option<Vec<Value>> {
     }
 }
 
-/// The cursor of the next page: in the body, or in the `Link` header.
+/// Returns the next page's cursor, from the body or the `Link` header.
 fn next_cursor(answer: &Answer) -> Option<String> {
     if let Some(cursor) = answer.body.get("next_cursor").and_then(Value::as_str) {
         return Some(cursor.to_owned());
@@ -422,7 +421,7 @@ async fn read(base: &Url, response: reqwest::Response) -> Result<Answer, CallErr
         code: text("code").unwrap_or_else(|| status.as_str().to_owned()),
         detail: text("detail")
             .or_else(|| text("title"))
-            .unwrap_or_else(|| format!("the gateway answered {status}")),
+            .unwrap_or_else(|| format!("the gateway returned {status}")),
     })
 }
 
@@ -437,7 +436,7 @@ async fn read_body(mut response: reqwest::Response) -> Result<Vec<u8>, String> {
     Ok(body)
 }
 
-/// The target of `rel="next"` in a `Link` header.
+/// Returns the target of `rel="next"` in a `Link` header.
 fn next_link(header: &str) -> Option<String> {
     header.split(',').find_map(|link| {
         let (target, parameters) = link.split_once('>')?;
@@ -447,7 +446,7 @@ fn next_link(header: &str) -> Option<String> {
     })
 }
 
-/// The last cause: reqwest's own text says only that something went wrong, and where.
+/// Returns the root cause. reqwest's own message reports only that a request failed, and its URL.
 fn reason(error: &reqwest::Error) -> String {
     let mut cause: &dyn std::error::Error = error;
     while let Some(source) = cause.source() {

@@ -1,11 +1,11 @@
-//! Signing in with a browser on this machine. (RFC 8252)
+//! Browser-based sign-in on this machine (RFC 8252).
 //!
 //! ```text
 //!   browser ──► provider ──► gateway's callback ──► this command's loopback port
-//!                                                          └── the answer + the ticket ──► gateway ──► session
+//!                                                          └── response + ticket ──► gateway ──► session
 //! ```
 //!
-//! The provider's answer is useless without the ticket, which never passes through the browser.
+//! The provider's response is useless without the ticket, which never passes through the browser.
 
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -21,10 +21,10 @@ use tokio::sync::mpsc;
 use super::{post, say, text};
 use crate::{Client, Exit, Failure};
 
-/// How long the person may take; the gateway honours a ticket no longer.
+/// Time that the user has to sign in. The gateway doesn't accept a ticket for longer than this.
 const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Returns the gateway's answer with the new session.
+/// Returns the gateway's response, which contains the new session.
 pub(super) async fn sign_in(
     client: &Client,
     provider: &str,
@@ -38,19 +38,19 @@ pub(super) async fn sign_in(
     say(&format!("Sign in at {url}"));
     if opens && open(url.as_str()).is_err() {
         say(
-            "No browser could be started: open that address on this machine, or use --device-code.",
+            "Could not start a browser. Open that URL on this machine, or use --device-code.",
         );
     }
     let (answers, mut answered) = mpsc::channel(1);
     let state = text(&begun, "state").to_owned();
     let router = Router::new().fallback(move |uri: Uri, form: String| async move {
         let answer = uri.query().map_or(form, str::to_owned);
-        // Browsers also ask for icons, and any page may send requests to this port.
+        // Browsers also request favicons, and any web page can send requests to this port.
         let is_ours = form_urlencoded::parse(answer.as_bytes()).any(|(_, value)| value == state);
         match is_ours && answers.try_send(answer).is_ok() {
             true => (StatusCode::OK, "Close this page and go back to the terminal."),
             false => {
-                (StatusCode::NOT_FOUND, "This is not the sign-in that the terminal waits for.")
+                (StatusCode::NOT_FOUND, "This is not the sign-in that the terminal is waiting for.")
             }
         }
     });
@@ -58,7 +58,7 @@ pub(super) async fn sign_in(
     let Ok(Some(answer)) = tokio::time::timeout(SIGN_IN_TIMEOUT, answered.recv()).await else {
         return Err(Failure::new(
             Exit::Forbidden,
-            "nobody signed in within ten minutes; try again",
+            "sign-in timed out after ten minutes; try again",
         ));
     };
     Ok(post(client, "token", provider, json!({"ticket": begun["ticket"], "answer": answer}))

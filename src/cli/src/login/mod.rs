@@ -1,4 +1,4 @@
-//! `login` and `logout`: a person's session for the other commands.
+//! `login` and `logout`: manage the user session that other commands use.
 
 mod browser;
 mod stored;
@@ -18,7 +18,7 @@ pub(super) use stored::StoredSessions;
 use super::output::{self, Column};
 use super::{Call, CallError, Client, Connection, Exit, Failure};
 
-/// What a provider's `slow_down` adds to the pause between polls. (RFC 8628 §3.5)
+/// Added to the polling interval when the provider returns `slow_down` (RFC 8628 §3.5).
 const SLOW_DOWN: Duration = Duration::from_secs(5);
 
 const COLUMNS: &[Column] =
@@ -29,16 +29,16 @@ const COLUMNS: &[Column] =
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// The organisation whose provider knows you; without it, the platform's
+    /// Organization whose provider to sign in with; defaults to the platform
     #[arg(long)]
     org: Option<String>,
-    /// The provider's id, where there are several
+    /// Provider ID, if there are several
     #[arg(long, value_name = "ID")]
     provider: Option<String>,
-    /// Show a code to type into a browser on any machine
+    /// Show a code to enter in a browser on any machine
     #[arg(long)]
     device_code: bool,
-    /// Print the address to open on this machine, and start no browser
+    /// Print the URL to open on this machine instead of starting a browser
     #[arg(long, conflicts_with = "device_code")]
     no_browser: bool,
 }
@@ -48,7 +48,7 @@ pub struct Arguments {
 pub struct LogoutArguments {
     #[command(flatten)]
     connection: Connection,
-    /// End all your sessions, in browsers too
+    /// Revoke all your sessions, including browser sessions
     #[arg(long)]
     everywhere: bool,
 }
@@ -57,7 +57,7 @@ pub struct LogoutArguments {
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let client = session.client.clone().with_token(None);
-    // Fails before the person has taken the trouble.
+    // Fail before the user signs in if there is nowhere to store the session.
     StoredSessions::read(&Process).file()?;
     let provider = match (arguments.org, arguments.provider) {
         (Some(org), Some(id)) if !id.contains(':') => format!("{org}:{id}"),
@@ -78,27 +78,27 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     Ok(output::write(&session.record(COLUMNS, &shown))?)
 }
 
-/// Ends the stored session. The session stays stored where the gateway can't be reached, so that it can be ended later.
+/// Revokes the stored session. If the gateway is unreachable, the session is kept so that it can be revoked later.
 pub(super) async fn logout(arguments: LogoutArguments) -> Result<(), Failure> {
     let client = arguments.connection.open(&Process)?.client;
     let Some(token) = StoredSessions::read(&Process).token(client.urls()) else {
         return Err(Failure::new(
             Exit::NotFound,
-            "no session is stored for this URL; give the --url of `login`",
+            "no session is stored for this URL; pass the --url that you used for `login`",
         ));
     };
     let call =
         Call::new(Method::DELETE, &["session"]).body(json!({"everywhere": arguments.everywhere}));
     match client.with_token(Some(token.clone())).call(call).await {
         Ok(_) => {}
-        // A session that has ended already needs only to be forgotten, but can't end the others.
+        // An expired or revoked session only needs to be deleted locally, but it can't revoke other sessions.
         Err(CallError::Problem { status: 401, .. }) if !arguments.everywhere => {}
         Err(error) => return Err(error.into()),
     }
     Ok(StoredSessions::read(&Process).forget(&token)?)
 }
 
-/// Returns the organisation's one provider, or the platform's where the organisation has none.
+/// Returns the organization's only provider, or the platform's if the organization has none.
 async fn only_provider(client: &Client, org: Option<&str>) -> Result<String, Failure> {
     let call =
         org.iter().fold(Call::get(&["session", "methods"]), |call, org| call.query("org_id", org));
@@ -112,11 +112,11 @@ async fn only_provider(client: &Client, org: Option<&str>) -> Result<String, Fai
         [only] => Ok((*only).to_owned()),
         [] => Err(Failure::new(
             Exit::NotFound,
-            "found no provider to sign in with: name your organisation with --org, or ask an administrator",
+            "no identity provider found; specify your organization with --org, or contact an administrator",
         )),
         several => Err(Failure::new(
             Exit::Usage,
-            format!("say which --provider: {}", with_marks(&several.join(", "))),
+            format!("specify one of these with --provider: {}", with_marks(&several.join(", "))),
         )),
     }
 }
@@ -125,7 +125,7 @@ async fn with_device_code(client: &Client, provider: &str) -> Result<Value, Fail
     let code: DeviceCode = serde_json::from_value(
         post(client, "device", provider, json!({})).await?,
     )
-    .map_err(|_| Failure::new(Exit::Failed, "the gateway answered without a device code"))?;
+    .map_err(|_| Failure::new(Exit::Failed, "the gateway's response has no device code"))?;
     say(&format!("Open {} and enter the code {}", code.verification_uri, code.user_code));
     let (began, mut pause) = (Instant::now(), Duration::from_secs(code.interval.max(1)));
     while began.elapsed().as_secs() < code.expires_in {
@@ -139,7 +139,7 @@ async fn with_device_code(client: &Client, provider: &str) -> Result<Value, Fail
             ended => return Ok(ended?),
         }
     }
-    Err(Failure::new(Exit::Forbidden, "the code expired before anybody approved it; try again"))
+    Err(Failure::new(Exit::Forbidden, "the code expired before it was approved; try again"))
 }
 
 async fn post(
@@ -156,7 +156,7 @@ fn text<'a>(answer: &'a Value, field: &str) -> &'a str {
     answer[field].as_str().unwrap_or_default()
 }
 
-/// Tells the person what to do. Parts of the line come from the provider, and must not steer the terminal.
+/// Prints an instruction for the user. Parts of it come from the provider, so control characters are replaced.
 fn say(line: &str) {
     drop(writeln!(std::io::stderr(), "{}", with_marks(line)));
 }

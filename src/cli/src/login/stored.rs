@@ -1,4 +1,4 @@
-//! The sessions that `login` keeps for later commands, in a file that only its owner may read.
+//! Sessions that `login` stores for later commands, in a file that only its owner can read.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -8,15 +8,15 @@ use peat_gateway_config::{Environment, Secret};
 use peat_gateway_host::private_file;
 use reqwest::Url;
 
-/// The secrets of sessions, by the URLs that `login` was given.
+/// Session tokens, keyed by the URLs that were passed to `login`.
 pub(crate) struct StoredSessions {
-    /// `None` where the environment names no home.
+    /// `None` if the environment specifies no home or state directory.
     file: Option<PathBuf>,
     tokens: BTreeMap<String, String>,
 }
 
 impl StoredSessions {
-    /// Reads the file. A missing or damaged file holds no sessions, and the next `login` replaces it.
+    /// Reads the file. A missing or corrupt file is treated as empty, and the next `login` replaces it.
     pub(crate) fn read(environment: &dyn Environment) -> Self {
         let variables = environment.variables();
         let directory =
@@ -31,7 +31,7 @@ impl StoredSessions {
         }
     }
 
-    /// Returns the session that was opened for all of these URLs, so that no other server is sent its secret.
+    /// Returns the session only if it was created for all of these URLs, so its token never goes to another server.
     pub(crate) fn token(&self, urls: &[Url]) -> Option<Secret> {
         let token = self.tokens.get(urls.first()?.as_str())?;
         urls.iter()
@@ -51,7 +51,7 @@ impl StoredSessions {
 
     pub(super) fn file(&self) -> io::Result<&Path> {
         let homeless =
-            || io::Error::other("there is no place for the session: set HOME or XDG_STATE_HOME");
+            || io::Error::other("no directory to store the session in; set HOME or XDG_STATE_HOME");
         self.file.as_deref().ok_or_else(homeless)
     }
 

@@ -1,4 +1,4 @@
-//! `sink cursor`, `status`, `attempts` and `test`: how delivery goes.
+//! `sink cursor`, `status`, `attempts` and `test`: delivery status and diagnostics.
 
 use reqwest::Method;
 use serde_json::Value;
@@ -22,32 +22,32 @@ const OVERVIEW_COLUMNS: &[Column] = &[
     ("SINK", "/sink_id"),
     ("STATE", "/state"),
     ("SINCE", "/since"),
-    ("BEHIND", "/behind_events"),
-    ("SECONDS BEHIND", "/behind_seconds"),
+    ("LAG", "/behind_events"),
+    ("LAG (SECONDS)", "/behind_seconds"),
     ("DEAD LETTERS", "/dead_letters"),
     ("REASON", "/reason"),
 ];
 
-/// Further fields that are shown of a single sink's status.
+/// Additional fields shown for a single sink's status.
 const DETAIL_COLUMNS: &[Column] = &[
-    ("WHAT TO DO", "/advice"),
-    ("NEXT TRY", "/next_try_at"),
-    ("OFF AT", "/off_at"),
+    ("REMEDY", "/advice"),
+    ("NEXT RETRY", "/next_try_at"),
+    ("DISABLES AT", "/off_at"),
     ("DOCUMENTS WAITING", "/documents_waiting"),
     ("CATCHING UP", "/catching_up"),
 ];
 
 const ATTEMPT_COLUMNS: &[Column] = &[
-    ("ENDED", "/ended_at"),
-    ("MS", "/duration_ms"),
+    ("FINISHED", "/ended_at"),
+    ("DURATION MS", "/duration_ms"),
     ("SEQUENCE", "/sequence"),
     ("EVENTS", "/events"),
     ("REQUEST", "/request"),
     ("DELIVERED", "/delivered"),
-    ("ANSWER", "/answer"),
+    ("RESPONSE", "/answer"),
 ];
 
-/// Shows how far a sink has got.
+/// Shows a sink's delivery position.
 pub(super) async fn cursor(session: &Session, org: &str, sink: &str) -> Result<(), Failure> {
     let cursor = read(session, org, sink, "cursor").await?;
     Ok(output::write(&session.record(CURSOR_COLUMNS, &cursor))?)
@@ -72,7 +72,7 @@ pub(super) async fn status(
     Ok(output::write(&session.rows(OVERVIEW_COLUMNS, &all))?)
 }
 
-/// Lists a sink's last attempts.
+/// Lists a sink's most recent delivery attempts.
 pub(super) async fn attempts(session: &Session, org: &str, sink: &str) -> Result<(), Failure> {
     let attempts = read(session, org, sink, "attempts").await?;
     Ok(output::write(
@@ -80,7 +80,7 @@ pub(super) async fn attempts(session: &Session, org: &str, sink: &str) -> Result
     )?)
 }
 
-/// Sends a test event to a sink; fails where the event doesn't arrive.
+/// Sends a test event to a sink. Fails if the event isn't delivered.
 pub(super) async fn test(session: &Session, org: &str, sink: &str) -> Result<(), Failure> {
     let call = Call::new(Method::POST, &["orgs", org, "sinks", sink, "test"]);
     let attempt = session.client.call(call).await?.body;
@@ -88,7 +88,7 @@ pub(super) async fn test(session: &Session, org: &str, sink: &str) -> Result<(),
     arrived(&attempt)
 }
 
-/// Sends a test event to a sink that isn't saved yet; fails where the event doesn't arrive.
+/// Sends a test event to a sink that isn't saved yet. Fails if the event isn't delivered.
 pub(super) async fn test_new(session: &Session, org: &str, sink: &Value) -> Result<(), Failure> {
     let call = Call::new(Method::POST, &["orgs", org, "sinks", "test"]).body(sink.clone());
     arrived(&session.client.call(call).await?.body)
@@ -99,7 +99,7 @@ fn arrived(attempt: &Value) -> Result<(), Failure> {
         return Ok(());
     }
     let answer = output::cell_whole(attempt.get("answer"));
-    Err(Failure::new(Exit::Failed, format!("the test event did not arrive: {answer}")))
+    Err(Failure::new(Exit::Failed, format!("the test event was not delivered: {answer}")))
 }
 
 async fn read(session: &Session, org: &str, sink: &str, part: &str) -> Result<Value, Failure> {

@@ -11,121 +11,123 @@ use zeroize::Zeroizing;
 
 use crate::{Exit, Failure, amount};
 
-/// What a .creds file of NATS begins with.
+/// The first line of a NATS .creds file.
 const CREDS_FILE: &str = "-----BEGIN NATS USER JWT-----";
 
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("kind").args(["file", "webhook", "nats", "kafka", "redis", "postgres"])))]
 pub(crate) struct Destination {
-    /// NDJSON files in the directory of this name below the node's sink directory
+    /// Write NDJSON files to this subdirectory of the node's sink directory
     #[arg(long, value_name = "NAME")]
     file: Option<String>,
-    /// HTTP POST to this URL, signed as Standard Webhooks says
+    /// POST events to this URL, signed according to Standard Webhooks
     #[arg(long, value_name = "URL")]
     webhook: Option<String>,
-    /// NATS JetStream under this subject prefix
+    /// Publish to NATS JetStream under this subject prefix
     #[arg(long, value_name = "PREFIX")]
     nats: Option<String>,
-    /// This Kafka topic; {app_id} in it gives each formation its own
+    /// Produce to this Kafka topic; include {app_id} for one topic per formation
     #[arg(long, value_name = "TOPIC")]
     kafka: Option<String>,
-    /// A stream at this Redis server: redis://host:6379, or rediss:// for TLS
+    /// Append to a stream on this Redis server: redis://host:6379, or rediss:// for TLS
     #[arg(long, value_name = "URL")]
     redis: Option<String>,
-    /// Tables in this database: postgres://user@host/database, with ?sslmode=verify-full for TLS
+    /// Write to tables in this database: postgres://user@host/database, with ?sslmode=verify-full for TLS
     #[arg(long, value_name = "URL")]
     postgres: Option<String>,
-    /// NATS: the server; without it the one of PEAT_CDC_NATS_URL
+    /// NATS: server URL; defaults to PEAT_CDC_NATS_URL
     #[arg(long, value_name = "URL", requires = "nats")]
     nats_url: Option<String>,
     #[command(flatten)]
     settings: KindSettings,
-    /// Only events of these formations, separated by commas; may be given several times
+    /// Only events from these comma-separated formations; can be repeated
     #[arg(long = "formation", value_name = "APP", value_delimiter = ',')]
     formations: Vec<String>,
-    /// Only documents of these collections, separated by commas; may be given several times
+    /// Only documents in these comma-separated collections; can be repeated
     #[arg(long = "collection", value_name = "NAME", value_delimiter = ',')]
     collections: Vec<String>,
-    /// Only events of these kinds (change, snapshot, tombstone), separated by commas
+    /// Only events of these comma-separated kinds (change, snapshot, tombstone)
     #[arg(long = "kind", value_name = "KIND", value_delimiter = ',')]
     kinds: Vec<String>,
-    /// Only documents whose key begins with one of these, separated by commas
+    /// Only documents whose key has one of these comma-separated prefixes
     #[arg(long = "key-prefix", value_name = "TEXT", value_delimiter = ',')]
     key_prefixes: Vec<String>,
-    /// After a refused event, later events of the document wait (strict, the default) or go on
+    /// Whether a rejected event blocks later events for the same document (strict, the default) or not
     /// (relaxed)
     #[arg(long, value_parser = ["strict", "relaxed"])]
     order: Option<String>,
-    /// An event becomes a dead letter after this many failed tries; 0 is the default: after 16, if others got through
+    /// Dead-letter an event after this many failed attempts; 0, the default, means after 16 if other events
+    /// were delivered
     #[arg(long, value_name = "TRIES")]
     attempts_max: Option<u32>,
-    /// Whether events show the JSON inside peat-node's {"value": "…"} wrapper. New sinks do
+    /// Whether events contain the JSON inside peat-node's {"value": "…"} wrapper. Defaults to true for new sinks
     #[arg(long, value_name = "BOOL")]
     unwrap_value: Option<bool>,
-    /// What people call the sink; '' removes the name
+    /// Display name of the sink; '' removes it
     #[arg(long)]
     name: Option<String>,
-    /// File with the sink's credentials, as JSON; or a .creds file of NATS. With the next three it replaces all that are stored
+    /// JSON file with the sink's credentials, or a NATS .creds file. Together with the next three options,
+    /// replaces all stored credentials
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     credentials_file: Option<PathBuf>,
-    /// PEM file of the authority that signed the certificate of the sink's server
+    /// PEM file with the CA that signed the sink server's certificate
     #[arg(long, value_name = "FILE", value_parser = path_argument())]
     server_ca: Option<PathBuf>,
-    /// PEM file of the certificate that the gateway shows to the sink's server
+    /// PEM file with the client certificate that the gateway presents to the sink server
     #[arg(long, value_name = "FILE", value_parser = path_argument(), requires = "client_key")]
     client_certificate: Option<PathBuf>,
-    /// PEM file of that certificate's key
+    /// PEM file with the private key for --client-certificate
     #[arg(long, value_name = "FILE", value_parser = path_argument(), requires = "client_certificate")]
     client_key: Option<PathBuf>,
 }
 
-// Each option is the API's field of the same name. The gateway refuses options that belong to
-// another kind.
+// Each option is the API field of the same name. The gateway rejects options that belong to another kind
+// of sink.
 #[derive(Args, Debug, Serialize)]
 struct KindSettings {
-    /// File: begin a new one at this size, as 64MiB
+    /// File: rotate at this size, such as 64MiB
     #[arg(long, value_name = "SIZE", value_parser = amount::bytes)]
     rotate_bytes: Option<u64>,
-    /// File: begin a new one at this age, as 1h
+    /// File: rotate at this age, such as 1h
     #[arg(long = "rotate-after", value_name = "TIME", value_parser = amount::milliseconds)]
     rotate_ms: Option<u64>,
-    /// Webhook: how events are written
+    /// Webhook: event format
     #[arg(long, value_parser = ["plain", "cloudevents", "cloudevents_binary"])]
     format: Option<String>,
     /// Webhook: send arrays of at most this many events
     #[arg(long, value_name = "EVENTS")]
     batch_max: Option<u64>,
-    /// Webhook: most requests under way
+    /// Webhook: maximum number of in-flight requests
     #[arg(long, value_name = "REQUESTS")]
     requests_max: Option<u64>,
-    /// NATS: add the headers of CloudEvents
+    /// NATS: add CloudEvents headers
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     cloudevents: Option<bool>,
-    /// Kafka: host:port, separated by commas; by default PEAT_CDC_KAFKA_BROKERS
+    /// Kafka: comma-separated host:port addresses; defaults to PEAT_CDC_KAFKA_BROKERS
     #[arg(long)]
     brokers: Option<String>,
-    /// Kafka: the brokers speak TLS
+    /// Kafka: connect to the brokers with TLS
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     tls: Option<bool>,
-    /// Kafka: how the credentials' user signs in
+    /// Kafka: SASL mechanism for the user in the credentials
     #[arg(long, value_parser = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"], ignore_case = true)]
     sasl: Option<String>,
-    /// Redis: the stream's key
+    /// Redis: stream key
     #[arg(long, value_name = "KEY")]
     stream: Option<String>,
-    /// Redis: the server is a node of a cluster
+    /// Redis: the server is part of a Redis Cluster
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     cluster: Option<bool>,
-    /// Redis: the stream keeps about this many entries
+    /// Redis: approximate maximum number of entries in the stream
     #[arg(long, value_name = "ENTRIES")]
     maxlen: Option<u64>,
-    /// Postgres: the schema of the tables; by default peat
+    /// Postgres: schema of the tables; defaults to peat
     #[arg(long, value_name = "NAME")]
     schema: Option<String>,
 }
 
 impl Destination {
-    /// Returns the body of the request. In an update, `stored` is the sink's `sink_type`, and supplies omitted settings.
+    /// Returns the request body. For an update, `stored` is the sink's `sink_type`, which supplies omitted settings.
     pub(crate) fn body(
         &self,
         stored: Option<&Value>,
@@ -167,7 +169,7 @@ impl Destination {
         let kind = kind.ok_or_else(|| {
             Failure::new(
                 Exit::Usage,
-                "say --file, --webhook, --nats, --kafka, --redis or --postgres",
+                "specify --file, --webhook, --nats, --kafka, --redis or --postgres",
             )
         })?;
         if settings.is_empty() {
@@ -212,7 +214,7 @@ impl Destination {
                 creds if creds.starts_with(CREDS_FILE) => given(&json!({ "creds": creds })),
                 // The parser's own message might show a part of the secret.
                 text => serde_json::from_str(text)
-                    .map_err(|_| unusable(path, "it is not JSON, or no object"))?,
+                    .map_err(|_| unusable(path, "it is not a JSON object"))?,
             });
         }
         for (field, path) in [

@@ -1,4 +1,4 @@
-//! `sink letters`: events that a sink refused.
+//! `sink letters`: dead letters, which are events that a sink rejected.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -9,67 +9,67 @@ use serde_json::{Map, Value, json};
 use crate::output::Column;
 use crate::{Call, Exit, Failure, amount, connection, output};
 
-/// What to do with a sink's dead letters.
+/// Subcommands for a sink's dead letters.
 #[derive(Subcommand, Debug)]
 pub(super) enum Verb {
     /// List a sink's dead letters
     List {
-        /// The sink's id
+        /// Sink ID
         sink: String,
         #[command(flatten)]
         which: Which,
     },
     /// Show a dead letter with its event
     Show {
-        /// The sink's id
+        /// Sink ID
         sink: String,
-        /// The event's place in the journal
+        /// Journal sequence number of the event
         sequence: u64,
     },
-    /// Deliver refused ones again, in the order of their documents
+    /// Redeliver dead letters, preserving per-document order
     Redrive {
         #[command(flatten)]
         chosen: Chosen,
     },
-    /// Give dead letters up for good; later events of their documents are then delivered
+    /// Permanently discard dead letters, which unblocks later events for their documents
     Discard {
         #[command(flatten)]
         chosen: Chosen,
-        /// The reason for discarding, for the audit log
+        /// Reason for discarding, recorded in the audit log
         #[arg(long)]
         reason: String,
     },
 }
 
-/// Which of a sink's dead letters are meant.
+/// Filters for a sink's dead letters.
 #[derive(Args, Debug)]
 pub(super) struct Which {
-    /// Only letters of this formation
+    /// Only dead letters from this formation
     #[arg(long, value_name = "APP")]
     formation: Option<String>,
-    /// Only letters of the document with this key
+    /// Only dead letters for the document with this key
     #[arg(long, value_name = "KEY")]
     document: Option<String>,
-    /// Only letters with this in the sink's last answer
+    /// Only dead letters whose last response from the sink contains this text
     #[arg(long, value_name = "TEXT")]
     answer: Option<String>,
-    /// Only letters that left the queue within this time, as 2h or 30m
+    /// Only events that were dead-lettered within this time, such as 2h or 30m
     #[arg(long, value_name = "TIME", value_parser = amount::milliseconds)]
     within: Option<u64>,
 }
 
 #[derive(Args, Debug)]
 pub(super) struct Chosen {
-    /// The sink's id
+    /// Sink ID
     sink: String,
-    /// The letters' sequences in the journal
+    /// Journal sequence numbers of the dead letters
     sequences: Vec<u64>,
     #[command(flatten)]
     which: Which,
-    /// All dead letters of the sink
+    /// Select all of the sink's dead letters
     #[arg(long)]
     all: bool,
-    /// Only count the chosen letters, and change nothing
+    /// Count the selected dead letters without changing anything
     #[arg(long)]
     dry_run: bool,
 }
@@ -80,14 +80,14 @@ const COLUMNS: &[Column] = &[
     ("FORMATION", "/app_id"),
     ("DOCUMENT", "/document_id"),
     ("ATTEMPTS", "/attempts"),
-    ("ANSWER", "/answer"),
-    ("SINCE", "/set_aside_at"),
+    ("RESPONSE", "/answer"),
+    ("FAILED AT", "/set_aside_at"),
 ];
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached.
+/// The gateway rejects a request or is unreachable.
 pub(super) async fn run(
     session: &connection::Session,
     org: &str,
@@ -133,11 +133,11 @@ pub(super) async fn run(
 
 async fn count(session: &connection::Session, call: Call) -> Result<(), Failure> {
     let counted = session.client.call(call).await?.body;
-    Ok(output::write(&session.record(&[("LETTERS", "/letters")], &counted))?)
+    Ok(output::write(&session.record(&[("DEAD LETTERS", "/letters")], &counted))?)
 }
 
 impl Which {
-    /// The criteria that were given, as the API calls them.
+    /// Returns the specified filters, keyed by their API names.
     fn given(&self) -> Map<String, Value> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
@@ -159,7 +159,7 @@ impl Chosen {
             which.insert("sequences".into(), self.sequences.clone().into());
         }
         if which.is_empty() != self.all {
-            let text = "say which dead letters: their sequences, --document, --formation, --answer, --within, or --all";
+            let text = "select dead letters by sequence number, --document, --formation, --answer, --within, or --all";
             return Err(Failure::new(Exit::Usage, text));
         }
         if self.all {

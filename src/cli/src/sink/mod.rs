@@ -1,4 +1,4 @@
-//! `sink`: where an organisation's changes are delivered.
+//! `sink`: manages the sinks that an organization's changes are delivered to.
 
 mod delivery;
 pub(super) mod destination;
@@ -14,22 +14,22 @@ use super::overview::DryRun;
 use super::{Call, Connection, Failure, amount, output};
 use destination::Destination;
 
-/// From nothing to a first webhook.
+/// Getting-started examples for the help text.
 const FIRST_STEPS: &str = "\
-A first webhook:
+Set up a webhook:
   peat-gateway org create acme
   peat-gateway formation create field --org acme
   peat-gateway sink create --org acme --webhook https://example.org/in   shows the signing secret, once
-  peat-gateway sink test SINK --org acme                                 sends a test event, shows the answer
-  peat-gateway sink status SINK --org acme                               how it is doing, and why
-  peat-gateway sink letters list SINK --org acme                         what it refused
+  peat-gateway sink test SINK --org acme                                 sends a test event, shows the response
+  peat-gateway sink status SINK --org acme                               shows the state and its reason
+  peat-gateway sink letters list SINK --org acme                         lists rejected events
 
 Other sinks:
   peat-gateway sink create --org acme --kafka changes --brokers kafka:9092
   peat-gateway sink create --org acme --redis redis://cache:6379 --stream changes
   peat-gateway sink create --org acme --postgres postgres://peat@db/field --from-snapshot
 
-docs/operations/sinks.md has a receiver that verifies signatures, and says what acknowledges an event.";
+See docs/operations/sinks.md for a receiver that verifies signatures, and for how events are acknowledged.";
 
 /// Arguments of `sink`.
 #[derive(Args, Debug)]
@@ -37,7 +37,7 @@ docs/operations/sinks.md has a receiver that verifies signatures, and says what 
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Id of the organisation
+    /// Organization ID
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -46,24 +46,24 @@ pub struct Arguments {
 
 #[derive(Args, Debug)]
 struct Target {
-    /// The sink's id
+    /// Sink ID
     sink: String,
-    /// Refuse unless this is its revision
+    /// Fail unless the current revision matches
     #[arg(long, value_name = "REVISION")]
     if_match: Option<u64>,
 }
 
-/// Where a sink is to go on.
+/// The position from which a sink resumes delivery.
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
 struct Position {
-    /// The journal's oldest event, the next one to come, or each document as it is now
+    /// Seek to the oldest event in the journal, the next new event, or a snapshot of every document
     #[arg(long, value_parser = ["beginning", "end", "snapshot"])]
     to: Option<String>,
-    /// The event of this sequence
+    /// Seek to the event with this sequence number
     #[arg(long)]
     sequence: Option<u64>,
-    /// The journal's first event from this moment on, as 2026-03-01T14:30:00Z
+    /// Seek to the first event at or after this time, such as 2026-03-01T14:30:00Z
     #[arg(long, value_parser = amount::moment)]
     time: Option<u64>,
 }
@@ -74,37 +74,37 @@ enum Verb {
     Create {
         #[command(flatten)]
         destination: Box<Destination>,
-        /// Begin with the oldest change that the journal holds, instead of the next one
+        /// Start from the oldest change in the journal instead of the next new one
         #[arg(long)]
         from_earliest: bool,
-        /// Begin with each document as it is now, and go on with what changes
+        /// Start with a snapshot of every document, then deliver new changes
         #[arg(long, conflicts_with = "from_earliest")]
         from_snapshot: bool,
-        /// Send a test event first, and create the sink only if the event arrives
+        /// Send a test event first, and create the sink only if it is delivered
         #[arg(long)]
         test: bool,
     },
-    /// List the organisation's sinks
+    /// List the organization's sinks
     List,
     /// Show a sink's settings
     Get {
-        /// Id of the sink
+        /// Sink ID
         sink: String,
     },
-    /// Change a sink; what isn't named stays
+    /// Update a sink; omitted settings are left unchanged
     Update {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
         destination: Box<Destination>,
     },
-    /// Stop delivering; the cursor stays
+    /// Pause delivery; the cursor is preserved
     Pause(Target),
-    /// Go on from the cursor
+    /// Resume delivery from the cursor
     Resume(Target),
-    /// Show which credentials a sink has and since when, never their values
+    /// Show which credentials a sink has and when they were set, but not their values
     Credentials {
-        /// The sink's id
+        /// Sink ID
         sink: String,
     },
     /// Delete a sink with its credentials and cursor
@@ -114,41 +114,41 @@ enum Verb {
         #[command(flatten)]
         dry_run: DryRun,
     },
-    /// Show how far a sink has got
+    /// Show a sink's delivery position
     Cursor {
-        /// Id of the sink
+        /// Sink ID
         sink: String,
     },
-    /// Show a sink's state, since when and why; without an id, that of all sinks
+    /// Show a sink's state, when it changed and why; without an ID, covers all sinks
     Status {
-        /// Id of the sink
+        /// Sink ID
         sink: Option<String>,
     },
-    /// List a sink's last 100 attempts with their answers
+    /// List a sink's last 100 delivery attempts and their responses
     Attempts {
-        /// Id of the sink
+        /// Sink ID
         sink: String,
     },
-    /// Send a sink a test event and show what came back
+    /// Send a test event to a sink and show the response
     Test {
-        /// Id of the sink
+        /// Sink ID
         sink: String,
     },
-    /// Set a sink's cursor, to repeat events or to skip them
+    /// Move a sink's cursor to replay or skip events
     Seek {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
         position: Position,
     },
-    /// See, redrive and discard events that a sink refused
+    /// Inspect, redrive and discard dead letters (events that a sink rejected)
     #[command(subcommand)]
     Letters(letters::Verb),
 }
 
 const COLUMNS: &[Column] = &[
     ("SINK", "/sink_id"),
-    ("TO", "/sink_type"),
+    ("DESTINATION", "/sink_type"),
     ("ENABLED", "/enabled"),
     ("FILTER", "/filter"),
     ("CREATED", "/created_at"),
@@ -156,10 +156,10 @@ const COLUMNS: &[Column] = &[
     ("NAME", "/name"),
 ];
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached.
+/// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let org = super::required_org(arguments.org.as_deref())?;
@@ -186,7 +186,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .await?
                 .body;
             return Ok(output::write(
-                &session.record(&[("FIELDS", "/fields"), ("SET", "/set_at")], &names),
+                &session.record(&[("FIELDS", "/fields"), ("SET AT", "/set_at")], &names),
             )?);
         }
         Verb::Cursor { sink } => return delivery::cursor(&session, org, &sink).await,
@@ -228,7 +228,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let sink = session.client.call(call).await?.body;
     let mut columns = COLUMNS.to_vec();
     if sink.get("signing_secret").is_some() {
-        // The gateway shows a signing secret that it has generated only in this answer.
+        // The gateway returns a generated signing secret only in this response.
         columns.push(("SIGNING SECRET", "/signing_secret"));
     }
     Ok(output::write(&session.record(&columns, &sink))?)

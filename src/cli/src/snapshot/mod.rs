@@ -1,9 +1,9 @@
-//! `snapshot`: save the whole state of a running cluster, look into a snapshot, restore it.
+//! `snapshot`: saves the full state of a running cluster, and inspects and restores snapshots.
 //!
 //! ```text
-//!   save     a node ──stream──► every byte checked as it arrives ──► FILE (see `save`)
-//!   inspect  FILE ──► every byte checked ──► what it is
-//!   restore  FILE ──► every byte checked ──► a data directory of a new cluster's only node
+//!   save     a node ──stream──► verified as it arrives ──► FILE (see `save`)
+//!   inspect  FILE ──► every byte verified ──► summary
+//!   restore  FILE ──► every byte verified ──► data directory of a new single-node cluster
 //! ```
 
 mod report;
@@ -34,40 +34,40 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Save the state of a running cluster; any node gives it, nothing stops
+    /// Save the state of a running cluster from any node, without downtime
     Save {
-        /// The file to write, or - for stdout; only --overwrite replaces an existing file
+        /// File to write, or - for stdout; an existing file is replaced only with --overwrite
         #[arg(value_parser = path_argument())]
         file: PathBuf,
-        /// Replace FILE once the new snapshot is whole
+        /// Replace FILE once the new snapshot is complete
         #[arg(long)]
         overwrite: bool,
     },
-    /// Check every byte of a snapshot and say what it holds
+    /// Verify a snapshot and summarize its contents
     Inspect {
-        /// The snapshot, or - for stdin
+        /// Snapshot file, or - for stdin
         #[arg(value_parser = path_argument())]
         file: PathBuf,
     },
-    /// Make a data directory of a new cluster from a snapshot; offline
+    /// Create the data directory of a new cluster from a snapshot; runs offline
     Restore {
-        /// A file written by `snapshot save` or by a scheduled backup
+        /// File written by `snapshot save` or by a scheduled backup
         #[arg(value_parser = path_argument())]
         file: PathBuf,
-        /// The data directory of the new cluster's first node; must hold no data
+        /// Data directory of the new cluster's first node; must not contain data
         #[arg(long, value_name = "DIR", value_parser = path_argument())]
         data_dir: PathBuf,
-        /// Keep enrolment and API tokens valid, even tokens that were used up or revoked since the
-        /// snapshot was made
+        /// Keep enrollment and API tokens valid, including those that were used up or revoked after the
+        /// snapshot was taken
         #[arg(long)]
         keep_tokens: bool,
-        /// Deliver and observe meshes from the first start on, without `cluster release`
+        /// Start delivery and mesh observation at first startup, without waiting for `cluster release`
         #[arg(long)]
         release: bool,
     },
 }
 
-/// Runs the verb.
+/// Runs the subcommand.
 ///
 /// # Errors
 /// A request fails, or the snapshot can't be read, written or restored.

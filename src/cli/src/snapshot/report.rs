@@ -26,14 +26,14 @@ const MEMBERS: &[Column] = &[
     ("NODE", "/node_id"),
     ("NAME", "/name"),
     ("PEER ADDRESS", "/peer_address"),
-    ("VOTES", "/voter"),
+    ("VOTER", "/voter"),
 ];
 
 const SPACES: &[Column] = &[("KEY SPACE", "/space"), ("ROWS", "/rows"), ("BYTES", "/bytes")];
 
 const MADE: &[Column] = &[
     ("new cluster", "/cluster_id"),
-    ("its only node", "/node_id"),
+    ("node", "/node_id"),
     ("first index", "/index"),
     ("state hash", "/state_hash"),
     ("rows", "/rows"),
@@ -42,7 +42,7 @@ const MADE: &[Column] = &[
     ("old data", "/retired"),
 ];
 
-/// Renders what a snapshot holds.
+/// Renders a summary of a snapshot.
 pub(super) fn inspected(format: Format, inspection: &Inspection) -> String {
     let record = inspection_json(inspection);
     let list = |name: &str| record.get(name).and_then(Value::as_array).cloned().unwrap_or_default();
@@ -99,8 +99,8 @@ fn inspection_json(inspection: &Inspection) -> Value {
 /// Describes the new data directory, and the operator's next steps.
 pub(crate) fn shown(format: Format, made: &Made, data_dir: &Path) -> String {
     let Made::New(new) = made else {
-        let text = "an earlier attempt was interrupted at its end; it is complete now, and nothing \
-                    else was done";
+        let text = "an earlier attempt was interrupted in its final step and has now been completed; nothing \
+                    else was changed";
         return match format {
             Format::Json => output::json(&json!({ "completed": true })),
             Format::Table => format!("{text}\n{}", next_steps(data_dir)),
@@ -130,10 +130,11 @@ fn new_json(new: &NewCluster) -> Value {
 
 fn next_steps(data_dir: &Path) -> String {
     format!(
-        "Start a node on {} with the key (PEAT_KEK) that the old cluster had. It is a new cluster of \
-         one:\nnodes of the old cluster can't join it, and it refuses their calls. Other nodes join \
-         with empty\ndata directories. Where it comes from a snapshot, it delivers nothing and observes no mesh until \
-         `cluster release`:\n`cluster status` says what to look at before. Enrolment and API tokens of the snapshot are ended.\n",
+        "Start a node on {} with the old cluster's key (PEAT_KEK). It is a new single-node \
+         cluster:\nnodes of the old cluster can't join it, and it rejects their requests. Other nodes join \
+         with empty\ndata directories. If it was restored from a snapshot, delivery and mesh observation are paused \
+         until\n`cluster release`, and `cluster status` lists what to check first. The snapshot's enrollment and API \
+         tokens are revoked.\n",
         data_dir.display()
     )
 }

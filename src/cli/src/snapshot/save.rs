@@ -1,8 +1,8 @@
-//! `snapshot save`: checks a snapshot while downloading it to a file, a pipe or stdout.
+//! `snapshot save`: verifies a snapshot while downloading it to a file, a pipe or stdout.
 //!
 //! ```text
-//!   a node ──stream──► checked ─┬─► FILE.part ──sync, rename──► FILE     never half a snapshot under its name
-//!                               └─► stdout, a pipe, a device             as it arrives; the exit code says if it is whole
+//!   a node ──stream──► verified ─┬─► FILE.part ──sync, rename──► FILE   FILE is never a partial snapshot
+//!                                └─► stdout, a pipe, a device           streamed; the exit code reports completeness
 //! ```
 
 use std::fs::File;
@@ -20,18 +20,18 @@ use super::report::inspected;
 use crate::progress::Meter;
 use crate::{Call, Connection, Exit, Failure, Streamed, output};
 
-/// The file name that stands for stdout, or for stdin.
+/// The file name that means stdout or stdin.
 pub(super) const STDOUT: &str = "-";
-/// Chunks that wait for the disk; then the network waits.
+/// Maximum number of chunks buffered for the disk before the download is backpressured.
 const CHUNKS_AHEAD: usize = 8;
 
-/// Where a snapshot goes.
+/// The destination of a snapshot.
 #[derive(Debug, PartialEq, Eq)]
 enum Place {
     Stdout,
     /// An existing pipe or device, which is written to and never replaced.
     Stream(PathBuf),
-    /// A file, new or not.
+    /// A new or existing regular file.
     File(PathBuf),
 }
 
@@ -53,7 +53,7 @@ impl Place {
 /// Saves a snapshot.
 ///
 /// # Errors
-/// The gateway refuses a request or can't be reached; the place can't be written.
+/// The gateway rejects a request or is unreachable, or the destination can't be written.
 pub(super) async fn save(
     connection: Connection,
     path: &Path,
@@ -75,7 +75,7 @@ pub(super) async fn save(
         Place::Stream(path) => File::options().write(true).open(path),
     };
     let inspection = receive(answer, to.map_err(failed)?).await?;
-    // Stdout may be the snapshot's. A failure to write to stderr can't be reported anywhere.
+    // Stdout may carry the snapshot, so use stderr. A failure to write there can't be reported anywhere.
     drop(io::stderr().write_all(inspected(session.format, &inspection).as_bytes()));
     Ok(())
 }
@@ -84,19 +84,19 @@ fn check_place(place: &Place, overwrite: bool) -> Result<(), Failure> {
     match place {
         Place::File(file) if !overwrite && file.exists() => {
             let text =
-                format!("{} is there already; choose another name or --overwrite", file.display());
+                format!("{} already exists; choose another name or pass --overwrite", file.display());
             Err(Failure::new(Exit::Refused, text))
         }
         Place::Stdout if io::stdout().is_terminal() => {
             let text =
-                "a snapshot is nothing for a terminal; name a file, or send stdout elsewhere";
+                "can't write a snapshot to a terminal; specify a file or redirect stdout";
             Err(Failure::new(Exit::Usage, text))
         }
         _ => Ok(()),
     }
 }
 
-/// Saves a file that only the owner may read. The file gets its name once whole and durable.
+/// Saves to a file that only the owner can read. The file gets its final name once it is complete and durable.
 async fn save_as(answer: Streamed, file: &Path) -> Result<Inspection, Failure> {
     let part = part_of(file);
     let failed = |error: io::Error| {
@@ -107,30 +107,30 @@ async fn save_as(answer: Streamed, file: &Path) -> Result<Inspection, Failure> {
         let inspection = receive(answer, to.try_clone().map_err(failed)?).await?;
         to.sync_all().map_err(failed)?;
         publish(&part, file).map_err(|error| {
-            Failure::new(Exit::Failed, format!("could not name {}: {error}", file.display()))
+            Failure::new(Exit::Failed, format!("could not rename to {}: {error}", file.display()))
         })?;
         Ok::<_, Failure>(inspection)
     };
     saving.await.inspect_err(|_| {
-        // Half a snapshot is of no use. If removing fails, the file's name still marks it as unfinished.
+        // A partial snapshot is useless. If removal fails, the file's name still marks it as incomplete.
         drop(std::fs::remove_file(&part));
     })
 }
 
-/// The name of a snapshot that is still arriving, in the same folder.
+/// Returns the temporary name for a snapshot that is being downloaded, in the same directory.
 fn part_of(file: &Path) -> PathBuf {
     let mut name = file.file_name().unwrap_or_default().to_owned();
     name.push(".part");
     file.with_file_name(name)
 }
 
-/// Writes the stream to its place and checks it on the way.
+/// Writes the stream to its destination, verifying it along the way.
 async fn receive(mut answer: Streamed, to: File) -> Result<Inspection, Failure> {
     let (chunks, arriving) = mpsc::channel(CHUNKS_AHEAD);
     let checking = tokio::task::spawn_blocking(move || check(to, arriving));
     let received = loop {
         match answer.chunk().await {
-            // The checker ends early where the bytes are wrong; it says why.
+            // The verifier stops early on invalid data, and reports the error itself.
             Ok(Some(chunk)) => {
                 if chunks.send(chunk).await.is_err() {
                     break Ok(());
@@ -156,12 +156,12 @@ fn check(to: File, arriving: mpsc::Receiver<Bytes>) -> Result<Inspection, Snapsh
     }
 }
 
-/// A reader for the check that first copies every arriving chunk into the file.
+/// A reader for the verifier that first writes each received chunk to the file.
 struct Tee {
     arriving: mpsc::Receiver<Bytes>,
     rest: Bytes,
     file: File,
-    /// Why the file could not be written: not the snapshot's fault.
+    /// The error from writing the file, kept separate because it doesn't mean that the snapshot is invalid.
     failed: Option<io::Error>,
 }
 
@@ -186,13 +186,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_snapshot_that_is_still_arriving_has_a_name_of_its_own() {
+    fn partial_snapshot_has_a_temporary_name() {
         assert_eq!(part_of(Path::new("/b/a.snapshot")), Path::new("/b/a.snapshot.part"));
         assert_eq!(part_of(Path::new("a")), Path::new("a.part"));
     }
 
     #[test]
-    fn what_arrives_is_written_before_it_is_read() {
+    fn received_chunks_are_written_before_they_are_read() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("f");
         let (chunks, arriving) = mpsc::channel(4);

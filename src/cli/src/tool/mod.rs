@@ -1,11 +1,11 @@
-//! Starts the programs in `tools/`, and exports what they share with the command line.
+//! Launches the programs in `tools/`, and exports the code that they share with the CLI.
 //!
 //! ```text
 //!   peat-gateway dev ARGS ── exec ──► peat-gateway-dev ARGS ── starts ──► peat-gateway serve × N
 //! ```
 //!
-//! A tool replaces the gateway's process, so signals, the terminal and the exit code need no forwarding. Images and
-//! releases hold no tool.
+//! A tool replaces the gateway's process, so signals, the terminal and the exit code need no forwarding. Images
+//! and releases don't include the tools.
 
 mod sink_servers;
 
@@ -23,15 +23,15 @@ use super::{Exit, Failure};
 pub use peat_gateway_host::private_file::replace as replace_private_file;
 pub use sink_servers::SinkServers;
 
-/// The variable that tells a tool which gateway binary was called.
+/// The variable that passes the path of the invoking gateway binary to a tool.
 const GATEWAY: &str = "PEAT_TOOL_GATEWAY";
 
-// The tool parses its arguments itself, also `--help` and `--version`.
+// The tool parses its own arguments, including `--help` and `--version`.
 /// Arguments of `dev` and `bench`.
 #[derive(Args, Debug)]
 #[command(disable_help_flag = true, disable_version_flag = true)]
 pub struct Arguments {
-    /// The options that `--help` lists
+    /// Options for the tool; see `--help`
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     options: Vec<OsString>,
 }
@@ -46,7 +46,7 @@ pub fn redirect_help(line: Vec<OsString>) -> Vec<OsString> {
     }
 }
 
-/// Replaces this process with a tool's program from beside this binary, or else from `PATH`. Returns only on failure.
+/// Replaces this process with a tool, found next to this binary or else on `PATH`. Returns only on failure.
 pub fn exec(tool: &str, arguments: &Arguments) -> Failure {
     let name = format!("peat-gateway-{tool}");
     let failed =
@@ -60,17 +60,17 @@ pub fn exec(tool: &str, arguments: &Arguments) -> Failure {
     let error = command.args(&arguments.options).env(GATEWAY, &gateway).exec();
     let problem = match error.kind() {
         io::ErrorKind::NotFound => {
-            format!("{name} is neither beside {} nor on PATH", gateway.display())
+            format!("{name} was not found next to {} or on PATH", gateway.display())
         }
         _ => format!("{} can't be started: {error}", command.get_program().display()),
     };
-    failed(format!("{problem}; `cargo build` in a checkout of the sources builds the program"))
+    failed(format!("{problem}; build it with `cargo build` in a source checkout"))
 }
 
-/// Returns the command by which a tool starts the gateway, as a child that the kernel kills when the tool ends.
+/// Returns the command with which a tool starts the gateway, as a child that the kernel kills when the tool exits.
 ///
-/// The binary is the one that started the tool, or else the one beside the tool. Settings in the user's shell are meant
-/// for the user's own nodes, so the child gets only the `PEAT_` variables that `inherits` accepts.
+/// Uses the binary that started the tool, or else the one next to the tool. Settings in the user's shell are
+/// meant for the user's own nodes, so the child gets only the `PEAT_` variables that `inherits` accepts.
 ///
 /// # Errors
 /// The path of the running program is unknown.

@@ -3,7 +3,7 @@
 use clap::Args;
 use serde_json::{Value, json};
 
-/// The options that name a server for each kind of sink.
+/// The options that specify a server for each kind of sink.
 #[derive(Args, Clone, Debug)]
 pub struct SinkServers {
     /// Deliver to these Kafka brokers, host:port
@@ -21,7 +21,7 @@ pub struct SinkServers {
 }
 
 impl SinkServers {
-    /// Returns each kind with the `sink_type` of its server, where one is named. `name` is that of the topic, stream or schema.
+    /// Returns each kind with its `sink_type`, if a server was specified. `name` is the topic, stream or schema.
     pub fn sink_types(&self, name: &str) -> [(&'static str, Option<Value>); 4] {
         [
             ("Kafka", "brokers", &self.kafka, "topic"),
