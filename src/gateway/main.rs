@@ -1,9 +1,9 @@
-//! The binary: arguments, configuration, telemetry, run, exit code.
+//! The binary's entry point.
 
 use std::process::ExitCode;
 
-/// Requests, frames and rows are many small allocations on several threads: under load the system's allocator
-/// took a seventh of the processor time.
+/// Requests, frames and rows cause many small allocations across threads. Under load, the system allocator
+/// used a seventh of the CPU time.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,8 +1,7 @@
 //! Invisible characters, which can make two different names look the same.
 
-/// Whether a character has no form of its own: control characters, characters that change the
-/// text's direction, and characters that Unicode lets programs leave out
-/// (`Default_Ignorable_Code_Point`).
+/// Returns whether a character is invisible: a control character, a text direction control, or a Unicode
+/// `Default_Ignorable_Code_Point`.
 pub fn is_hidden(character: char) -> bool {
     character.is_control()
         || matches!(
@@ -27,7 +26,7 @@ pub fn is_hidden(character: char) -> bool {
         )
 }
 
-/// Returns a text for people, in which hidden characters show as marks.
+/// Returns the text for display, with each invisible character replaced by U+FFFD.
 pub fn with_marks(text: &str) -> String {
     text.chars().map(|c| if is_hidden(c) { char::REPLACEMENT_CHARACTER } else { c }).collect()
 }
@@ -37,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_nobody_sees_shows_as_a_mark_and_letters_of_all_scripts_stay() {
+    fn invisible_characters_are_replaced_and_letters_of_all_scripts_are_kept() {
         assert_eq!(with_marks("a\u{202e}b\u{200b}c\u{1b}"), "a\u{fffd}b\u{fffd}c\u{fffd}");
         for name in ["drone-1", "Größe 7", "дрон", "无人机", "طائرة", "ड्रोन"]
         {

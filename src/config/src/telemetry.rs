@@ -1,8 +1,8 @@
-//! Logs on stderr, as text for people or as JSON for collectors. Nothing here ever sees a secret: types
-//! that hold one redact it in `Debug`.
+//! Logs to stderr, as human-readable text or as JSON for collectors. Secrets never reach this module, because
+//! types that hold one redact it in `Debug`.
 //!
-//! When the log's disk is full, or its reader is gone or hangs, lines are dropped and the node goes
-//! on.
+//! If the log's disk is full, or its reader has exited or stalled, lines are dropped and the node keeps
+//! running.
 
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
@@ -16,7 +16,7 @@ use crate::Log;
 
 /// Bytes that a writable pipe accepts atomically. (POSIX, `PIPE_BUF` on Linux)
 const PART_BYTES: usize = 4096;
-/// How long a reader may keep the log waiting, nanoseconds; then lines are lost until it reads on.
+/// How long to wait for a stalled reader, in nanoseconds. After that, lines are dropped until it resumes.
 const STALL_NS: i64 = 100_000_000;
 
 /// Modules that once logged as `peat_gateway::MODULE`, with their current targets. Existing filters still name them.
@@ -39,7 +39,7 @@ pub struct TelemetryError(String);
 /// Starts logging for the whole process.
 ///
 /// # Errors
-/// The filter is malformed, or logging runs already.
+/// The filter is malformed, or logging has already been started.
 pub fn start(log: &Log) -> Result<(), TelemetryError> {
     let filter = EnvFilter::builder()
         .parse(with_moved_targets(&log.filter))
@@ -69,7 +69,7 @@ fn with_moved_targets(filter: &str) -> String {
     moved.fold(filter.to_owned(), |all, directive| all + &directive)
 }
 
-/// Whether a reader let the log wait until its time was over, and hasn't read since.
+/// Whether a write timed out and the reader hasn't read anything since.
 static STALLED: AtomicBool = AtomicBool::new(false);
 
 /// A writer that drops the lines that can't be written, instead of failing.
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_nobody_takes_are_lost_and_hold_up_nobody() {
+    fn unread_lines_are_dropped_without_blocking() {
         let full = File::options().write(true).open("/dev/full").unwrap();
         assert!(Lossy(full).write_all(b"a line\n").is_ok());
 
@@ -134,7 +134,7 @@ mod tests {
         let mut kept = vec![0; 32 << 10];
         reader.read_exact(&mut kept).unwrap();
         log.write_all(b"a line\n").unwrap();
-        assert!(!STALLED.load(Ordering::Relaxed), "it is read again");
+        assert!(!STALLED.load(Ordering::Relaxed), "the reader has resumed");
         drop(reader);
         log.write_all(b"a line\n").unwrap();
     }

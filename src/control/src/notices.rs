@@ -1,14 +1,14 @@
-//! Problems that any part of a node reports, and that `/health` shows.
+//! Problems that any component of a node can report for `/health` to show.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Problems that don't keep this node from serving, by name. Clones share the same problems.
+/// Named problems that don't prevent this node from serving. Clones share the same set.
 #[derive(Clone, Debug, Default)]
 pub struct Notices(Arc<Mutex<BTreeMap<&'static str, String>>>);
 
 impl Notices {
-    /// Notes what is wrong under a name, or that nothing is any more; `false` where that was known.
+    /// Sets the problem with this name, or clears it for `None`. Returns `false` if nothing changed.
     pub fn note(&self, name: &'static str, problem: Option<String>) -> bool {
         let mut notices = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match problem {
@@ -17,7 +17,7 @@ impl Notices {
         }
     }
 
-    /// Everything that is wrong, a sentence each.
+    /// Returns all current problems, one sentence each.
     pub fn all(&self) -> Vec<String> {
         let notices = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         notices.iter().map(|(name, problem)| format!("{name}: {problem}")).collect()

@@ -1,4 +1,4 @@
-//! Reads and patches single objects of this pod's namespace, as the pod's service account.
+//! Reads and patches individual objects in this pod's namespace, using the pod's service account.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,10 +10,10 @@ use reqwest::{RequestBuilder, StatusCode, header, redirect};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-/// How long one request may take; then the duty that asked fails and is repeated.
+/// Timeout for one request. After a timeout, the calling task fails and is retried.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A kind of object, as the API's paths name it.
+/// A resource type, as it appears in API paths.
 #[derive(Clone, Copy)]
 pub(super) struct Kind {
     group: &'static str,
@@ -24,7 +24,7 @@ pub(super) const STATEFUL_SET: Kind = Kind { group: "apis/apps/v1", plural: "sta
 pub(super) const POD: Kind = Kind { group: "api/v1", plural: "pods" };
 pub(super) const CONFIG_MAP: Kind = Kind { group: "api/v1", plural: "configmaps" };
 
-/// A client of the API server.
+/// A client for the API server.
 pub(super) struct Client {
     http: reqwest::Client,
     url: String,
@@ -42,7 +42,7 @@ impl Client {
             pem::certificates(&pem::read(&file)?).map_err(|why| unreadable(&file, why))?;
         let http = reqwest::Client::builder()
             .tls_backend_preconfigured(trust::settings(Some(authorities)))
-            // A proxy for the way out of the cluster doesn't lead to the API server.
+            // An egress proxy can't reach the API server.
             .no_proxy()
             .redirect(redirect::Policy::none())
             .timeout(REQUEST_TIMEOUT)
@@ -56,7 +56,7 @@ impl Client {
         })
     }
 
-    /// Returns an object, or `None` where there is no such object.
+    /// Returns an object, or `None` if it doesn't exist.
     pub(super) async fn find(&self, kind: Kind, name: &str) -> Result<Option<Value>, String> {
         let answer = self.send(self.http.get(self.url_of(kind, name))).await;
         answer.map_err(|why| format!("could not get {}/{name}: {why}", kind.plural))
@@ -68,7 +68,7 @@ impl Client {
         self.find(kind, name).await?.ok_or_else(missing)
     }
 
-    /// Applies a JSON merge patch (RFC 7386). An object that is gone needs no patch.
+    /// Applies a JSON merge patch (RFC 7386). A missing object is not an error.
     pub(super) async fn patch(&self, kind: Kind, name: &str, patch: Value) -> Result<(), String> {
         let request = self.http.patch(self.url_of(kind, name));
         let request = request.header(header::CONTENT_TYPE, "application/merge-patch+json");
@@ -81,7 +81,7 @@ impl Client {
     }
 
     async fn send(&self, request: RequestBuilder) -> Result<Option<Value>, String> {
-        // The kubelet replaces the token before it expires, so the file is read for each request.
+        // The kubelet rotates the token before it expires, so read the file for each request.
         let token = tokio::fs::read_to_string(&self.token_file).await.map(Zeroizing::new);
         let token = token.map_err(|error| unreadable(&self.token_file, error))?;
         let request = request.bearer_auth(token.trim()).header(header::USER_AGENT, "peat-gateway");
@@ -93,8 +93,8 @@ impl Client {
             StatusCode::NOT_FOUND => Ok(None),
             _ => {
                 let body = body.unwrap_or_default();
-                let message = body["message"].as_str().unwrap_or("no reason is given");
-                Err(format!("the Kubernetes API answers {status}: {message}"))
+                let message = body["message"].as_str().unwrap_or("no reason given");
+                Err(format!("the Kubernetes API returned {status}: {message}"))
             }
         }
     }

@@ -1,7 +1,8 @@
-//! Lets the pods of a StatefulSet make one cluster, once.
+//! Lets the pods of a StatefulSet bootstrap a cluster, but only once.
 //!
-//! Pods with empty volumes can't tell a first installation from the loss of every volume. So the leader writes the
-//! cluster's id into the ConfigMap `<StatefulSet>-cluster`, and no cluster is made while an id stands there.
+//! Pods with empty volumes can't distinguish a first installation from the loss of every volume. The leader
+//! therefore writes the cluster ID to the ConfigMap `<StatefulSet>-cluster`, and no cluster is bootstrapped
+//! while an ID is recorded there.
 
 use peat_gateway_cluster::{Founders, Handle};
 use serde_json::json;
@@ -9,11 +10,11 @@ use serde_json::json;
 use super::client::CONFIG_MAP;
 use super::{StatefulSet, leads};
 
-/// The ConfigMap's key that holds the cluster's id.
+/// The ConfigMap key that holds the cluster ID.
 const KEY: &str = "cluster-id";
 
 impl StatefulSet {
-    /// Tells a new node which nodes may found the cluster, and has the leader record the cluster.
+    /// On a new node, determines the initial members. On the leader, records the cluster ID.
     pub(super) async fn mind_founding(&self, node: &Handle) -> Result<(), String> {
         if leads(node) {
             return self.record_cluster(node).await;
@@ -32,15 +33,15 @@ impl StatefulSet {
         Ok(match self.recorded_cluster().await? {
             None => Founders::Named(names),
             Some(cluster) => Founders::Nobody(format!(
-                "a member of cluster {cluster}, which this StatefulSet has made before. Bring its volumes back or \
-                 restore a backup; to begin again with no data, scale to 0, delete all volumes, and remove the key \
+                "a member of cluster {cluster}, which this StatefulSet previously created. Bring its volumes back or \
+                 restore a backup; to start over with no data, scale to 0, delete all volumes, and remove the key \
                  {KEY} from the ConfigMap {}",
                 self.config_map()
             )),
         })
     }
 
-    /// Writes the id where it is missing or differs: a restore and a recovery give the cluster a new id.
+    /// Writes the ID if it is missing or different. Restore and recovery both give the cluster a new ID.
     async fn record_cluster(&self, node: &Handle) -> Result<(), String> {
         let Some(cluster) = node.cluster_id().map(hex::encode) else { return Ok(()) };
         if self.recorded_cluster().await?.as_ref() == Some(&cluster) {

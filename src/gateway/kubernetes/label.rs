@@ -1,6 +1,6 @@
-//! Keeps a label on the leader's pod and on no other, so that a plain Service leads devices to the leader.
+//! Keeps a label on only the leader's pod, so that a plain Service routes devices to the leader.
 //!
-//! Readiness can't do this job: a pod has one readiness, and followers must be ready for the API's Service.
+//! Readiness can't be used for this: a pod has one readiness state, and followers must be ready for the API Service.
 
 use futures_util::future::join_all;
 use peat_gateway_cluster::Handle;
@@ -9,14 +9,14 @@ use serde_json::json;
 use super::client::POD;
 use super::{StatefulSet, leads, pods};
 
-/// The label that the Service of meshes selects; its value is `true`.
+/// The label that the mesh Service selects. Its value is `true`.
 const LABEL: &str = "peat-gateway/leader";
 
 impl StatefulSet {
-    /// Has the leader label its own pod and take the label off the other members' pods.
+    /// On the leader, labels this pod and removes the label from the other members' pods.
     ///
-    /// The leader does both, because a former leader whose machine lost power can't take its own label off. The labels
-    /// are compared at each turn, which mends a former leader's patch that arrived late.
+    /// The leader does both, because a former leader whose machine lost power can't remove its own label. The
+    /// labels are reconciled on every pass, which also corrects a delayed patch from a former leader.
     pub(super) async fn mind_label(&self, node: &Handle) -> Result<(), String> {
         if !leads(node) {
             return Ok(());

@@ -1,8 +1,8 @@
-//! Makes the members follow the pods.
+//! Reconciles cluster membership with the pods.
 //!
-//! Silence alone never removes a member. A member goes where another node answers under its name and address, or where
-//! the StatefulSet no longer has its pod. Joint consensus makes the change, so the voters that stay have every
-//! acknowledged write before they decide alone (INV-1).
+//! A member is never removed just for being unresponsive. It is removed if another node responds with its name
+//! and address, or if the StatefulSet no longer has its pod. The change uses joint consensus, so the remaining
+//! voters have every acknowledged write before they form a quorum on their own (INV-1).
 
 use std::time::Duration;
 
@@ -12,23 +12,23 @@ use peat_gateway_cluster::{Handle, NodeStatus};
 use super::pods::Pods;
 use super::{StatefulSet, leads};
 
-/// How long a member may take to answer; then the member counts as stopped.
+/// Timeout for a member to respond, after which it is considered stopped.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long one change may take before the members are looked at again.
+/// Timeout for one membership change, after which the members are checked again.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a pod that was scaled away tries to leave; then the pod stops, and the leader removes its member.
+/// How long a scaled-down pod tries to leave. After that, it stops and the leader removes its member.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Pause between two tries to leave; pods that leave together refuse each other's orders.
+/// Delay between attempts to leave. Pods that leave concurrently cause each other's requests to be rejected.
 const LEAVE_PAUSE: Duration = Duration::from_millis(200);
 
 impl StatefulSet {
-    /// Has the leader make the next change that the pods call for.
+    /// On the leader, makes the next membership change that the pods require.
     pub(super) async fn mind_members(&self, node: &Handle) -> Result<(), String> {
         if !leads(node) {
             return Ok(());
         }
         self.change(node, |members, pods| {
-            // A pod that still answers may be serving requests; it leaves by itself once it has drained.
+            // A pod that still responds may be serving requests. It leaves on its own once it has drained.
             let mut stopped = members.iter().filter(|member| !member.reachable);
             replacement(members)
                 .or_else(|| stopped.find_map(|member| removal(member, members, pods)))
@@ -36,9 +36,9 @@ impl StatefulSet {
         .await
     }
 
-    /// Has a stopping pod leave the cluster if it was scaled away. `removed` resolves when the node has left.
+    /// Leaves the cluster if this pod is stopping because of a scale-down. `removed` resolves once it has left.
     ///
-    /// Kubernetes stops all surplus pods at once, and the pods that stay may be no quorum without their votes.
+    /// Kubernetes stops all surplus pods concurrently, and the remaining pods may not form a quorum without them.
     pub(crate) async fn leave_if_scaled_away(
         &self,
         node: &Handle,
@@ -62,7 +62,7 @@ impl StatefulSet {
         tokio::select! {
             () = removed => {}
             _ = tokio::time::timeout(LEAVE_TIMEOUT, leaving) => tracing::warn!(
-                "this pod was scaled away and could not leave the cluster; if the other pods have no quorum, \
+                "this pod was removed by a scale-down but could not leave the cluster; if the other pods have no quorum, \
                  scale the StatefulSet up again"
             ),
         }
@@ -73,8 +73,8 @@ impl StatefulSet {
         node: &Handle,
         decide: impl FnOnce(&[NodeStatus], &Pods<'_>) -> Option<MembershipOrder>,
     ) -> Result<(), String> {
-        // The replicas are read after the members, and the order holds for these members only. So a pod that has just
-        // been added is never judged by the number of replicas from before its creation.
+        // Read the replicas after the members, and make the change conditional on that membership. This way, a
+        // newly added pod is never compared against a replica count from before its creation.
         let membership = node.membership().index;
         let members = node.members(ANSWER_TIMEOUT).await;
         let pods = self.wanted_pods().await?;
@@ -85,7 +85,7 @@ impl StatefulSet {
     }
 }
 
-/// Finds a member whose pod has come back with another volume.
+/// Finds a member whose pod has restarted with a different volume.
 fn replacement(members: &[NodeStatus]) -> Option<MembershipOrder> {
     members.iter().filter(|lost| !lost.reachable).find_map(|lost| {
         let successor = members.iter().find(|member| {
@@ -100,7 +100,7 @@ fn replacement(members: &[NodeStatus]) -> Option<MembershipOrder> {
     })
 }
 
-/// Removes a member that was scaled away, once a majority of the wanted pods are voters that answer.
+/// Removes a scaled-down member once a majority of the desired pods are reachable voters.
 fn removal(
     member: &NodeStatus,
     members: &[NodeStatus],

@@ -1,13 +1,14 @@
-//! Follows the StatefulSet that this node is a pod of. Runs only where `PEAT_STATEFUL_SET` names one.
+//! Tracks the StatefulSet that this node's pod belongs to. Runs only if `PEAT_STATEFUL_SET` is set.
 //!
 //! ```text
-//!   StatefulSet: replicas ───► founding   which pods make the cluster, unless the ConfigMap names a cluster already
-//!                         └──► members    a new volume takes a lost one's place; pods that were scaled away leave
-//!   leadership ──────────────► label      only the leader's pod has the label that the Service of meshes selects
+//!   StatefulSet: replicas ───► founding   which pods bootstrap, unless the ConfigMap already names a cluster
+//!                         └──► members    a new volume replaces a lost one; scaled-down pods leave
+//!   leadership ──────────────► label      only the leader's pod has the label that the mesh Service selects
 //! ```
 //!
-//! Kubernetes only says what is wanted. Each change of members is an order like an operator's, which consensus checks,
-//! audits and commits. While the API server can't be asked, nothing changes and the gateway serves on.
+//! Kubernetes only specifies the desired state. Each membership change is a command like an operator's, which
+//! consensus validates, audits and commits. While the API server is unreachable, nothing changes and the gateway
+//! keeps serving.
 
 mod client;
 mod founding;
@@ -26,7 +27,7 @@ use tokio::sync::watch;
 
 use client::Client;
 
-/// Pause between two looks at the API server; a change of leadership ends the pause.
+/// Interval between polls of the API server. A leadership change triggers an immediate poll.
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// This node as a pod of a StatefulSet.
@@ -34,13 +35,13 @@ pub(crate) struct StatefulSet {
     client: Client,
     /// The StatefulSet's name.
     name: String,
-    /// This pod's name, which is also this node's name among the members.
+    /// This pod's name, which is also this node's member name.
     pod: String,
     founders: watch::Sender<Founders>,
 }
 
 impl StatefulSet {
-    /// Reads the service account's files; returns `None` where the configuration names no StatefulSet.
+    /// Reads the service account's files. Returns `None` if no StatefulSet is configured.
     ///
     /// # Errors
     /// The files can't be used, or this node isn't named like a pod of the StatefulSet.
@@ -52,35 +53,35 @@ impl StatefulSet {
         let pod = cluster.node_name.clone().unwrap_or_default();
         if pods::ordinal(&name, &pod).is_none() {
             return Err(format!(
-                "this node is called {pod}, and the pods are called {name}-0, {name}-1 and so on; set \
+                "this node is named {pod}, but the pods are named {name}-0, {name}-1 and so on; set \
                  PEAT_NODE_NAME to the pod's name"
             ));
         }
         let client = Client::new(url, &cluster.kubernetes_account_dir)?;
-        let unasked = Founders::Nobody("the first answer of the Kubernetes API".to_owned());
+        let unasked = Founders::Nobody("the first response from the Kubernetes API".to_owned());
         Ok(Some(Arc::new(Self { client, name, pod, founders: watch::Sender::new(unasked) })))
     }
 
-    /// Watches which nodes may make a new cluster.
+    /// Watches which nodes may bootstrap a new cluster.
     pub(crate) fn founders(&self) -> watch::Receiver<Founders> {
         self.founders.subscribe()
     }
 
-    /// Follows the StatefulSet for as long as the future is polled.
+    /// Tracks the StatefulSet for as long as the future is polled.
     pub(crate) async fn follow(
         self: Arc<Self>,
         node: Handle,
         notices: Notices,
         registry: Registry,
     ) {
-        let help = "1 while a duty towards Kubernetes fails; /health says why";
+        let help = "1 while a Kubernetes reconciliation task is failing; /health reports the reason";
         let failing = IntGaugeVec::new(Opts::new("peat_kubernetes_failing", help), &["duty"])
             .expect("the name is a valid metric name");
         if let Err(error) = registry.register(Box::new(failing.clone())) {
-            tracing::error!(%error, "a metric is not shown: give each node its own registry");
+            tracing::error!(%error, "failed to register metric; each node needs its own registry");
         }
         let duties = Duties { node: &node, notices, failing };
-        // The duties run side by side, so that a slow change of members never delays the label.
+        // The tasks run concurrently, so that a slow membership change never delays the label.
         tokio::join!(
             duties.repeat("kubernetes_founding", || self.mind_founding(&node)),
             duties.repeat("kubernetes_members", || self.mind_members(&node)),
@@ -89,7 +90,7 @@ impl StatefulSet {
     }
 }
 
-/// Repeats duties, and shows their failures in `/health`, the log and the metrics.
+/// Runs reconciliation tasks in a loop, and reports their failures in `/health`, the log and the metrics.
 struct Duties<'n> {
     node: &'n Handle,
     notices: Notices,
@@ -118,8 +119,8 @@ impl Duties<'_> {
     }
 }
 
-/// Whether this node leads and hears from a quorum. A leader that is cut off from the other nodes may still reach the
-/// API server, and must leave Kubernetes to its successor.
+/// Returns whether this node is the leader and in contact with a quorum. A partitioned leader may still reach
+/// the API server, but must leave Kubernetes updates to its successor.
 fn leads(node: &Handle) -> bool {
     let leadership = *node.leadership().borrow();
     matches!(leadership, Leadership::Leader { .. }) && node.ready().is_ok()

@@ -1,21 +1,21 @@
-//! Which pods a StatefulSet is to have.
+//! The desired pods of a StatefulSet.
 
 use std::ops::Range;
 
 use super::StatefulSet;
 use super::client::STATEFUL_SET;
 
-/// Most replicas that are followed; with more, the duties fail and say so.
+/// Maximum supported number of replicas. With more, the reconciliation tasks fail and report the reason.
 const REPLICAS_MAX: u64 = 9;
 
-/// The pods that a StatefulSet's specification asks for, whether or not they run.
+/// The pods that a StatefulSet's spec requires, whether or not they are running.
 pub(super) struct Pods<'s> {
     set: &'s str,
     ordinals: Range<u64>,
 }
 
 impl StatefulSet {
-    /// Asks the API server which pods are wanted now.
+    /// Fetches the currently desired pods from the API server.
     pub(super) async fn wanted_pods(&self) -> Result<Pods<'_>, String> {
         let set = self.client.get(STATEFUL_SET, &self.name).await?;
         let said = &set["spec"]["replicas"];
@@ -29,20 +29,20 @@ impl StatefulSet {
 }
 
 impl Pods<'_> {
-    /// Returns the pods' names, the lowest ordinal first.
+    /// Returns the pod names in ordinal order.
     pub(super) fn names(&self) -> Vec<String> {
         self.ordinals.clone().map(|ordinal| format!("{}-{ordinal}", self.set)).collect()
     }
 
-    /// Whether the name is that of a pod beyond the replicas. Zero replicas stop a cluster and scale nobody away; a
-    /// member from outside the StatefulSet is an operator's business.
+    /// Returns whether the named pod is outside the desired ordinals. Scaling to zero stops the cluster without
+    /// removing any member, and members from outside the StatefulSet are left to the operator.
     pub(super) fn is_scaled_away(&self, name: &str) -> bool {
         !self.ordinals.is_empty()
             && ordinal(self.set, name).is_some_and(|ordinal| !self.ordinals.contains(&ordinal))
     }
 }
 
-/// Returns the number at the end of a pod's name; `None` where the StatefulSet has no pod of that name.
+/// Returns the ordinal in a pod's name, or `None` if the name doesn't belong to the StatefulSet.
 pub(super) fn ordinal(set: &str, pod: &str) -> Option<u64> {
     pod.strip_prefix(set)?.strip_prefix('-')?.parse().ok()
 }

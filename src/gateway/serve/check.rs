@@ -1,4 +1,4 @@
-//! Checks the files that the configuration names, for `config check`.
+//! Validates the files that the configuration refers to, for `config check`.
 
 use peat_gateway_cluster::causes::chain;
 use peat_gateway_cluster::check_peer_tls;
@@ -7,10 +7,10 @@ use peat_gateway_config::{Config, Problems};
 use super::{ServeError, http, keyring, peer_tls};
 use crate::kubernetes::StatefulSet;
 
-/// Reads the files of certificates as a start does, and starts nothing. Blocks on the disk.
+/// Reads the certificate files as startup does, without starting anything. Performs blocking disk I/O.
 ///
 /// # Errors
-/// Everything for which a node would refuse to start.
+/// Every problem that would prevent a node from starting.
 pub fn check(config: &Config) -> Result<(), Problems> {
     let peers = peer_tls(config).map_or(Ok(()), |files| {
         let own_address = config.cluster.peer_address.as_deref().unwrap_or_default();
@@ -18,7 +18,7 @@ pub fn check(config: &Config) -> Result<(), Problems> {
     });
     let problems: Vec<String> = [
         http::certificate(config).map(drop).map_err(|error: ServeError| chain(&error)),
-        peers.map_err(|reason| format!("could not use the certificates between nodes: {reason}")),
+        peers.map_err(|reason| format!("could not use the peer certificates: {reason}")),
         keyring::check(config).map_err(|error| chain(&error)),
         StatefulSet::of(&config.cluster).map(drop),
     ]

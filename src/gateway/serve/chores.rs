@@ -1,4 +1,4 @@
-//! The leader's work on jobs and on the audit log.
+//! Leader tasks for jobs and the audit log.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use peat_gateway_leader::LeaderWork;
 
 use super::{held, sink_settings};
 
-/// The handles and settings for the leader's work on jobs and on the audit log.
+/// The handles and settings that the job and audit log leader tasks need.
 #[derive(Clone)]
 pub(super) struct Chores {
     service: Service,
@@ -30,11 +30,11 @@ impl Chores {
         }
     }
 
-    /// Runs until this node leads no more.
+    /// Runs until this node loses leadership.
     pub(super) async fn run(self, work: LeaderWork) {
         let Self { service, notices, sinks, checkpoint_interval } = self;
         let audit = async {
-            // A restored cluster may be a rehearsal. Its chains fork from the real ones, and must not reach the SIEM.
+            // A restored cluster may be a drill. Its chains fork from the real ones and must not reach the SIEM.
             if held::released(&work.handle, &notices, &work.shutdown).await {
                 tokio::join!(
                     work.shutdown.run_until_cancelled(service.sign_regularly(checkpoint_interval)),

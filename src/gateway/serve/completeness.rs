@@ -9,7 +9,7 @@ use peat_gateway_control::completeness::{CompletenessStatus, FormationCompletene
 use peat_gateway_control::notices::Notices;
 use prometheus::{IntGaugeVec, Opts, Registry};
 
-/// The pause between two polls of the leader.
+/// Interval between polls of the leader.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a status may be unknown before `/health` is degraded. Every election and every new
 /// formation makes it unknown briefly.

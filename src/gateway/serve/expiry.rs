@@ -19,7 +19,7 @@ pub(super) async fn watch(registry: &Registry, handle: Handle) {
     )
     .expect("the name is a valid metric name");
     if let Err(error) = registry.register(Box::new(gauge.clone())) {
-        tracing::error!(%error, "a metric is not shown: give each node its own registry");
+        tracing::error!(%error, "failed to register metric; each node needs its own registry");
     }
     loop {
         let handle = handle.clone();
@@ -30,8 +30,8 @@ pub(super) async fn watch(registry: &Registry, handle: Handle) {
         });
         match counted.await {
             Ok(Ok(count)) => gauge.set(i64::try_from(count).unwrap_or(i64::MAX)),
-            Ok(Err(error)) => tracing::warn!(%error, "could not count certificates that expire"),
-            // The runtime is ending.
+            Ok(Err(error)) => tracing::warn!(%error, "failed to count expiring certificates"),
+            // The runtime is shutting down.
             Err(_) => return,
         }
         tokio::time::sleep(INTERVAL).await;

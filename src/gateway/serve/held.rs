@@ -1,14 +1,14 @@
-//! A restored cluster delivers nothing and observes no mesh until an operator releases it.
+//! Pauses delivery and mesh observation on a restored cluster until an operator releases it.
 
 use peat_gateway_cluster::Handle;
 use peat_gateway_control::notices::Notices;
 use peat_gateway_state::query;
 use tokio_util::sync::CancellationToken;
 
-/// The name of the notice that a restored cluster awaits its release.
+/// The name of the notice that reports a restored cluster waiting to be released.
 const NOTICE: &str = "restored";
 
-/// Waits until the cluster may deliver and observe; returns `false` if `shutdown` came first.
+/// Waits until delivery and observation are allowed. Returns `false` if `shutdown` is canceled first.
 pub(super) async fn released(
     handle: &Handle,
     notices: &Notices,
@@ -17,15 +17,15 @@ pub(super) async fn released(
     let mut changes = handle.changes();
     loop {
         let settings = changes.borrow_and_update().settings;
-        // If the state can't be read, the cluster counts as not released.
+        // If the state can't be read, treat the cluster as not released.
         let is_held = query::origin(&handle.local_view())
             .map_or(true, |origin| origin.is_some_and(|origin| origin.is_held == Some(true)));
         if !is_held {
             notices.note(NOTICE, None);
             return true;
         }
-        let held = "this cluster was restored from a backup: nothing is delivered and no mesh observed until \
-                    `peat-gateway cluster release`; `peat-gateway cluster status` says what to look at before";
+        let held = "this cluster was restored from a backup: delivery and mesh observation are paused until \
+                    `peat-gateway cluster release`; `peat-gateway cluster status` lists what to check first";
         if notices.note(NOTICE, Some(held.to_owned())) {
             tracing::warn!("{held}");
         }

@@ -13,7 +13,7 @@ use tracing::warn;
 
 use super::ServeError;
 
-/// Builds the use cases over a running node.
+/// Builds the service layer on top of a running node.
 pub(super) fn service(config: &Config, handle: &Handle, keyring: &Keyring) -> Service {
     let settings = Settings {
         sinks: super::sink_settings(config),
@@ -39,10 +39,10 @@ fn provider_settings(config: &Config) -> providers::Settings {
     }
 }
 
-/// Reads the API's certificate, if configured. Blocks shortly; for start only.
+/// Reads the API's certificate, if configured. Blocks briefly, so call it only at startup.
 ///
 /// # Errors
-/// The certificate's or the key's file can't be used.
+/// The certificate or key file is unusable.
 pub(super) fn certificate(config: &Config) -> Result<Option<ServerCertificate>, ServeError> {
     let config::Gateway { tls_cert, tls_key, .. } = &config.gateway;
     let (Some(cert), Some(key)) = (tls_cert, tls_key) else {
@@ -53,27 +53,26 @@ pub(super) fn certificate(config: &Config) -> Result<Option<ServerCertificate>, 
         .map_err(ServeError::Certificate)
 }
 
-/// Warns at the start that plain HTTP from other machines is either refused or open to
-/// eavesdropping.
+/// Warns at startup that plain HTTP from remote clients is either rejected or open to eavesdropping.
 fn warn_of_plain_http(gateway: &config::Gateway, allowed: bool) {
     if allowed {
         warn!(
-            "PEAT_ALLOW_PLAIN_HTTP or --insecure-open lets plain HTTP of other machines pass: whoever can listen \
-             there reads their tokens and secrets"
+            "PEAT_ALLOW_PLAIN_HTTP or --insecure-open allows plain HTTP from remote clients; anyone who can \
+             intercept the traffic can read their tokens and secrets"
         );
     } else if gateway.tls_cert.is_none()
         && gateway.trusted_proxies.is_empty()
         && gateway.trusted_proxy_names.is_empty()
     {
         warn!(
-            "the HTTP API has no certificate, so other machines are refused; set PEAT_TLS_CERT and PEAT_TLS_KEY, \
-             or PEAT_TRUSTED_PROXIES where a proxy speaks TLS for it"
+            "the HTTP API has no certificate, so remote clients are rejected; set PEAT_TLS_CERT and PEAT_TLS_KEY, \
+             or PEAT_TRUSTED_PROXIES if a proxy terminates TLS"
         );
     }
 }
 
 /// Builds the API's settings. `registry` holds this node's metrics, and `draining` signals a
-/// planned stop.
+/// graceful shutdown.
 pub(super) fn settings(
     config: &Config,
     certificate: Option<ServerCertificate>,

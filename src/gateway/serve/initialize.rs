@@ -1,4 +1,4 @@
-//! The cluster's first settings, and the check that this node has the cluster's key.
+//! Writes the cluster's initial settings, and checks that this node has the cluster's key.
 
 use std::future::Future;
 use std::time::{Duration, Instant};
@@ -17,21 +17,21 @@ use tracing::{info, warn};
 
 use super::leadership_error::LeadershipError;
 
-/// How long answers are kept for retries: longer than any client should go on trying.
+/// Retention of idempotency keys, which is longer than any client should keep retrying.
 const IDEMPOTENCY_RETENTION: Duration = Duration::from_secs(24 * 3600);
-/// How long delivered journal rows are kept, and so how far `journal tail` can look back.
+/// Retention of delivered journal rows, which limits how far back `journal tail` can read.
 const JOURNAL_RETENTION: Duration = Duration::from_secs(3600);
-/// How long the members of a new cluster may take to say which versions they support.
+/// Timeout for the members of a new cluster to report which versions they support.
 const VERSIONS_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause before the members are asked again for their versions.
+/// Delay before the members' versions are requested again.
 const VERSIONS_PAUSE: Duration = Duration::from_millis(100);
-/// Pause before a key provider that doesn't answer is asked again.
+/// Delay before an unavailable key provider is retried.
 const PROVIDER_RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// Writes the first settings where there are none. Called by a leader before its work.
+/// Writes the initial settings if there are none. A leader calls this before it starts its leader tasks.
 ///
 /// # Errors
-/// The proposal was not committed; the leader tries again or is none any more.
+/// The proposal was not committed. The caller retries unless it has lost leadership.
 pub(super) async fn initialize(
     handle: &Handle,
     keyring: &Keyring,
@@ -40,7 +40,7 @@ pub(super) async fn initialize(
     if settings(&handle.local_view()).map_err(|error| error.to_string())?.is_some() {
         return Ok(());
     }
-    let cluster_id = handle.cluster_id().ok_or("the cluster has no id yet")?;
+    let cluster_id = handle.cluster_id().ok_or("the cluster has no ID yet")?;
     let mut seal_domain = [0; 16];
     getrandom::fill(&mut seal_domain).map_err(|error| error.to_string())?;
     let key_check = keyring
@@ -67,26 +67,26 @@ pub(super) async fn initialize(
         Ok(committed) => match committed.outcome {
             Outcome::Refused(refusal) => Err(refusal.detail),
             _ => {
-                info!("the cluster is initialised");
+                info!("initialized the cluster");
                 Ok(())
             }
         },
-        Err(ProposeError::NotLeader) => Err("this node leads no more".into()),
+        Err(ProposeError::NotLeader) => Err("this node is no longer the leader".into()),
         Err(error) => Err(error.to_string()),
     }
 }
 
 /// Returns the version for a new cluster: the newest that all members support.
 ///
-/// A member that doesn't answer in time counts as supporting only the oldest version: the version
-/// can be raised any time, and never lowered.
+/// A member that doesn't respond in time is assumed to support only the oldest version, because the version
+/// can be raised at any time but never lowered.
 async fn first_version(handle: &Handle) -> u16 {
     let asked = Instant::now();
     loop {
         match handle.common_version(VERSIONS_TIMEOUT).await {
             Ok(version) => return version,
             Err(reason) if asked.elapsed() >= VERSIONS_TIMEOUT => {
-                warn!(reason, "the cluster begins with version {FIRST_VERSION}");
+                warn!(reason, "initializing the cluster at version {FIRST_VERSION}");
                 return FIRST_VERSION;
             }
             Err(_) => tokio::time::sleep(VERSIONS_PAUSE).await,
@@ -95,11 +95,11 @@ async fn first_version(handle: &Handle) -> u16 {
 }
 
 fn milliseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).expect("retentions are days, not ages")
+    u64::try_from(duration.as_millis()).expect("retention periods fit in u64 milliseconds")
 }
 
-/// Checks the key against the settings from an earlier run, if any, so that nothing is sealed with
-/// a wrong key. An unreachable provider doesn't hold up the start.
+/// Checks the key against the settings from an earlier run, if any, so that nothing is encrypted with the
+/// wrong key. An unreachable provider doesn't block startup.
 ///
 /// # Errors
 /// The key is not the cluster's, or the state can't be read.
@@ -120,19 +120,19 @@ pub(super) async fn check_key_at_start(
 /// Checks that this node has the keys of all secrets, and describes any unreadable secrets.
 ///
 /// # Errors
-/// A re-wrap is under way, and this node lacks the old key that still seals some secrets.
+/// A rewrap is in progress, and this node lacks the old key that some secrets are still encrypted with.
 fn check_secrets(handle: &Handle, keyring: &Keyring) -> Result<Option<String>, LeadershipError> {
     match check::lacking(&handle.local_view(), keyring) {
         Ok(None) => Ok(None),
         Ok(Some(lacking)) if lacking.is_moving => Err(LeadershipError::WrongKey(lacking.first)),
         Ok(Some(Lacking { first, secrets, .. })) => Ok(Some(format!(
-            "{secrets} secrets can't be read: {first}; give this node that key too"
+            "{secrets} secrets can't be decrypted: {first}; configure that key on this node too"
         ))),
         Err(error) => Err(LeadershipError::Failed(error.to_string())),
     }
 }
 
-/// Opens the key check; a provider that doesn't answer is asked until it does.
+/// Decrypts the key check value, retrying until the key provider responds.
 ///
 /// # Errors
 /// The key is not the cluster's.
@@ -141,13 +141,13 @@ pub(super) async fn check_key(
     settings: &ClusterSettings,
 ) -> Result<(), LeadershipError> {
     while let Err(reason) = try_key(keyring, settings).await? {
-        warn!(reason, "the key provider doesn't answer; trying again");
+        warn!(reason, "the key provider is unavailable; retrying");
         tokio::time::sleep(PROVIDER_RETRY_DELAY).await;
     }
     Ok(())
 }
 
-/// Opens the key check; the inner error says that the provider doesn't answer.
+/// Decrypts the key check value. The inner error means that the provider is unavailable.
 async fn try_key(
     keyring: &Keyring,
     settings: &ClusterSettings,
@@ -159,8 +159,8 @@ async fn try_key(
     }
 }
 
-/// Checks the key as soon as this node has the settings, and whenever the cluster seals with
-/// another key. Resolves only when a check fails.
+/// Checks the key as soon as this node has the settings, and again whenever the cluster's active key
+/// changes. Resolves only when a check fails.
 pub(super) fn watch_key_check(
     handle: &Handle,
     keyring: &Keyring,
@@ -171,7 +171,7 @@ pub(super) fn watch_key_check(
         let mut changes = handle.changes();
         let (mut checked, mut configuration) = (None, None);
         loop {
-            // Marked as seen before the state is read, so that no change falls between.
+            // Mark the change as seen before reading the state, so that no change is missed.
             let newest = Some(changes.borrow_and_update().configuration);
             if newest != configuration {
                 configuration = newest;
@@ -182,7 +182,7 @@ pub(super) fn watch_key_check(
                         }
                         info!(
                             key = keyring.sealing_key(),
-                            "secrets are sealed with the cluster's key"
+                            "secrets are encrypted with the cluster's key"
                         );
                         match check_secrets(&handle, &keyring) {
                             Ok(problem) => drop(notices.note("keys", problem)),
@@ -195,7 +195,7 @@ pub(super) fn watch_key_check(
                 }
             }
             if changes.changed().await.is_err() {
-                // The node has ended, and reports the reason itself.
+                // The node has stopped, and reports the reason itself.
                 std::future::pending().await
             }
         }

@@ -8,45 +8,45 @@ use tracing::warn;
 
 use super::ServeError;
 
-/// The key file that a cluster of one makes for itself, in its data directory.
+/// The key file that a single-node cluster generates in its data directory.
 const KEK_FILE: &str = "kek";
 
-/// Opens the keyring that the configuration asks for. Blocks shortly; for start only.
+/// Opens the configured keyring. Blocks briefly, so call it only at startup.
 ///
 /// # Errors
-/// The key file of a cluster of one can't be made or read, or a provider's certificates can't.
+/// A single-node cluster's key file can't be created or read, or a provider's certificates can't be read.
 pub(super) fn open(config: &Config) -> Result<Keyring, ServeError> {
     let keys = &config.keys;
     let own_file = config.gateway.data_dir.join(KEK_FILE);
     if keys.provider() == "plaintext" {
-        warn!("PEAT_KEY_PROVIDER=plaintext: secrets stand in clear on every disk of this cluster");
+        warn!("PEAT_KEY_PROVIDER=plaintext: secrets are stored in plaintext on every disk of this cluster");
         return Ok(Keyring::plaintext());
     }
     #[cfg(feature = "mutants")]
     if keys.kek.is_some()
         && peat_gateway_cluster::bugs::planted(peat_gateway_cluster::bugs::Bug::KeyLogged)
     {
-        warn!(kek = std::env::var("PEAT_KEK").unwrap_or_default(), "a planted bug");
+        warn!(kek = std::env::var("PEAT_KEK").unwrap_or_default(), "injected bug");
     }
     let mut sources = Vec::new();
     if keys.provider() == "local" && keys.kek.is_none() {
-        // The configuration's check has refused this for a cluster of several.
+        // Configuration validation has already rejected this case for a multi-node cluster.
         sources.push(KeySource::Local(make_own(&own_file)?));
     }
     let mut local = keys.kek.iter().chain(&keys.kek_previous).cloned().collect::<Vec<_>>();
     if own_file.exists() {
-        // This key file remains from the node's time as a cluster of one without a configured key.
+        // This key file is left from when the node was a single-node cluster without a configured key.
         local.push(Kek::load(&own_file)?);
     }
     let mut others = remote(config)?;
-    // The configured provider's keys come first, because the first key seals in a new cluster.
+    // The configured provider's keys come first, because a new cluster encrypts with the first key.
     let first = |source: &KeySource| source.provider() != keys.provider();
     sources.extend(local.into_iter().map(KeySource::Local));
     sources.append(&mut others);
     sources.sort_by_key(first);
     if keys.accept_plaintext {
         warn!(
-            "PEAT_KEY_ACCEPT_PLAINTEXT: secrets that stand in clear are opened too; unset it after the move"
+            "PEAT_KEY_ACCEPT_PLAINTEXT: plaintext secrets are also accepted; unset it after the migration"
         );
         sources.push(KeySource::Plaintext);
     }
@@ -61,14 +61,14 @@ pub(super) fn check(config: &Config) -> Result<(), ServeError> {
     remote(config).map(drop)
 }
 
-/// Reads the key in the data directory, or makes it there.
+/// Reads the key from the data directory, or generates it there.
 fn make_own(path: &Path) -> Result<Kek, ServeError> {
     let (kek, made) = Kek::load_or_create(path)?;
     warn!(
         path = %path.display(),
         made,
-        "no PEAT_KEK is set: the key-encryption key lies in the data directory, beside the secrets that \
-         it seals. Who copies the directory has both; set PEAT_KEK_FILE to a key kept elsewhere"
+        "no PEAT_KEK is set: the key-encryption key is stored in the data directory with the secrets that it \
+         encrypts, so anyone who copies the directory has both; set PEAT_KEK_FILE to a key stored elsewhere"
     );
     Ok(kek)
 }
@@ -80,7 +80,7 @@ fn make_own(path: &Path) -> Result<Kek, ServeError> {
         clippy::unnecessary_wraps,
         unused_mut,
         unused_variables,
-        reason = "this build has none"
+        reason = "this build has no remote providers"
     )
 )]
 fn remote(config: &Config) -> Result<Vec<KeySource>, ServeError> {
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_of_one_makes_its_key_once_and_only_its_owner_reads_it() {
+    fn single_node_cluster_generates_its_key_once_and_only_the_owner_can_read_it() {
         let root = tempfile::tempdir().unwrap();
         let mut config = Config::load(&Flags::default(), &Process).unwrap();
         config.gateway.data_dir = root.path().to_owned();
@@ -157,7 +157,7 @@ mod tests {
         let mode = std::fs::metadata(root.path().join(KEK_FILE)).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
 
-        // With a key from elsewhere the own one still opens, and isn't the one to seal with.
+        // With a configured key, the generated key still decrypts but is no longer the active key.
         config.keys.kek = Some(Kek::from_bytes(&[7; 32]));
         let names = open(&config).unwrap().key_names();
         assert_eq!(

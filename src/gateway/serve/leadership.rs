@@ -1,7 +1,7 @@
-//! Runs leader work exactly while this node leads.
+//! Runs the leader tasks while, and only while, this node is the leader.
 //!
-//! The epoch fences off a deposed leader's commands, but its deliveries may still reach sinks. So
-//! the process exits if leader work doesn't end in time.
+//! The epoch fences off a deposed leader's commands, but its deliveries may still reach sinks. The process
+//! therefore exits if the leader tasks don't stop in time.
 
 use std::future::Future;
 use std::time::Duration;
@@ -22,16 +22,16 @@ use tracing::{info, warn};
 use super::initialize::{check_key, initialize};
 use super::leadership_error::LeadershipError;
 
-/// How long leader work may take to end. Observer and delivery allow themselves two seconds.
+/// Timeout for the leader tasks to stop. The observer and delivery use their own timeouts of two seconds.
 pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(4);
-/// Pause before a step that failed is tried again.
+/// Delay before a failed step is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// The loop that follows leadership, and the work to run as leader.
+/// The loop that watches leadership, and the tasks to run as leader.
 pub(super) struct Leadership<W> {
     pub(super) handle: Handle,
     pub(super) keyring: Keyring,
-    /// Builds the work of one epoch; it ends soon after its token is cancelled.
+    /// Builds the leader tasks for one epoch. They stop soon after their token is canceled.
     pub(super) work: W,
 }
 
@@ -40,20 +40,20 @@ where
     W: Fn(LeaderWork) -> F + Send + 'static,
     F: Future<Output = ()> + Send + 'static,
 {
-    /// Runs until `shutdown` is cancelled and all work has ended.
+    /// Runs until `shutdown` is canceled and all leader tasks have stopped.
     ///
     /// # Errors
-    /// See [`LeadershipError`]: the process must end.
+    /// See [`LeadershipError`]. The process must exit.
     pub(super) async fn run(self, shutdown: CancellationToken) -> Result<(), LeadershipError> {
         let mut part = self.handle.leadership();
         loop {
             let now = *part.borrow_and_update();
             if let Part::Leader { term, epoch } = now {
-                info!(term, epoch = epoch.0, "this node leads");
+                info!(term, epoch = epoch.0, "this node is the leader");
                 self.lead(term, epoch, &mut part, &shutdown).await?;
-                info!(term, "leader work has ended");
+                info!(term, "leader tasks stopped");
                 if !shutdown.is_cancelled() && matches!(part.has_changed(), Ok(false)) {
-                    warn!(term, "leader work ended by itself; starting it again");
+                    warn!(term, "leader tasks stopped unexpectedly; restarting them");
                     tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
@@ -61,7 +61,7 @@ where
             if shutdown.is_cancelled() {
                 return Ok(());
             }
-            // A change during `lead` is still marked as unseen and comes back at once.
+            // A change during `lead` is still marked as unseen, so this returns immediately.
             let ended = tokio::select! {
                 changed = part.changed() => changed.is_err(),
                 () = shutdown.cancelled() => true,
@@ -72,7 +72,7 @@ where
         }
     }
 
-    /// Prepares, runs and stops the leader work of one epoch.
+    /// Prepares, runs and stops the leader tasks of one epoch.
     async fn lead(
         &self,
         term: u64,
@@ -102,29 +102,29 @@ where
         loop {
             match initialize(&self.handle, &self.keyring, term).await {
                 Ok(()) => break,
-                Err(reason) => warn!(reason, "could not initialise the cluster; trying again"),
+                Err(reason) => warn!(reason, "failed to initialize the cluster; retrying"),
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
         match settings(&self.handle.local_view()) {
             Ok(Some(settings)) => check_key(&self.keyring, &settings).await,
-            Ok(None) => Err(LeadershipError::Failed("the settings are gone".into())),
+            Ok(None) => Err(LeadershipError::Failed("the cluster settings are missing".into())),
             Err(error) => Err(LeadershipError::Failed(error.to_string())),
         }
     }
 }
 
-/// Waits for the end of an epoch and then for the end of its work.
+/// Waits for the epoch to end, and then for its leader tasks to stop.
 async fn supervise(
     mut running: JoinHandle<()>,
     stop: CancellationToken,
     mut deposed: watch::Receiver<Part>,
     shutdown: &CancellationToken,
 ) -> Result<(), LeadershipError> {
-    let panicked = |error| LeadershipError::Failed(format!("leader work: {error}"));
+    let panicked = |error| LeadershipError::Failed(format!("leader tasks: {error}"));
     tokio::select! {
         ended = &mut running => {
-            // The work may notice the loss of leadership before the watch does.
+            // The tasks may detect the loss of leadership before the watch does.
             return ended.map_err(panicked);
         }
         _ = deposed.changed() => {}
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn work_that_goes_on_after_its_end_ends_the_process() {
+    async fn leader_task_that_ignores_cancellation_is_fatal() {
         let (_part, watched) = watch::channel(leader());
         let work = tokio::spawn(std::future::pending());
         let shutdown = CancellationToken::new();
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_panic_of_leader_work_is_not_swallowed() {
+    async fn leader_task_panic_is_not_swallowed() {
         let (_part, watched) = watch::channel(leader());
         let work = tokio::spawn(async { panic!("planted") });
         let shutdown = CancellationToken::new();

@@ -1,14 +1,14 @@
-//! The failures of leader work and of the key check that end a node.
+//! Fatal errors from the leader tasks and the key check.
 
 use peat_gateway_keys::KeyError;
 
-/// Why the process must end.
+/// The reason why the process must exit.
 #[derive(Debug)]
 pub(super) enum LeadershipError {
     /// This node's key is not the cluster's.
     WrongKey(KeyError),
-    /// Leader work kept running after it was told to stop.
+    /// The leader tasks kept running after they were canceled.
     Stuck,
-    /// Leader work panicked, or the state can't be read.
+    /// A leader task panicked, or the state can't be read.
     Failed(String),
 }

@@ -1,11 +1,11 @@
-//! The metrics of clients' writes on this node.
+//! Metrics for client writes on this node.
 
 use peat_gateway_cluster::{Handle, WriteCounts};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounterVec, IntGauge, Opts, Registry};
 
-/// Reads the node's counts whenever metrics are asked for.
+/// Reads the node's write counts on every scrape.
 struct Writes {
     handle: Handle,
     under_way: IntGauge,
@@ -13,27 +13,27 @@ struct Writes {
     refused: IntCounterVec,
 }
 
-/// Registers this node's metrics. One node per registry.
+/// Registers this node's metrics. Each node needs its own registry.
 pub(super) fn register(registry: &Registry, handle: &Handle) {
     let gauge = |name: &str, help: &str| {
         IntGauge::new(name, help).expect("the name is a valid metric name")
     };
     let writes = Writes {
         handle: handle.clone(),
-        under_way: gauge("peat_writes_under_way", "Clients' writes of this node in consensus"),
-        waiting: gauge("peat_writes_waiting", "Clients' writes that wait for a place in consensus"),
+        under_way: gauge("peat_writes_under_way", "In-flight client writes on this node"),
+        waiting: gauge("peat_writes_waiting", "Queued client writes waiting to be proposed"),
         refused: IntCounterVec::new(
             Opts::new(
                 "peat_writes_refused_total",
-                "Clients' writes that were refused unseen: too many of their organisation (share) or of \
-                 all (full), or too many entries to apply first (lag)",
+                "Client writes rejected before being proposed, by reason: the organization's queue is full (share), \
+                 the node's queue is full (full), or too many log entries are unapplied (lag)",
             ),
             &["reason"],
         )
         .expect("the names are valid"),
     };
     if let Err(error) = registry.register(Box::new(writes)) {
-        tracing::error!(%error, "a metric is not shown: give each node its own registry");
+        tracing::error!(%error, "failed to register metric; each node needs its own registry");
     }
 }
 
@@ -50,7 +50,7 @@ impl Collector for Writes {
         for (reason, count) in
             [("share", refused_share), ("full", refused_full), ("lag", refused_lag)]
         {
-            // The node's counts only grow, so this counter does too.
+            // The node's counts are monotonic, so the counter can be advanced by the difference.
             let counter = self.refused.with_label_values(&[reason]);
             counter.inc_by(count.saturating_sub(counter.get()));
         }

@@ -1,11 +1,11 @@
-//! One gateway node: starts everything in order, and drains everything in order.
+//! Runs one gateway node: ordered startup and ordered shutdown.
 //!
 //! ```text
 //!   start:  HTTP port ─► Node::start ─► keyring ─┬─► HTTP API
 //!                                                ├─► key check   (as soon as this node has the settings)
-//!                                                └─► leadership  (observer and delivery while it leads)
-//!   end:    signal ─► stop: announced ─► leader work ─► leadership ─► HTTP drained ─► Node::stop
-//!           node failed · wrong key · leader work stuck ─► the process ends with a code of its own
+//!                                                └─► leadership  (observer and delivery while leader)
+//!   stop:   signal ─► not ready ─► stop leader tasks ─► transfer leadership ─► drain HTTP ─► Node::stop
+//!           node failed · wrong key · leader tasks stuck ─► the process exits with a distinct status
 //! ```
 
 mod check;
@@ -55,13 +55,13 @@ use leadership_error::LeadershipError;
 pub use peat_gateway_host::signals::shutdown_on_signals;
 use reload::Reload;
 
-/// Why a node ended otherwise than by a signal.
+/// The reason why a node stopped, other than a signal.
 #[derive(Debug, Error)]
 pub enum ServeError {
     /// The data directory or the HTTP port can't be used.
     #[error("could not {action} {target}")]
     Start {
-        /// The operation that failed, worded to fit into the error's message.
+        /// The operation that failed, worded to fit into the error message.
         action: &'static str,
         /// The directory or address that could not be used.
         target: String,
@@ -69,32 +69,32 @@ pub enum ServeError {
         #[source]
         source: std::io::Error,
     },
-    /// The files of the HTTP API's certificate can't be used.
+    /// The HTTP API's certificate files are unusable.
     #[error("could not use the HTTP API's certificate: {0}")]
     Certificate(String),
-    /// The StatefulSet can't be followed with these settings.
-    #[error("could not follow the StatefulSet: {0}")]
+    /// The StatefulSet can't be tracked with these settings.
+    #[error("could not track the StatefulSet: {0}")]
     StatefulSet(String),
     /// The key file can't be used.
     #[error(transparent)]
     KeyFile(#[from] KekFileError),
-    /// A key provider can't be asked with these settings.
-    #[error("could not prepare the key provider")]
+    /// A key provider can't be set up with these settings.
+    #[error("could not set up the key provider")]
     KeyProvider(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// The node could not start.
     #[error(transparent)]
     Node(#[from] StartError),
-    /// This node's keys don't open what the cluster sealed.
+    /// This node's keys can't decrypt the cluster's secrets.
     #[error(
-        "this node doesn't have the key with which the cluster seals; give it the keys that the other nodes \
-         have: PEAT_KEK or PEAT_KEK_FILE, PEAT_VAULT_ADDR, PEAT_KMS_KEY_ARN"
+        "this node doesn't have the cluster's encryption key; configure the same keys as on the other \
+         nodes: PEAT_KEK or PEAT_KEK_FILE, PEAT_VAULT_ADDR, PEAT_KMS_KEY_ARN"
     )]
     WrongKey(#[source] KeyError),
-    /// The node can't go on.
-    #[error("this node can't go on: {0}")]
+    /// The node had a fatal error.
+    #[error("this node can't continue: {0}")]
     Failed(String),
-    /// The leader's work did not end; only the end of the process is sure to end it.
-    #[error("leader work didn't end within {} s after leadership was lost", leadership::STOP_TIMEOUT.as_secs())]
+    /// The leader tasks didn't stop. Only exiting the process is guaranteed to stop them.
+    #[error("leader tasks didn't stop within {} s after leadership was lost", leadership::STOP_TIMEOUT.as_secs())]
     LeaderWorkStuck,
 }
 
@@ -108,12 +108,11 @@ impl From<LeadershipError> for ServeError {
     }
 }
 
-/// Runs a node until `shutdown` is cancelled, then drains the node. Consensus runs on a runtime of
-/// its own. While the node leads, `more` runs beside the leader's own work; `more` ends soon after
-/// its token is cancelled.
+/// Runs a node until `shutdown` is canceled, then drains it. Consensus runs on a separate runtime. While the
+/// node is the leader, `more` runs alongside the leader tasks; it must stop soon after its token is canceled.
 ///
 /// # Errors
-/// See [`ServeError`]; the process should end, with the code that `docs/reference/cli.md` gives.
+/// See [`ServeError`]. The process should exit with the status listed in `docs/reference/cli.md`.
 pub async fn run<W, F>(
     config: Config,
     consensus: Handle,
@@ -131,7 +130,7 @@ where
         target: data_dir.display().to_string(),
         source,
     })?;
-    // Bind the port first, so that a port in use is reported at once.
+    // Bind the port first, so that a port in use is reported immediately.
     let listener = tokio::net::TcpListener::bind(config.gateway.bind).await.map_err(|source| {
         ServeError::Start { action: "listen on", target: config.gateway.bind.to_string(), source }
     })?;
@@ -144,7 +143,7 @@ where
         () = shutdown.cancelled() => return Ok(()),
     };
     let handle = node.handle();
-    info!(node_id = %handle.node_id(), bind = %config.gateway.bind, "the node runs");
+    info!(node_id = %handle.node_id(), bind = %config.gateway.bind, "node started");
     let keyring = match open_keyring(&config, &node).await {
         Ok(keyring) => keyring,
         Err(refused) => {
@@ -197,7 +196,7 @@ where
         handle: handle.clone(),
         keyring: keyring.clone(),
         work: move |work: LeaderWork| {
-            // If the observer or delivery gives up, the other ends too, and both are restarted.
+            // If either the observer or delivery exits, stop the other too, so that both are restarted.
             let stop = work.shutdown.clone();
             let held = (work.handle.clone(), held_notices.clone(), work.shutdown.clone());
             let observer = observer::run(work.clone(), observer.clone());
@@ -234,17 +233,17 @@ where
         },
         reason = node.failed() => Err(ServeError::Failed(reason)),
         () = removed => {
-            info!("this node was removed from its cluster; it ends and is not to be started again");
+            info!("this node was removed from its cluster; shutting down; do not restart it");
             Ok(())
         }
         wrong = key_check => Err(wrong.into()),
-        // Nothing is drained here: the other nodes take over faster than this one could hand over.
+        // Don't drain here: the other nodes elect a leader faster than this one could transfer leadership.
         ended = &mut leadership => return Err(unexpected_end(ended)),
         ended = &mut http => return Err(http_ended(ended)),
     };
     if let Err(failure) = &ended {
         // Log the failure now, because the shutdown may hang on the same fault.
-        error!(reason = %failure, "the node ends");
+        error!(reason = %failure, "shutting down after a fatal error");
     }
     backups.stop().await;
     let running =
@@ -261,7 +260,7 @@ async fn open_keyring(config: &Config, node: &Node) -> Result<Keyring, ServeErro
     Ok(keyring)
 }
 
-/// Without peers there is nowhere to send requests to, so such a node doesn't wait.
+/// Returns the drain lead time. A node without peers doesn't wait, because no other node can take its requests.
 fn drain_lead(config: &Config) -> Duration {
     match config.cluster.has_peers() {
         true => Duration::from_millis(config.gateway.drain_lead_ms),
@@ -274,8 +273,8 @@ fn unexpected_end(
 ) -> ServeError {
     match ended {
         Ok(Err(error)) => error.into(),
-        Ok(Ok(())) => ServeError::Failed("the leadership loop ended by itself".into()),
-        Err(panic) => ServeError::Failed(format!("leader work panicked: {panic}")),
+        Ok(Ok(())) => ServeError::Failed("the leadership loop stopped unexpectedly".into()),
+        Err(panic) => ServeError::Failed(format!("a leader task panicked: {panic}")),
     }
 }
 
@@ -285,12 +284,12 @@ fn start_panicked(panic: tokio::task::JoinError) -> ServeError {
 
 fn http_ended(ended: Result<(), tokio::task::JoinError>) -> ServeError {
     ServeError::Failed(match ended {
-        Ok(()) => "the HTTP server ended by itself".into(),
+        Ok(()) => "the HTTP server stopped unexpectedly".into(),
         Err(panic) => format!("the HTTP server panicked: {panic}"),
     })
 }
 
-/// Returns the files for TLS between nodes, if configured.
+/// Returns the peer TLS files, if configured.
 fn peer_tls(config: &Config) -> Option<PeerTls> {
     let config::Cluster { peer_ca, peer_cert, peer_key, .. } = &config.cluster;
     Some(PeerTls { ca: peer_ca.clone()?, cert: peer_cert.clone()?, key: peer_key.clone()? })

@@ -1,4 +1,4 @@
-//! Raises the limit on open files: storage needs hundreds, and each client's connection needs one.
+//! Raises the open file limit. Storage needs hundreds of descriptors, and each client connection needs one.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::warn;
@@ -6,7 +6,7 @@ use tracing::warn;
 /// The highest limit that is requested, even if the system allows more.
 const FILES_MAX: u64 = 1 << 20;
 
-/// Raises the soft limit to the hard one. The soft one is low only for the sake of programs that use `select`.
+/// Raises the soft limit to the hard limit. The soft limit is low only for programs that use `select`.
 pub(super) fn raise_limit() {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let wanted = maximum.unwrap_or(FILES_MAX).min(FILES_MAX);
@@ -14,6 +14,6 @@ pub(super) fn raise_limit() {
         return;
     }
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum }) {
-        warn!(%error, current, wanted, "could not raise the limit of open files");
+        warn!(%error, current, wanted, "failed to raise the open file limit");
     }
 }

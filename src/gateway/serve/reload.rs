@@ -1,13 +1,13 @@
 //! Reloads certificates and tokens from their files without a restart.
 //!
 //! ```text
-//!  every interval, and on SIGHUP ─► read ─► same: nothing
-//!                                     ├──► good: used from now on
-//!                                     └──► bad: the old one goes on; said in the log, in a metric and
-//!                                               in /health until the file is good again
+//!  every interval, and on SIGHUP ─► read ─► unchanged: no action
+//!                                     ├──► valid: takes effect
+//!                                     └──► invalid: the previous version stays in use; reported in the log,
+//!                                                   a metric and /health until the file is valid again
 //! ```
 //!
-//! A file is reported as bad only on the second look in a row, because several files are never
+//! A file is reported as invalid only after two consecutive failed checks, because related files are never
 //! replaced at the same instant.
 
 use std::path::{Path, PathBuf};
@@ -24,9 +24,9 @@ use tokio::time::MissedTickBehavior;
 use tracing::{error, info};
 use zeroize::Zeroizing;
 
-/// Most bytes of a token's file; a larger one is refused.
+/// Maximum size of a token file in bytes. A larger file is rejected.
 const TOKEN_FILE_BYTES_MAX: u64 = 64 << 10;
-/// Pause between the two looks that find a file bad after SIGHUP.
+/// Delay between the two checks after SIGHUP that are needed to report a file as invalid.
 const SECOND_LOOK: Duration = Duration::from_millis(100);
 
 /// Certificates or tokens whose files are watched.
@@ -72,12 +72,12 @@ impl Watched {
     }
 }
 
-/// Reads a token's file as the start does.
+/// Reads a token file the same way as at startup.
 async fn read(path: &Path) -> Result<Secret, String> {
     let failed = |error: std::io::Error| format!("could not read {}: {error}", path.display());
     let length = tokio::fs::metadata(path).await.map_err(failed)?.len();
     if length > TOKEN_FILE_BYTES_MAX {
-        return Err(format!("{}: {length} bytes are no token", path.display()));
+        return Err(format!("{}: {length} bytes is too large for a token file", path.display()));
     }
     let bytes = Zeroizing::new(tokio::fs::read(path).await.map_err(failed)?);
     let text = decode(&bytes).map(Zeroizing::new).map_err(failed)?;
@@ -131,19 +131,19 @@ impl Reload {
             refused: IntGaugeVec::new(
                 Opts::new(
                     "peat_file_refused",
-                    "1 while a certificate or token file is unusable and the old content goes on",
+                    "1 while a certificate or token file is unusable and the previous version is still in use",
                 ),
                 &["what"],
             )
             .expect("the names are valid"),
             peer_expiry: IntGauge::new(
                 "peat_peer_certificate_expiry_timestamp_seconds",
-                "Unix time at which this node's peer certificate in use expires; 0 without one",
+                "Unix time at which this node's current peer certificate expires; 0 if there is none",
             )
             .expect("the name is valid"),
             api_expiry: IntGauge::new(
                 "peat_api_certificate_expiry_timestamp_seconds",
-                "Unix time at which the HTTP API's certificate in use expires; 0 without one",
+                "Unix time at which the HTTP API's current certificate expires; 0 if there is none",
             )
             .expect("the name is valid"),
         };
@@ -167,17 +167,17 @@ impl Reload {
         ];
         for collector in collectors {
             if let Err(error) = registry.register(collector) {
-                tracing::error!(%error, "a metric is not shown: give each node its own registry");
+                tracing::error!(%error, "failed to register metric; each node needs its own registry");
             }
         }
     }
 
-    /// Watches for as long as the process lives.
+    /// Watches the files for the lifetime of the process.
     pub(super) async fn run(mut self, interval: Duration) {
         let mut hangup = match signal(SignalKind::hangup()) {
             Ok(hangup) => hangup,
             Err(error) => {
-                error!(%error, "changed files of certificates and tokens won't be noticed");
+                error!(%error, "failed to install the SIGHUP handler; certificates and tokens won't be reloaded");
                 return;
             }
         };
@@ -187,7 +187,7 @@ impl Reload {
             tokio::select! {
                 _ = ticks.tick() => self.look().await,
                 _ = hangup.recv() => {
-                    info!("SIGHUP: looking at the files of certificates and tokens");
+                    info!("SIGHUP: reloading certificates and tokens");
                     self.look().await;
                     tokio::time::sleep(SECOND_LOOK).await;
                     self.look().await;
@@ -210,23 +210,23 @@ impl Reload {
         match found {
             Ok(changed) => {
                 if self.problems.note(what, None) && !changed {
-                    info!(what, "the file is as it was again");
+                    info!(what, "the file was reverted to the version in use");
                 }
                 self.refused.with_label_values(&[what]).set(0);
                 if changed {
-                    info!(what, "the changed file is used from now on");
+                    info!(what, "reloaded file");
                     self.reloads.with_label_values(&[what, "done"]).inc();
                 }
             }
             Err(reason) if bad_before => {
                 self.refused.with_label_values(&[what]).set(1);
-                let problem = format!("{reason}; the old content goes on. Correct the file");
+                let problem = format!("{reason}; keeping the previous version. Fix the file");
                 if self.problems.note(what, Some(problem)) {
-                    error!(what, reason, "a changed file can't be used; the old content goes on");
+                    error!(what, reason, "failed to reload file; keeping the previous version");
                     self.reloads.with_label_values(&[what, "refused"]).inc();
                 }
             }
-            // The file may be only half written.
+            // The file may be only partially written.
             Err(_) => {}
         }
     }
@@ -248,7 +248,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn token_file_is_taken_up_when_it_changes_and_refused_when_it_is_bad() {
+    async fn token_file_is_reloaded_when_it_changes_and_rejected_when_invalid() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("token");
         let tokens = Tokens::new(["the-first-token-of-all"]);

@@ -1,4 +1,4 @@
-//! Answers other members' questions about this node's vitals, backups and observed formations.
+//! Handles peer queries about this node's vitals, backups and observed formations.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -19,7 +19,7 @@ struct ThisNode {
     peers: Peers,
 }
 
-/// Starts answering other members' questions, until the returned value is dropped.
+/// Handles peer queries until the returned value is dropped.
 pub(super) fn start(
     handle: &Handle,
     api: &ApiSettings,

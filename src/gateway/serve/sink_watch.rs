@@ -1,4 +1,4 @@
-//! The sinks' states in the metrics and in `/health`, on every node. Everybody may read `/health`, so it names no organisation.
+//! Publishes sink states in every node's metrics and `/health`. `/health` is public, so it names no organization.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,12 +11,12 @@ use peat_gateway_state::record::{Cursor, Sink};
 use peat_gateway_state::{ReadError, Reader, query};
 use prometheus::{IntGaugeVec, Opts, Registry};
 
-/// How often the sinks are looked at.
+/// Interval between sink state checks.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// A destination that has failed for this long is reported in `/health`: five minutes.
+/// A destination that has been failing for this long (five minutes) is reported in `/health`.
 const FAILING_NOTICE_MS: u64 = 300_000;
 
-/// A sink, its cursor, and the end of its organisation's journal.
+/// A sink, its cursor, and the head of its organization's journal.
 type Seen = (Sink, Cursor, u64);
 
 /// Keeps metrics and notices up to date for as long as it is polled.
@@ -24,7 +24,7 @@ pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) 
     let gauge = |name: &str, help: &str, labels: &[&str]| {
         let gauge = IntGaugeVec::new(Opts::new(name, help), labels).expect("the names are valid");
         if let Err(error) = registry.register(Box::new(gauge.clone())) {
-            tracing::error!(%error, "a metric is not shown: give each node its own registry");
+            tracing::error!(%error, "failed to register metric; each node needs its own registry");
         }
         gauge
     };
@@ -37,7 +37,7 @@ pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) 
     );
     let letters = gauge(
         "peat_sink_dead_letters",
-        "Refused events, and those that wait behind them",
+        "Dead letters of a sink: rejected events, and the events that they block",
         &["org", "sink"],
     );
     let labels = |(sink, cursor, _): &Seen| {
@@ -67,8 +67,8 @@ pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) 
                     sinks.iter().map(|(sink, cursor, _)| (SinkState::of(sink, cursor), cursor));
                 notices.note("sinks", problem(states, unix_ms()));
             }
-            Ok(Err(error)) => tracing::warn!(%error, "could not read the sinks' states"),
-            // The runtime is ending.
+            Ok(Err(error)) => tracing::warn!(%error, "failed to read sink states"),
+            // The runtime is shutting down.
             Err(_) => return,
         }
         tokio::time::sleep(INTERVAL).await;
@@ -84,7 +84,7 @@ fn read(view: &dyn Reader) -> Result<Vec<Seen>, ReadError> {
     query::all_sinks(view)?.into_iter().map(seen).collect()
 }
 
-/// Says how many sinks need an operator; `None` where none does.
+/// Summarizes how many sinks need an operator; `None` if none do.
 fn problem<'c>(
     sinks: impl Iterator<Item = (SinkState, &'c Cursor)>,
     now_ms: u64,
@@ -97,8 +97,8 @@ fn problem<'c>(
             .is_some_and(|trouble| trouble.since + FAILING_NOTICE_MS <= now_ms);
         let what = match state {
             SinkState::Suspended => "suspended",
-            SinkState::Off => "switched off",
-            SinkState::Waiting if fails_for_long => "failing (switched off after five days)",
+            SinkState::Off => "disabled",
+            SinkState::Waiting if fails_for_long => "failing (disabled after five days)",
             SinkState::Waiting | SinkState::Refusing if cursor.letters.is_some() => {
                 "with dead letters"
             }
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failing_sink_is_announced_long_before_it_is_switched_off() {
+    fn failing_sink_is_reported_long_before_it_is_disabled() {
         let trouble = Trouble { since: 1, status: None, reason: "down".into(), next_try_at: 2 };
         let cursor = Cursor { trouble: Some(trouble), ..Cursor::default() };
         let at = |now_ms| {
@@ -130,7 +130,7 @@ mod tests {
         assert!(
             at(FAILING_NOTICE_MS + 1)
                 .unwrap()
-                .starts_with("1 failing (switched off after five days)")
+                .starts_with("1 failing (disabled after five days)")
         );
     }
 }

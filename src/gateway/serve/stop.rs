@@ -1,13 +1,13 @@
-//! A planned stop, in an order in which no client's request fails.
+//! Graceful shutdown, ordered so that no client request fails.
 //!
 //! ```text
-//!  signal ─► /readyz 503, answers say `connection: close`; everything is served as before
-//!         ─► lead time: whoever follows /readyz sends its requests elsewhere
-//!         ─► leader work ends, its last cursors committed
-//!         ─► leadership is handed on; requests that come now are forwarded to the new leader
-//!         ─► HTTP drains: live streams end, no more connections, GOAWAY
-//!         ─► a pod that its StatefulSet has scaled away leaves the cluster
-//!         ─► Node::stop: other nodes' forwarded proposals are answered, then connections are cut
+//!  signal ─► /readyz 503, responses carry `connection: close`; requests are still served
+//!         ─► lead time: load balancers that probe /readyz route requests elsewhere
+//!         ─► leader tasks stop and commit their last cursors
+//!         ─► leadership is transferred; new requests are forwarded to the new leader
+//!         ─► HTTP drains: live streams close, no new connections, GOAWAY
+//!         ─► a pod removed by a StatefulSet scale-down leaves the cluster
+//!         ─► Node::stop: proposals forwarded by other nodes get responses, then connections close
 //! ```
 
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use super::ServeError;
 use super::leadership_error::LeadershipError;
 use crate::kubernetes::StatefulSet;
 
-/// How long the HTTP server may take to end: its own drain time, and a little more. Then it is cut.
+/// Timeout for the HTTP server to stop: its own drain timeout plus a margin. After that, it is aborted.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(api::DRAIN_TIMEOUT.as_secs() + 2);
 
 /// The HTTP server's task.
@@ -31,7 +31,7 @@ pub(super) type Http = JoinHandle<()>;
 /// The leadership loop's task.
 pub(super) type LeaderLoop = JoinHandle<Result<(), LeadershipError>>;
 
-/// The tasks that run beside the node, with the tokens that stop them.
+/// The tasks that run alongside the node, with the tokens that stop them.
 pub(super) struct Running {
     pub(super) leadership: LeaderLoop,
     pub(super) leadership_shutdown: CancellationToken,
@@ -45,22 +45,22 @@ pub(super) async fn announce(draining: &CancellationToken, lead: Duration) {
     draining.cancel();
     info!(
         lead_ms = lead.as_millis(),
-        "this node is not ready any more; it serves on for the lead time"
+        "reporting not ready; continuing to serve requests for the drain lead time"
     );
     tokio::time::sleep(lead).await;
 }
 
-/// Ends everything in order. `hand_on` is whether the node is well enough to hand its leadership on and
-/// to be stopped; else it is abandoned.
+/// Stops everything in order. `hand_on` is whether the node is healthy enough to transfer leadership and
+/// stop cleanly; otherwise it is abandoned.
 ///
 /// # Errors
-/// Leader work didn't end, or panicked.
+/// The leader tasks didn't stop, or one panicked.
 pub(super) async fn end(node: Node, running: Running, hand_on: bool) -> Result<(), ServeError> {
     running.leadership_shutdown.cancel();
     let leader_work = running.leadership.await;
     if hand_on {
-        // Hand on before HTTP drains, so that running requests are retried at the new leader while
-        // this node still serves.
+        // Transfer leadership before HTTP drains, so that in-flight requests are retried on the new leader
+        // while this node is still serving.
         node.hand_on_leadership().await;
     }
     running.http_shutdown.cancel();
@@ -83,7 +83,7 @@ fn leader_work_ended(
 ) -> Result<(), ServeError> {
     match ended {
         Ok(result) => Ok(result?),
-        Err(panic) => Err(ServeError::Failed(format!("leader work panicked: {panic}"))),
+        Err(panic) => Err(ServeError::Failed(format!("a leader task panicked: {panic}"))),
     }
 }
 
@@ -92,7 +92,7 @@ async fn drain(mut http: Http) {
         Ok(Ok(())) => {}
         Ok(Err(panic)) => error!(%panic, "the HTTP server panicked"),
         Err(_) => {
-            error!("requests were still open after {} s and are cut", DRAIN_TIMEOUT.as_secs());
+            error!("aborting requests that were still in flight after {} s", DRAIN_TIMEOUT.as_secs());
             http.abort();
         }
     }

@@ -1,4 +1,4 @@
-//! The one place that reads the process environment and files, behind a trait.
+//! A trait for reading the process environment and files, and its only real implementation.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -7,21 +7,21 @@ use std::path::Path;
 use peat_gateway_cluster::saved_text::decode;
 use zeroize::Zeroizing;
 
-/// Where variables and files come from, so that tests need neither.
+/// The source of variables and files, which tests replace with a fake.
 pub trait Environment {
-    /// All variables, whatever their name. Values that aren't UTF-8 come with replacement characters.
+    /// Returns all variables. Invalid UTF-8 is replaced with replacement characters.
     fn variables(&self) -> BTreeMap<String, String>;
 
-    /// Reads a text file, whichever editor saved it.
+    /// Reads a text file in any encoding that common editors write.
     ///
     /// # Errors
-    /// As the file system says.
+    /// Any I/O error.
     fn read_file(&self, path: &Path) -> io::Result<String>;
 
-    /// Whether there is anything in a directory.
+    /// Returns whether a directory exists and is not empty.
     fn holds_anything(&self, directory: &Path) -> bool;
 
-    /// The host's name; what a node is called by default.
+    /// Returns the host name, which is the default node name.
     fn host_name(&self) -> String;
 }
 

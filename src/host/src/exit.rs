@@ -1,34 +1,34 @@
-//! Exit codes: each means one thing, listed in `docs/reference/cli.md`.
+//! Exit codes. Each has one meaning, which is listed in `docs/reference/cli.md`.
 
 use std::process::ExitCode;
 
-/// How a command ended.
+/// The outcome of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Exit {
-    /// The command did what was asked.
+    /// The command succeeded.
     Done = 0,
-    /// Failed for a reason that no other code names; stderr says it.
+    /// The command failed for a reason that no other code covers; see stderr.
     Failed = 1,
-    /// Wrong arguments; nothing happened.
+    /// The arguments are invalid; nothing was changed.
     Usage = 2,
     /// The named resource doesn't exist.
     NotFound = 3,
-    /// The request contradicts the rules or the state; nothing happened.
+    /// The request is invalid or conflicts with the current state; nothing was changed.
     Refused = 4,
-    /// The token is missing, wrong, or not allowed to do this.
+    /// The token is missing, invalid, or lacks the required permission.
     Forbidden = 5,
-    /// No node could take the request now; nothing happened, try again.
+    /// No node could serve the request. Nothing was changed, so it is safe to retry.
     Unavailable = 6,
-    /// The change may have happened; look before trying again.
+    /// The change may have been applied; check before retrying.
     UnknownOutcome = 7,
-    /// A node could not go on: storage or consensus failed.
+    /// A node had a fatal storage or consensus error.
     NodeFailed = 70,
-    /// A deposed leader's work did not end in time, so the process did; start it again.
+    /// A deposed leader's tasks didn't stop in time, so the process exited; restart it.
     LeaderWorkStuck = 75,
-    /// The configuration or the key doesn't fit; starting again doesn't help.
+    /// The configuration or the key is invalid; restarting won't help.
     Configuration = 78,
-    /// Ended at once by a second signal.
+    /// A second signal forced an immediate exit.
     Interrupted = 130,
 }
 
@@ -39,7 +39,7 @@ impl From<Exit> for ExitCode {
 }
 
 impl Exit {
-    /// The code for an HTTP status that isn't success.
+    /// Returns the exit code for an unsuccessful HTTP status.
     pub fn of_status(status: u16) -> Self {
         match status {
             401 | 403 => Exit::Forbidden,

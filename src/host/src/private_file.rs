@@ -5,13 +5,13 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
-/// Writes a file, whole or not at all: a crash leaves the old one or the new one.
+/// Replaces a file atomically: a crash leaves either the old or the new version.
 ///
 /// # Errors
-/// As the file system says.
+/// Any I/O error.
 pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let unfinished = path.with_extension("unfinished");
-    // Left over from a crash, if it is there at all.
+    // Remove any leftover from a crash.
     drop(std::fs::remove_file(&unfinished));
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&unfinished)?;
     file.write_all(content)?;

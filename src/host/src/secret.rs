@@ -1,26 +1,26 @@
-//! Values that are never shown.
+//! Secret values that are never displayed.
 
 use std::fmt;
 
 use peat_gateway_cluster::saved_text::{trim, unquoted};
 use zeroize::Zeroizing;
 
-/// A secret text, such as a token. `Debug` redacts it; memory is wiped on drop.
+/// A secret string, such as a token. `Debug` redacts it, and its memory is zeroed on drop.
 #[derive(Clone)]
 pub struct Secret(Zeroizing<String>);
 
 impl Secret {
-    /// Wraps a text.
+    /// Wraps a string.
     pub fn new(text: &str) -> Self {
         Self(Zeroizing::new(text.to_owned()))
     }
 
-    /// Reads what a variable or a file holds: one secret, or several, one a line. What nobody sees around them isn't a part
-    /// of them, and neither are empty lines.
+    /// Parses the content of a variable or file: one secret, or several, one per line. Surrounding whitespace,
+    /// invisible characters and empty lines are ignored.
     ///
     /// # Errors
-    /// The text is empty, or has more in it than the secret. The message completes "the secret is
-    /// …" and shows nothing of the text.
+    /// The text is empty, or contains more than the secret. The message completes "the secret is …" and
+    /// reveals nothing of the text.
     pub fn saved(text: &str) -> Result<Self, &'static str> {
         let mut kept = Zeroizing::new(String::with_capacity(text.len()));
         for line in text.lines().map(trim).filter(|line| !line.is_empty()) {
@@ -38,26 +38,26 @@ impl Secret {
         &self.0
     }
 
-    /// Returns the first of several; the caller must not log it.
+    /// Returns the first of several secrets; the caller must not log it.
     pub fn first(&self) -> &str {
         self.0.lines().next().unwrap_or_default()
     }
 }
 
-/// Refuses quotes and prefixes that were copied along with a secret. As part of the secret they
-/// would lock everybody out.
+/// Rejects quotes and prefixes that were copied along with a secret. Treating them as part of the secret
+/// would lock everyone out.
 fn check_bare(line: &str) -> Result<(), &'static str> {
     let begins_with = |start: &str| {
         line.get(..start.len()).is_some_and(|begun| begun.eq_ignore_ascii_case(start))
     };
     if unquoted(line) != line {
-        return Err("in quotes, which would be a part of it; leave them out");
+        return Err("in quotes, which would become part of it; remove them");
     }
     if ["PEAT_", "export PEAT_"].into_iter().any(begins_with) && line.contains('=') {
-        return Err("a whole line of an env file; leave out the name and the '='");
+        return Err("a whole line of an env file; remove the name and the '='");
     }
     if ["Bearer ", "Authorization:"].into_iter().any(begins_with) {
-        return Err("a whole HTTP header; leave out what stands before the token");
+        return Err("a whole HTTP header; remove everything before the token");
     }
     Ok(())
 }
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_the_same_whoever_saved_it() {
+    fn surrounding_whitespace_and_bom_are_ignored() {
         for text in ["canary", "canary\n", "\u{feff}canary \r\n\r\n", "\tcanary\u{a0}", "\ncanary"]
         {
             assert_eq!(Secret::saved(text).unwrap().expose(), "canary", "{text:?}");
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_copied_with_its_surroundings_is_refused_with_the_reason() {
+    fn secret_with_quotes_or_a_prefix_is_rejected_with_the_reason() {
         for (text, reason) in [
             ("\"canary\"", "quotes"),
             ("'canary'\n", "quotes"),
@@ -97,7 +97,7 @@ mod tests {
             let refused = Secret::saved(text).unwrap_err();
             assert!(refused.contains(reason) && !refused.contains("canary"), "{text}: {refused}");
         }
-        // The end of base64 is no assignment.
+        // Base64 padding is not an assignment.
         assert!(Secret::saved("Q0FOQVJZ=").is_ok());
     }
 }

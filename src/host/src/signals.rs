@@ -1,4 +1,4 @@
-//! SIGTERM and SIGINT: the first one drains, the second one ends at once.
+//! Handles SIGTERM and SIGINT: the first signal drains the node, and the second exits immediately.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -6,7 +6,7 @@ use tracing::{info, warn};
 
 use crate::exit::Exit;
 
-/// Returns a token that the first signal cancels. A second signal ends the process.
+/// Returns a token that the first signal cancels. A second signal exits the process.
 ///
 /// # Errors
 /// Signal handlers can't be installed.
@@ -17,11 +17,11 @@ pub fn shutdown_on_signals() -> std::io::Result<CancellationToken> {
     let cancelled = shutdown.clone();
     tokio::spawn(async move {
         let name = either(&mut terminate, &mut interrupt).await;
-        info!(signal = name, "draining; a second signal ends at once");
+        info!(signal = name, "draining; send a second signal to exit immediately");
         cancelled.cancel();
         let name = either(&mut terminate, &mut interrupt).await;
-        warn!(signal = name, "ending at once");
-        #[expect(clippy::exit, reason = "the operator asked twice; nothing may hold this up")]
+        warn!(signal = name, "exiting immediately");
+        #[expect(clippy::exit, reason = "the operator sent a second signal; nothing may delay the exit")]
         std::process::exit(Exit::Interrupted as i32);
     });
     Ok(shutdown)

@@ -1,4 +1,4 @@
-//! What runs only on the leader, under its epoch.
+//! Tasks that run only on the leader, fenced by its epoch.
 
 use std::time::Duration;
 
@@ -8,24 +8,24 @@ use peat_gateway_state::command::Fence;
 use peat_gateway_state::{Actor, Command, Envelope, ReadError, Reader};
 use tokio_util::sync::CancellationToken;
 
-/// How long a proposal of leader work may take before its outcome counts as unknown.
+/// Timeout for a leader task's proposal, after which its outcome is unknown.
 pub const LEADER_PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What leader work is given. Cancelled when the epoch is lost; nothing it proposes later counts.
+/// The context of a leader task. It is canceled when the epoch ends, and later proposals have no effect.
 #[derive(Clone)]
 pub struct LeaderWork {
-    /// The node through which the work proposes and reads.
+    /// The node through which the task proposes and reads.
     pub handle: Handle,
-    /// What every command of this work carries.
+    /// The fence that all of the task's commands carry.
     pub fence: Fence,
-    /// Opens what was sealed.
+    /// Decrypts stored secrets.
     pub keyring: Keyring,
-    /// Cancelled when the work must end.
+    /// Canceled when the task must stop.
     pub shutdown: CancellationToken,
 }
 
 impl LeaderWork {
-    /// Returns the actor that the audit log names for this work.
+    /// Returns the actor that the audit log records for leader tasks.
     pub fn actor(&self) -> Actor {
         Actor {
             principal: format!("node:{}", self.handle.node_id()),
@@ -35,7 +35,7 @@ impl LeaderWork {
         }
     }
 
-    /// Reads what this node has applied, off the runtime's threads.
+    /// Reads this node's applied state on a blocking thread.
     pub async fn look<T: Send + 'static>(
         &self,
         read: impl FnOnce(&dyn Reader) -> Result<T, ReadError> + Send + 'static,
@@ -45,10 +45,11 @@ impl LeaderWork {
         reading.await.map_err(|error| ReadError::Store { space: "wanted", source: error.into() })?
     }
 
-    /// Proposes a command of leader work.
+    /// Proposes a command on behalf of a leader task.
     ///
     /// # Errors
-    /// See [`ProposeError`]. `NotLeader`: the work is over. `Unknown`: it may have happened.
+    /// See [`ProposeError`]. After `NotLeader`, the task must stop. After `Unknown`, the command may have been
+    /// applied.
     pub async fn propose(&self, command: Command) -> Result<Committed, ProposeError> {
         let envelope = Envelope::new(self.actor(), command);
         self.handle.propose_leader_work(&envelope, LEADER_PROPOSAL_TIMEOUT).await

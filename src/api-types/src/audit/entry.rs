@@ -1,4 +1,5 @@
-//! An audit entry as JSON: the same in answers, exports and forwarded events, and enough to recompute its hash.
+//! The JSON form of an audit entry. It is the same in responses, exports and forwarded events, and contains
+//! everything needed to recompute the entry's hash.
 
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::ids::{Hash32, OrgId};
@@ -11,59 +12,59 @@ use utoipa::ToSchema;
 /// An entry of an audit chain. `hash` = SHA-256(previous hash ‖ CBOR of the entry's content).
 #[derive(Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct AuditEntryView {
-    /// The audit chain's name: the organisation's id, or `cluster`.
+    /// The audit chain's name: the organization ID, or `cluster`.
     pub chain: String,
-    /// Position in the chain, from 1, without gaps.
+    /// Position in the chain, starting at 1, without gaps.
     pub number: u64,
     /// Unix time in ms at which the entry was written.
     pub timestamp_ms: u64,
     /// The Raft log index of the command that wrote the entry.
     pub index: u64,
-    /// `index` as 16 hexadecimal digits, by which other answers refer to this entry.
+    /// `index` as 16 hexadecimal digits. Other responses use it to refer to this entry.
     pub audit_id: String,
     /// The caller that the entry is attributed to.
     pub actor: ActorView,
     /// The requested action in snake_case, such as `create_organization`.
     pub action: String,
-    /// The number that stands for the action when an entry's hash is computed.
+    /// The numeric code of the action, which is used to compute the entry's hash.
     pub action_number: u8,
     /// The resource acted on, such as `formation/acme/alpha` or `certificate/acme/alpha/drone-7`.
-    /// With the action `refused`: the request, and for devices the formation.
-    /// `GET /cluster/snapshot` with the result `done` is a download of the whole state.
+    /// For the action `refused`, the request and, for devices, the formation.
+    /// `GET /cluster/snapshot` with the result `done` is a download of the full state.
     pub target: String,
-    /// `done`, or the code of the refusal.
+    /// `done`, or the error code if the request was rejected.
     pub result: String,
-    /// How many refusals or reads this entry counts; 1 for everything else.
+    /// The number of rejections or reads aggregated in this entry; 1 for all other entries.
     pub count: u32,
-    /// Further facts, such as changed fields and the caller's reason; absent if none were recorded.
+    /// Additional details, such as changed fields and the caller's reason; absent if none were recorded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub details: Option<Vec<AuditDetailView>>,
-    /// Hash of the entry before, hexadecimal; zeros for the first.
+    /// Hash of the previous entry in hexadecimal; all zeros for the first entry.
     pub previous: String,
-    /// Hash of this entry, hexadecimal.
+    /// Hash of this entry in hexadecimal.
     pub hash: String,
 }
 
-/// The caller behind an audit entry.
+/// The caller that an audit entry is attributed to.
 #[derive(Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ActorView {
-    /// A person, an API token, `admin`, `loopback`, `anonymous` or `node:<id>`.
+    /// A user, an API token, `admin`, `loopback`, `anonymous` or `node:<id>`.
     pub principal: String,
     /// The client's address; empty for nodes.
     pub source: String,
-    /// The request's id; empty for nodes.
+    /// The request ID; empty for nodes.
     pub request_id: String,
-    /// How the person signed in, or which proof the device showed.
+    /// How the user signed in, or which credential the device presented.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
 }
 
-/// One fact in an entry, such as a reason or a field that changed.
+/// One detail of an entry, such as a reason or a changed field.
 #[derive(Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct AuditDetailView {
-    /// The name of the fact or field.
+    /// The name of the detail or field.
     name: String,
-    /// The value after the request; empty where there is none.
+    /// The value after the request; empty if there is none.
     value: String,
     /// The value before the request, if the request changed the field.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -71,7 +72,7 @@ pub struct AuditDetailView {
 }
 
 impl AuditEntryView {
-    /// Shows an entry of a chain.
+    /// Converts a stored entry of a chain to its JSON form.
     pub fn of(chain: Option<&OrgId>, entry: AuditEntry) -> Self {
         let Actor { principal, source, request_id, method } = entry.actor;
         let detail = |AuditDetail { name, value, before }| AuditDetailView { name, value, before };
@@ -97,10 +98,10 @@ impl AuditEntryView {
     /// Returns the stored form. The error completes "entry N …".
     pub fn stored(self) -> Result<AuditEntry, &'static str> {
         let action = action_of(self.action_number)
-            .ok_or("has an action that this build doesn't know; use a newer one")?;
-        // People read the word and the id, but the hash covers only the numbers.
+            .ok_or("has an action that this build doesn't recognize; use a newer build")?;
+        // Users read the action name and the ID, but the hash covers only their numeric forms.
         if action_word(action) != self.action || audit_id(self.index) != self.audit_id {
-            return Err("was altered: its action or audit_id contradicts its numbers");
+            return Err("was altered: its action or audit_id doesn't match its action_number or index");
         }
         let hash = |text: &str| {
             hex::FromHex::from_hex(text).map(Hash32).map_err(|_| "has a malformed hash")
@@ -123,7 +124,7 @@ impl AuditEntryView {
     }
 }
 
-/// Returns details as one line for people: `enrollment_policy: strict → open; reason: exercise`.
+/// Formats details as one human-readable line: `enrollment_policy: strict → open; reason: exercise`.
 pub fn summary(details: &[AuditDetailView]) -> String {
     let or_none = |text: &str| if text.is_empty() { "none".to_owned() } else { text.to_owned() };
     let parts = details.iter().map(|AuditDetailView { name, value, before }| match before {
@@ -133,7 +134,7 @@ pub fn summary(details: &[AuditDetailView]) -> String {
     parts.collect::<Vec<_>>().join("; ")
 }
 
-/// Names the entry of the command at a log index.
+/// Returns the audit ID of the command at a log index.
 pub fn audit_id(index: u64) -> String {
     format!("{index:016x}")
 }

@@ -9,14 +9,14 @@ use utoipa::ToSchema;
 
 use super::entry::{AuditEntryView, summary};
 
-/// The first line of a CSV file. Without the byte order mark, Excel misreads names that are not ASCII.
+/// The first line of a CSV file. Without the byte order mark, Excel misreads non-ASCII names.
 const CSV_HEADER: &str = "\u{feff}chain,number,time,principal,method,source,request_id,action,target,result,count,details,previous,hash\r\n";
 
-/// How entries are written into a file.
+/// The file format of an export.
 #[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ExportFormat {
-    /// One entry a line, exactly; can be verified.
+    /// One unmodified entry per line; can be verified.
     Jsonl,
     /// RFC 4180, for spreadsheets.
     Csv,
@@ -31,7 +31,7 @@ impl ExportFormat {
         }
     }
 
-    /// Returns the lines of some entries.
+    /// Serializes a batch of entries as lines.
     pub fn lines(self, entries: impl Iterator<Item = AuditEntryView>) -> io::Result<Vec<u8>> {
         let mut lines = Vec::new();
         match self {
@@ -76,8 +76,8 @@ fn cells(entry: AuditEntryView) -> [String; 14] {
     ]
 }
 
-/// Puts an apostrophe before text that a spreadsheet would run as a formula. In many locales spreadsheets split lines at
-/// semicolons or tabs, so a cell may also begin after one of those.
+/// Prefixes an apostrophe to text that a spreadsheet would evaluate as a formula. In many locales, spreadsheets
+/// split lines at semicolons or tabs, so a cell can also start after one of those.
 fn defused(cell: &str) -> String {
     let mut safe = String::with_capacity(cell.len());
     for part in cell.split_inclusive([';', '\t', '\r', '\n']) {

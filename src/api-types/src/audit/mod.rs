@@ -1,7 +1,7 @@
-//! The audit log outside the cluster: its formats and its verification. `service::audit` forwards entries.
+//! The audit log's external formats and offline verification. `service::audit` forwards entries.
 //!
 //! ```text
-//!   chain ──► entry (JSON) ─┬─► API answers
+//!   chain ──► entry (JSON) ─┬─► API responses
 //!                           ├─► export: JSON lines, CSV ──┐
 //!                           └─► forward: a sink's client ─┴─► verify, offline
 //! ```

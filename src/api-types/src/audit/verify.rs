@@ -1,7 +1,8 @@
 //! Verifies exported or forwarded entries without a gateway.
 //!
-//! Hashes show a change by somebody who did not recompute the chain. Signatures under a known key show a recomputed chain.
-//! Checkpoints that were kept elsewhere also show a chain that was cut short, or rewritten by a holder of the key.
+//! Hashes detect tampering by someone who didn't recompute the chain. Signatures under a known key detect a
+//! recomputed chain. Separately stored checkpoints also detect a chain that was truncated, or rewritten by a
+//! holder of the key.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,7 @@ use serde::Serialize;
 
 use super::entry::AuditEntryView;
 
-/// What was found of one chain.
+/// The verification result for one chain.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
     /// The chain's name.
@@ -22,21 +23,21 @@ pub struct Report {
     intact: bool,
     /// Number of the first entry in the files.
     first: u64,
-    /// Entries from `first` on that are as they must be.
+    /// Number of valid entries, starting at `first`.
     entries: u64,
     head: Option<String>,
     signed_through: Option<u64>,
     /// Entries after the newest checkpoint, which only hashes protect.
     unsigned: u64,
     public_key: Option<String>,
-    /// Checkpoints from other files that agree with the chain.
+    /// Checkpoints from other files that match the chain.
     witnesses: u64,
     broken_at: Option<u64>,
     /// Why verification failed, if it did.
     pub fault: Option<String>,
 }
 
-/// Takes the entries of any number of chains, each chain in its order.
+/// Verifies entries from any number of chains. Each chain's entries must be added in order.
 pub struct Verifier {
     trusted_key: Option<PublicKey>,
     chains: BTreeMap<String, Chain>,
@@ -44,19 +45,19 @@ pub struct Verifier {
 
 struct Chain {
     report: Report,
-    /// The hash before the first entry, then that of each entry.
+    /// The hash that precedes the first entry, followed by each entry's hash.
     hashes: Vec<Hash32>,
     /// The trusted key, or else the key of the first checkpoint.
     key: Option<PublicKey>,
 }
 
 impl Verifier {
-    /// Begins a verification. With a key, every chain needs a checkpoint that this key signed.
+    /// Starts a verification. If a key is given, every chain must have a checkpoint signed by it.
     pub fn new(trusted_key: Option<PublicKey>) -> Self {
         Self { trusted_key, chains: BTreeMap::new() }
     }
 
-    /// Takes the next entry.
+    /// Adds the next entry.
     pub fn add(&mut self, entry: AuditEntryView) {
         let chain = self.chains.entry(entry.chain.clone()).or_insert_with(|| Chain {
             report: Report {
@@ -70,7 +71,7 @@ impl Verifier {
         chain.judge(entry, Chain::extend);
     }
 
-    /// Compares a checkpoint that was kept elsewhere with the entries taken so far. Other entries are passed over.
+    /// Compares a separately stored checkpoint with the entries added so far. Ignores other kinds of entries.
     pub fn witness(&mut self, entry: AuditEntryView) {
         if let Some(chain) = self.chains.get_mut(&entry.chain) {
             chain.judge(entry, |chain, entry| {
@@ -80,7 +81,7 @@ impl Verifier {
         }
     }
 
-    /// Returns a report for each chain. With `needs_witness`, a chain that no outside checkpoint covers has failed.
+    /// Returns a report for each chain. With `needs_witness`, a chain fails unless an external checkpoint covers it.
     pub fn finish(self, needs_witness: bool) -> Vec<Report> {
         let finish = |Chain { mut report, hashes, key }| {
             if self.trusted_key.is_some() && report.signed_through.is_none() {
@@ -90,7 +91,7 @@ impl Verifier {
             }
             if needs_witness && report.witnesses == 0 {
                 report.fault.get_or_insert_with(|| {
-                    "none of the given checkpoints is about these entries".to_owned()
+                    "none of the given checkpoints covers these entries".to_owned()
                 });
             }
             report.intact = report.fault.is_none();
@@ -103,7 +104,7 @@ impl Verifier {
 }
 
 impl Chain {
-    /// Checks an entry, unless the chain is broken already.
+    /// Checks an entry, unless the chain is already broken.
     fn judge(
         &mut self,
         entry: AuditEntryView,
@@ -123,7 +124,7 @@ impl Chain {
         if self.hashes.is_empty() {
             self.hashes.push(if entry.number > 1 { entry.previous } else { Hash32::default() });
         }
-        // Forwarding delivers at least once.
+        // Forwarding is at-least-once, so skip duplicates.
         if self.hash_at(entry.number).is_some_and(|known| known == entry_hash(entry)) {
             return Ok(());
         }
@@ -139,9 +140,9 @@ impl Chain {
                 ));
             }
             Some(AuditFault::Unlinked) => {
-                return Err("doesn't name the hash of the entry before".to_owned());
+                return Err("doesn't reference the hash of the previous entry".to_owned());
             }
-            Some(_) => return Err("was altered: its hash is not that of its content".to_owned()),
+            Some(_) => return Err("was altered: its hash doesn't match its content".to_owned()),
         }
         if !self.check_signature(entry)? {
             self.report.unsigned += 1;
@@ -151,14 +152,14 @@ impl Chain {
         Ok(())
     }
 
-    /// Returns whether the entry is a checkpoint that covers entries of the files.
+    /// Returns whether the entry is a checkpoint that covers entries in the files.
     fn check_signature(&mut self, entry: &AuditEntry) -> Result<bool, String> {
         if entry.action != AuditAction::Checkpoint {
             return Ok(false);
         }
         let checkpoint = Checkpoint::of(entry)
             .filter(|checkpoint| is_signed(&self.report.chain, checkpoint))
-            .ok_or("is a checkpoint whose signature is wrong")?;
+            .ok_or("is a checkpoint with an invalid signature")?;
         let key = *self.key.get_or_insert(checkpoint.public_key);
         if checkpoint.public_key != key {
             return Err(format!("is signed by the key {}, not by {key}", checkpoint.public_key));
@@ -167,11 +168,11 @@ impl Chain {
         match self.hash_at(number) {
             _ if number < self.report.first => Ok(false),
             None => Err(format!(
-                "signs entry {number}, but the export ends at {}: it is older, or was cut short",
+                "signs entry {number}, but the export ends at {}: the export is older or was truncated",
                 self.last()
             )),
             Some(found) if found != hash => {
-                Err(format!("signs another entry {number}: the chain was rewritten"))
+                Err(format!("signs a different entry {number}: the chain was rewritten"))
             }
             Some(_) => {
                 if self.report.signed_through < Some(number) {

@@ -1,4 +1,4 @@
-//! The `peat_snapshot_*` metrics of snapshots that a node saves by itself.
+//! The `peat_snapshot_*` metrics for scheduled snapshots.
 
 use prometheus::core::Collector;
 use prometheus::{Gauge, IntCounter, IntGauge, Registry};
@@ -8,19 +8,18 @@ use prometheus::{Gauge, IntCounter, IntGauge, Registry};
 pub(super) struct Metrics {
     /// When the newest snapshot was saved.
     pub(super) last_success: IntGauge,
-    /// How long the last snapshot took, including the check by reading back.
+    /// How long the last snapshot took, including read-back verification.
     pub(super) last_duration: Gauge,
     /// The size of the last snapshot.
     pub(super) last_bytes: IntGauge,
-    /// Snapshots saved since the start.
+    /// Snapshots saved since startup.
     pub(super) saved: IntCounter,
-    /// Attempts that failed since the start.
+    /// Failed attempts since startup.
     pub(super) failures: IntCounter,
 }
 
 impl Metrics {
-    /// Creates and registers the metrics. A failed registration is logged, and the metric still
-    /// counts.
+    /// Creates and registers the metrics. A failed registration is logged, and the metric remains usable.
     pub(super) fn register(registry: &Registry) -> Self {
         let metrics = Self {
             last_success: named(IntGauge::new(
@@ -29,7 +28,7 @@ impl Metrics {
             )),
             last_duration: named(Gauge::new(
                 "peat_snapshot_last_duration_seconds",
-                "Time that the last snapshot took to be written and read back.",
+                "Time taken to write and read back the last snapshot.",
             )),
             last_bytes: named(IntGauge::new(
                 "peat_snapshot_last_bytes",
@@ -37,7 +36,7 @@ impl Metrics {
             )),
             saved: named(IntCounter::new(
                 "peat_snapshot_saved_total",
-                "Snapshots that this node saved by itself.",
+                "Snapshots that this node saved to its backup directory.",
             )),
             failures: named(IntCounter::new(
                 "peat_snapshot_failures_total",
@@ -53,7 +52,7 @@ impl Metrics {
         ];
         for collector in collectors {
             if let Err(error) = registry.register(collector) {
-                tracing::error!(%error, "could not register a metric of snapshots");
+                tracing::error!(%error, "failed to register a snapshot metric");
             }
         }
         metrics

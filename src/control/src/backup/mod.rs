@@ -1,14 +1,14 @@
-//! Snapshots that a node saves by itself, into a directory, with retention.
+//! Scheduled snapshots, saved to a directory with a retention limit.
 //!
 //! ```text
-//!  due? ──► a view of what this node has applied ──► .NAME.part ──► read back, every byte checked
-//!                                                ──► NAME ──► the oldest beyond `keep` go
+//!  due? ──► a view of this node's applied state ──► .NAME.part ──► read back and verified
+//!                                               ──► NAME ──► the oldest beyond `keep` are deleted
 //! ```
 //!
-//! Every node that has the directory set saves its own snapshots, whether or not it leads or
-//! reaches the others. Names carry cluster, index and node, so nodes may share a directory: each
-//! removes only its own files, and never another cluster's. A failed snapshot is logged, counted
-//! and tried again, and never hurts the node.
+//! Every node that has the directory configured saves its own snapshots, whether or not it is the leader or
+//! can reach the others. File names include the cluster, index and node, so nodes can share a directory: each
+//! removes only its own files, and never another cluster's. A failed snapshot is logged, counted and retried,
+//! and never affects the node.
 
 mod metrics;
 mod save;
@@ -33,21 +33,21 @@ pub use save::WriteSnapshot;
 use save::{Job, Saved, newest};
 pub use status::{BackupControl, BackupFailure, BackupStatus};
 
-/// Pause before a snapshot that failed is tried again, if the interval is longer.
+/// Delay before a failed snapshot is retried, unless the interval is shorter.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
-/// Pause before a node that isn't ready is looked at again.
+/// Polling interval while waiting for the node to become ready.
 const READY_DELAY: Duration = Duration::from_secs(1);
-/// How long a snapshot that is being written may take to notice that the node stops.
+/// Timeout for an in-progress snapshot to stop at shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The handle of the backup task, which runs only if backups are configured.
 pub struct Backups {
     running: Option<(JoinHandle<()>, CancellationToken)>,
-    /// Lets the API read the schedule and order a snapshot; `None` if backups aren't configured.
+    /// Lets the API read the schedule and request a snapshot; `None` if backups aren't configured.
     pub control: Option<Arc<BackupControl>>,
 }
 
-/// Starts saving, if a directory is configured.
+/// Starts the backup task, if a directory is configured.
 pub fn start(config: &Config, handle: &Handle, registry: &Registry) -> Backups {
     let Some(directory) = &config.backup.dir else {
         return Backups { running: None, control: None };
@@ -69,12 +69,12 @@ pub fn start(config: &Config, handle: &Handle, registry: &Registry) -> Backups {
 }
 
 impl Backups {
-    /// Ends the schedule; a snapshot that is being written is given up.
+    /// Stops the schedule and aborts any in-progress snapshot.
     pub async fn stop(self) {
         let Some((task, shutdown)) = self.running else { return };
         shutdown.cancel();
         if tokio::time::timeout(STOP_TIMEOUT, task).await.is_err() {
-            tracing::warn!("a snapshot that was being saved did not end in time");
+            tracing::warn!("timed out waiting for an in-progress snapshot to stop");
         }
     }
 }
@@ -95,13 +95,13 @@ impl Schedule {
         let mut last_saved = None;
         while let Some(cluster_id) = self.wait_ready().await {
             // Read before the view is taken, so that the snapshot contains every entry applied
-            // before the order.
+            // before the request.
             let orders = self.control.orders();
             let job = self.job(cluster_id);
             let age = self.age_of_newest(&job, last_saved);
             let left = age.and_then(|age| self.interval.checked_sub(age));
             if let Some(pause) = left.filter(|left| !left.is_zero() && !self.control.is_ordered()) {
-                // The job's view would keep old rows on the disk during the pause.
+                // Holding the job's view would pin old rows on disk while waiting.
                 drop(job);
                 if self.shutdown.run_until_cancelled(self.control.rest(pause)).await.is_none() {
                     return;
@@ -137,13 +137,13 @@ impl Schedule {
         }
     }
 
-    /// Waits until this node's state is worth saving; `None` when the node stops.
+    /// Waits until this node's state is fit to save. Returns `None` if the node shuts down.
     async fn wait_ready(&self) -> Option<[u8; 16]> {
         loop {
             if self.shutdown.is_cancelled() {
                 return None;
             }
-            // A node without a majority isn't ready, and that is when an operator wants its state most.
+            // A node without a quorum isn't ready, but that is when an operator most needs its state.
             let is_wanted = self.control.is_ordered()
                 && !self
                     .handle
@@ -175,8 +175,8 @@ impl Schedule {
         }
     }
 
-    /// Returns the age of the newest snapshot, including snapshots of earlier runs. `None` if there
-    /// is none, or if a wrong clock dated it in the future.
+    /// Returns the age of the newest snapshot, including snapshots from earlier runs. Returns `None` if there is
+    /// none, or if an incorrect clock dated it in the future.
     fn age_of_newest(&self, job: &Job, last_saved: Option<Instant>) -> Option<Duration> {
         let newest = newest(job)?;
         if let Some(last_saved) = last_saved {

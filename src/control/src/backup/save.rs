@@ -47,7 +47,7 @@ pub(super) struct Saved {
 }
 
 impl Job {
-    /// Saves the snapshot. The error says what to do.
+    /// Saves the snapshot. The error message includes a remedy.
     pub(super) fn save(self) -> Result<Saved, String> {
         let directory = self.directory.clone();
         let failed = |error: io::Error| refused(&directory, &error);
@@ -101,8 +101,8 @@ impl Job {
         })?;
         if inspection.applied_index != self.index {
             return Err(
-                "the snapshot that was just written is another one; is the directory shared \
-                        with a node of the same id?"
+                "the snapshot that was just written has an unexpected index; is the directory shared \
+                        with a node of the same ID?"
                     .to_owned(),
             );
         }
@@ -110,19 +110,19 @@ impl Job {
     }
 }
 
-/// When this node's newest snapshot of this cluster was saved.
+/// Returns when this node's newest snapshot of this cluster was saved.
 pub(super) fn newest(job: &Job) -> Option<SystemTime> {
     let newest = OwnFiles::of(job).list().ok()?.pop()?;
     fs::metadata(newest).ok()?.modified().ok()
 }
 
-/// Seconds since 1970.
+/// Converts a time to Unix seconds.
 pub(super) fn unix_seconds(time: SystemTime) -> i64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
 }
 
-/// The files of one node and cluster in a directory that others may use too.
+/// The files of one node and cluster in a directory that may be shared.
 pub(super) struct OwnFiles {
     directory: PathBuf,
     prefix: String,
@@ -161,7 +161,7 @@ impl OwnFiles {
         Ok(found)
     }
 
-    /// All snapshots, the oldest first.
+    /// Returns all snapshots, oldest first.
     pub(super) fn list(&self) -> io::Result<Vec<PathBuf>> {
         self.names(&self.prefix, &self.suffix)
     }
@@ -176,7 +176,7 @@ impl OwnFiles {
         Ok(())
     }
 
-    /// Removes all but the newest `keep`; returns how many.
+    /// Removes all but the newest `keep` snapshots, and returns how many were removed.
     fn remove_oldest(&self, keep: usize) -> Result<usize, String> {
         let failed = |error: io::Error| refused(&self.directory, &error);
         let all = self.list().map_err(failed)?;
@@ -194,7 +194,7 @@ fn shares_disk(one: &Path, other: &Path) -> bool {
     device(one).is_some() && device(one) == device(other)
 }
 
-/// A file that stops growing before the node's own disk is full, and when the node stops.
+/// A file whose writes fail if the node's own disk is nearly full or the node is shutting down.
 struct Guarded<'s> {
     file: File,
     shares_disk: bool,
@@ -237,8 +237,8 @@ fn advise(directory: &Path, reason: &str) -> String {
         ["No space left", "no storage space", "os error 28", "Quota exceeded", "quota exceeded"];
     if full.iter().any(|sign| reason.contains(sign)) {
         return format!(
-            "{} is full, or would leave its disk without room for the node ({reason}): free space, keep \
-             fewer (PEAT_BACKUP_KEEP), or name another place (PEAT_BACKUP_DIR)",
+            "{} is full, or the snapshot would leave the node too little disk space ({reason}): free up space, \
+             keep fewer snapshots (PEAT_BACKUP_KEEP), or choose another directory (PEAT_BACKUP_DIR)",
             directory.display()
         );
     }

@@ -1,4 +1,4 @@
-//! What a node tells of its backups, and the order to save one now.
+//! A node's backup status, and on-demand snapshot requests.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 
 use super::save::{OwnFiles, unix_seconds};
 
-/// Most snapshots that a node lists; older ones are left out.
+/// Maximum number of snapshots that a node lists. Older ones are omitted.
 const LISTED_MAX: usize = 100;
 
 /// A node's backups.
@@ -20,13 +20,13 @@ const LISTED_MAX: usize = 100;
 pub struct BackupStatus {
     /// The backup directory on the node's own machine.
     directory: String,
-    /// The time between two scheduled snapshots, in ms.
+    /// The interval between scheduled snapshots, in ms.
     interval_ms: u64,
-    /// How many snapshots the node keeps.
+    /// The number of snapshots that the node retains.
     keep: u64,
-    /// Whether a snapshot is ordered or being written.
+    /// Whether a snapshot has been requested or is being written.
     pub saving: bool,
-    /// Unix time in ms at which the next snapshot is due; null while one is written.
+    /// Unix time in ms at which the next snapshot is due; null while one is being written.
     next_at: Option<u64>,
     /// Why the last attempt failed; null after a success.
     pub failure: Option<BackupFailure>,
@@ -34,12 +34,12 @@ pub struct BackupStatus {
     pub snapshots: Vec<BackupFile>,
 }
 
-/// An attempt to save that failed.
+/// A failed attempt to save a snapshot.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct BackupFailure {
     /// Unix time in ms at which the attempt failed.
     pub at: u64,
-    /// What is wrong and what to do.
+    /// The cause of the failure and how to fix it.
     pub reason: String,
 }
 
@@ -52,7 +52,7 @@ pub struct BackupFile {
     pub index: u64,
     /// The file's size in bytes.
     bytes: u64,
-    /// Unix time in ms at which the file was saved, to a whole second.
+    /// Unix time in ms at which the file was saved, with one-second precision.
     saved_at: i64,
 }
 
@@ -71,7 +71,7 @@ impl Progress {
     }
 }
 
-/// What the schedule shares with the API.
+/// State shared between the schedule and the API.
 pub struct BackupControl {
     directory: PathBuf,
     interval_ms: u64,
@@ -85,12 +85,12 @@ impl BackupControl {
         Self { directory, interval_ms, keep: config.keep, progress: watch::Sender::default() }
     }
 
-    /// Has the schedule save now. Orders that arrive while a snapshot is written share the next one.
+    /// Requests an immediate snapshot. Requests that arrive during a snapshot are all served by the next one.
     pub fn order(&self) {
         self.progress.send_modify(|progress| progress.orders += 1);
     }
 
-    /// Returns the schedule's state with this node's files. Blocks to read the directory.
+    /// Returns the schedule's state and this node's files. Blocks while reading the directory.
     pub fn status(&self, cluster_id: [u8; 16], node_id: NodeId) -> BackupStatus {
         let progress = self.progress.borrow().clone();
         let own = OwnFiles::new(&self.directory, cluster_id, node_id);
@@ -104,7 +104,7 @@ impl BackupControl {
                 saved_at,
             })
         };
-        // A directory that can't be read fails the next attempt, which says why.
+        // If the directory is unreadable, the next attempt fails and reports the reason.
         let files = own.list().unwrap_or_default().into_iter().rev();
         BackupStatus {
             directory: self.directory.display().to_string(),
@@ -125,7 +125,7 @@ impl BackupControl {
         self.progress.borrow().is_ordered()
     }
 
-    /// Waits for the end of a pause, or for an order.
+    /// Waits until `pause` has elapsed or a snapshot is requested.
     pub(super) async fn rest(&self, pause: Duration) {
         let next_at = u64::try_from(pause.as_millis()).ok().map(|ms| unix_ms().saturating_add(ms));
         self.progress.send_modify(|progress| progress.next_at = next_at);
@@ -138,7 +138,7 @@ impl BackupControl {
             .send_modify(|progress| (progress.is_writing, progress.next_at) = (true, None));
     }
 
-    /// Notes the end of an attempt that began after so many orders.
+    /// Records the end of an attempt. `orders` is the request count at the time the attempt started.
     pub(super) fn finished(&self, orders: u64, failure: Option<&String>) {
         self.progress.send_modify(|progress| {
             progress.is_writing = false;

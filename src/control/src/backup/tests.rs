@@ -1,4 +1,4 @@
-//! Saving by schedule, over a real node's state and real files.
+//! Tests scheduled snapshots against a real node's state and real files.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::WriteSnapshot;
 use super::save::{Job, newest};
 
-/// A cluster of one, with a state worth saving.
+/// Starts a single-node cluster that has state to save.
 async fn node(folder: &Path) -> Node {
     drop(rustls::crypto::ring::default_provider().install_default());
     let node = Node::start(ClusterConfig {
@@ -61,7 +61,7 @@ fn names(folder: &Path) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_saved_snapshot_is_whole_and_only_the_oldest_of_the_same_node_go() {
+async fn saved_snapshot_is_complete_and_only_the_nodes_own_oldest_are_deleted() {
     let folder = tempfile::tempdir().unwrap();
     let node = node(folder.path()).await;
     let handle = node.handle();
@@ -98,7 +98,7 @@ async fn a_saved_snapshot_is_whole_and_only_the_oldest_of_the_same_node_go() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_of_the_same_index_is_not_written_again_but_counts_as_new() {
+async fn snapshot_at_the_same_index_is_touched_instead_of_rewritten() {
     let folder = tempfile::tempdir().unwrap();
     let node = node(folder.path()).await;
     let handle = node.handle();
@@ -111,14 +111,14 @@ async fn a_snapshot_of_the_same_index_is_not_written_again_but_counts_as_new() {
     let mut again = job(&handle, folder.path(), 2);
     again.index = index;
     assert_eq!(newest(&again), Some(long_ago));
-    again.write = Box::new(|_| panic!("it is there already"));
+    again.write = Box::new(|_| panic!("the snapshot already exists"));
     assert_eq!(again.save().unwrap().path, saved.path);
     assert!(newest(&job(&handle, folder.path(), 2)).unwrap() > long_ago);
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_that_fails_leaves_the_old_ones_and_nothing_of_itself() {
+async fn failed_snapshot_keeps_the_old_ones_and_leaves_no_partial_file() {
     use backup::SnapshotError::Failed;
     let folder = tempfile::tempdir().unwrap();
     let node = node(folder.path()).await;
