@@ -1,4 +1,4 @@
-//! Builds an applicant from an enrolment's body, bearer token and TLS certificate.
+//! Builds an applicant from an enrollment request's body, bearer token and TLS client certificate.
 
 use axum::http::HeaderMap;
 use peat_gateway_control::Error;
@@ -22,7 +22,7 @@ pub(super) fn applicant(
 ) -> Result<(Applicant, Proof), Error> {
     let Order { call, body: Body(body), .. } = order;
     let proof = Proof { timestamp_ms: body.timestamp_ms, signature: signature(&body.signature)? };
-    // Any other bearer is a proxy's or an operator's secret, and must not reach a tenant's provider.
+    // Any other bearer token is a proxy's or an operator's secret, and must not reach a tenant's provider.
     let own_token = bearer(headers).filter(|shown| is_token(shown)).map(str::to_owned);
     let incidental = bearer(headers)
         .filter(|shown| Token::read(shown).is_some())

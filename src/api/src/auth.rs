@@ -1,5 +1,5 @@
-//! Finds a request's caller: the holder of a token or a session, else the node's own machine where
-//! no token is configured.
+//! Authenticates a request's caller by token or session or, if no token is configured, as a process on
+//! the node's own machine.
 
 use std::net::IpAddr;
 
@@ -16,7 +16,7 @@ use super::origin::Origin;
 use super::request::asked_consistency;
 use super::{Api, cookie};
 
-/// Routes that are read without a majority even where the request doesn't ask for a stale answer.
+/// Routes that are read without a quorum even if the request does not specify a stale read.
 const LOCAL: &[&str] = &[
     "/cluster",
     "/cluster/backups",
@@ -28,8 +28,8 @@ const LOCAL: &[&str] = &[
     "/watch",
 ];
 
-/// Routes that people and their providers use before a session exists. The service checks the
-/// proofs.
+/// Routes that users and their identity providers call before a session exists. The service verifies
+/// the credentials.
 const SIGN_IN: &[&str] = &[
     "/session/callback/{provider}",
     "/session/device/{provider}",
@@ -40,15 +40,15 @@ const SIGN_IN: &[&str] = &[
     "/session/token/{provider}",
 ];
 
-/// The header of a request that a page sends by itself, and that therefore keeps no session alive.
+/// Marks a request that a page sends in the background, and that therefore doesn't extend the session.
 pub(super) const BACKGROUND: &str = "x-peat-background";
 
-/// Routes for probes and scrapers, which need no authentication. An organisation is shown only to
-/// its readers.
+/// Routes for probes and scrapers, which need no authentication. An organization is visible only to
+/// callers with permission to read it.
 pub(super) const PUBLIC: &[&str] = &["/livez", "/readyz", "/health", "/metrics"];
 
-/// Routes for devices, which have no account. The service checks the device's key or certificate,
-/// and counts every refusal for the audit log.
+/// Routes for devices, which have no account. The service verifies the device's key or certificate,
+/// and counts every rejection for the audit log.
 pub(super) const DEVICES: &[&str] = &[
     "/orgs/{org_id}/formations/{app_id}/enroll",
     "/orgs/{org_id}/formations/{app_id}/renew",
@@ -56,25 +56,25 @@ pub(super) const DEVICES: &[&str] = &[
     "/orgs/{org_id}/formations/{app_id}/device-code",
 ];
 
-/// The callers that are let in besides the people and API tokens that have roles.
+/// The callers that are allowed in addition to users and API tokens that have roles.
 #[derive(Clone, Debug)]
 pub enum Access {
     /// Holders of one of these tokens.
     Tokens(Tokens),
-    /// Processes on this machine: a loopback address, a loopback `Host` (so that no web page can
-    /// reach in by a name that it resolves to loopback), no foreign `Origin`, no proxy.
+    /// Processes on this machine. Requires a loopback address, a loopback `Host` (so that a web page can't
+    /// gain access through a name that resolves to loopback), no foreign `Origin`, and no proxy.
     Loopback,
-    /// Everybody. For closed test networks only.
+    /// Everyone. For isolated test networks only.
     Open,
 }
 
-/// Authenticates the caller. An unknown path needs no authentication for its 404.
+/// Authenticates the caller. An unknown path returns 404 without authentication.
 ///
-/// Every route but the public ones takes or shows secrets, if only the token that is asked for: where others could
-/// read along, nobody is heard unless the configuration says so.
+/// Every non-public route accepts or returns secrets, at least the token that it requires. Requests over a
+/// transport that others could eavesdrop on are therefore denied unless the configuration allows them.
 ///
 /// # Errors
-/// The caller isn't authenticated, or not over this transport.
+/// The caller is not authenticated, or the transport is insecure.
 pub(super) async fn authenticate(
     api: &Api,
     route: Option<&MatchedPath>,
@@ -83,8 +83,8 @@ pub(super) async fn authenticate(
 ) -> Result<Caller, Error> {
     match route.map(MatchedPath::as_str) {
         None => Ok(Caller::Anonymous),
-        // `/metrics` shows more to an authenticated caller. A wrong token is refused as elsewhere:
-        // here nobody would notice guesses.
+        // `/metrics` returns more to an authenticated caller. An invalid token is rejected as on other routes,
+        // because attempts to guess a token would otherwise go unnoticed here.
         Some("/metrics") if origin.private || api.allow_plain_http => {
             match identify(api, "/metrics", request, origin).await {
                 Err(error)
@@ -103,16 +103,16 @@ pub(super) async fn authenticate(
     }
 }
 
-/// Whether a route takes requests without authentication by this module.
+/// Whether a route accepts requests without authentication by this module.
 pub(super) fn is_for_anybody(route: &str) -> bool {
     PUBLIC.contains(&route) || DEVICES.contains(&route) || SIGN_IN.contains(&route)
 }
 
 fn insecure_transport() -> Error {
-    let detail = "this request came over plain HTTP, where others can read tokens and secrets: ask over https. For \
-                  that the node needs a certificate (PEAT_TLS_CERT, PEAT_TLS_KEY), or a proxy that it trusts \
-                  (PEAT_TRUSTED_PROXIES) and that says X-Forwarded-Proto: https. In a closed test network, \
-                  PEAT_ALLOW_PLAIN_HTTP=true lets plain HTTP pass";
+    let detail = "this request was sent over plain HTTP, which exposes tokens and secrets: use https. This \
+                  requires a certificate on the node (PEAT_TLS_CERT, PEAT_TLS_KEY), or a trusted proxy \
+                  (PEAT_TRUSTED_PROXIES) that sets X-Forwarded-Proto: https. In an isolated test network, \
+                  set PEAT_ALLOW_PLAIN_HTTP=true to allow plain HTTP";
     Error::new(Kind::Forbidden, "insecure_transport", detail)
 }
 
@@ -133,7 +133,7 @@ async fn identify(
         }
         None if let Some(secret) = cookie::session(request, origin)? => {
             match Box::pin(look_up(api, route, request, api.credential(secret, origin))).await {
-                // An old cookie must not lock out a browser that needs none.
+                // An expired cookie must not lock out a browser that doesn't need one.
                 Err(ended) if ended.kind == Kind::Unauthenticated => {
                     configured(&api.access, request, origin).map_err(|_| ended)?
                 }
@@ -146,8 +146,8 @@ async fn identify(
     Ok(caller)
 }
 
-/// Looks a credential up in a view that is as new as the request's own: what was withdrawn before a request began is
-/// refused, unless the request only reads what this node has.
+/// Looks up a credential with the same consistency as the request itself. A credential that was revoked before
+/// the request started is rejected, unless the request only reads this node's local state.
 async fn look_up(
     api: &Api,
     route: &str,
@@ -164,7 +164,7 @@ fn consistency(route: &str, request: &Parts) -> Consistency {
 }
 
 impl Api {
-    /// Puts beside a secret what this node checks the secret against.
+    /// Combines a secret with the data that this node needs to verify it.
     pub(super) fn credential(&self, secret: Secret, origin: &Origin) -> Credential {
         let admin_tokens = match &self.access {
             Access::Tokens(tokens) => Some(tokens.clone()),
@@ -174,15 +174,15 @@ impl Api {
     }
 }
 
-/// Returns the caller that the node's configuration lets in.
+/// Returns the caller as authenticated by the node's configuration.
 fn configured(access: &Access, request: &Parts, origin: &Origin) -> Result<Caller, Error> {
     match access {
         Access::Open => Ok(Caller::Open),
         Access::Loopback => {
             check_loopback(request, origin).map(|()| Caller::Loopback).map_err(|why| {
                 let detail = format!(
-                    "no token is configured, so only this machine is served, and {why}; set \
-                     PEAT_ADMIN_TOKEN to serve others"
+                    "no token is configured, so only local requests are allowed, but {why}; set \
+                     PEAT_ADMIN_TOKEN to allow remote requests"
                 );
                 Error::new(Kind::Forbidden, "loopback_only", detail)
             })
@@ -199,22 +199,22 @@ fn check_loopback(request: &Parts, origin: &Origin) -> Result<(), &'static str> 
         return Err("the request came through a proxy");
     }
     if !origin.address.is_some_and(|address| address.is_loopback()) {
-        return Err("the request came from another one");
+        return Err("the request came from another machine");
     }
     if !host(&request.uri, &request.headers).is_some_and(is_loopback_host) {
         return Err("the request's Host is not a loopback name");
     }
     let origin = request.headers.get(header::ORIGIN);
     if origin.is_some_and(|origin| !is_loopback_origin(origin.as_bytes())) {
-        return Err("the request was made by a web page of another host");
+        return Err("the request was made by a web page on another host");
     }
     if !request.method.is_safe() && cookie::is_from_own_page(request) == Some(false) {
-        return Err("the request was made by a web page of another port");
+        return Err("the request was made by a web page on another port");
     }
     Ok(())
 }
 
-/// The host that the client named, without port.
+/// Returns the host that the client requested, without the port.
 fn host<'r>(uri: &'r Uri, headers: &'r HeaderMap) -> Option<&'r str> {
     if let Some(host) = uri.host() {
         return Some(host);

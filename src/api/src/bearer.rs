@@ -1,4 +1,4 @@
-//! Reads a request's bearer token, and has a provider judge a token that isn't the gateway's own.
+//! Reads a request's bearer token, and has an identity provider verify tokens that the gateway didn't issue.
 
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
@@ -9,10 +9,10 @@ use peat_gateway_state::ids::OrgId;
 
 use super::{Access, Api};
 
-/// The header that names the token's provider, as `ORG:ID` or `ID`.
+/// The header that specifies the token's provider, as `ORG:ID` or `ID`.
 const PROVIDER: &str = "x-peat-provider";
 
-/// The token of the one `Authorization: Bearer` header.
+/// Returns the token in the `Authorization: Bearer` header, if there is exactly one such header.
 pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
     let mut values = headers.get_all(header::AUTHORIZATION).iter();
     let (Some(value), None) = (values.next(), values.next()) else {
@@ -22,8 +22,8 @@ pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }
 
-/// Returns the bearer token if it is for a provider to judge. An opaque one is only where the request says so: a mistyped
-/// administrator's token must not be sent to any provider.
+/// Returns the bearer token if an identity provider should verify it. An opaque token qualifies only if the
+/// request specifies a provider, because a mistyped admin token must not be sent to any provider.
 pub(super) fn access_token<'r>(api: &Api, request: &'r Parts) -> Option<&'r str> {
     bearer(&request.headers).filter(|token| {
         (request.headers.contains_key(PROVIDER) || Token::read(token).is_some())
@@ -31,7 +31,7 @@ pub(super) fn access_token<'r>(api: &Api, request: &'r Parts) -> Option<&'r str>
     })
 }
 
-/// Returns the token's bearer; `None` where no provider issued the token and the node demands no token.
+/// Returns the token's caller, or `None` if no provider issued the token and the node doesn't require one.
 pub(super) async fn bearer_of(
     api: &Api,
     request: &Parts,
@@ -43,8 +43,8 @@ pub(super) async fn bearer_of(
         api.service.bearer_of(token, named, organization(request).as_ref(), consistency).await?;
     if caller.is_none() && matches!(api.access, Access::Tokens(_)) {
         let detail = format!(
-            "found no identity provider for the token's issuer; outside /orgs/ORG, name an organization's provider \
-             in the header `{PROVIDER}: ORG:ID`"
+            "found no identity provider for the token's issuer; outside /orgs/ORG, specify an organization's \
+             provider in the `{PROVIDER}: ORG:ID` header"
         );
         return Err(Error::new(Kind::Unauthenticated, "unauthenticated", detail));
     }

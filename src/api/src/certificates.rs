@@ -1,4 +1,4 @@
-//! Certificates of mesh nodes: the inventory, what operators issue and revoke.
+//! Routes for listing, issuing and revoking device certificates.
 
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -27,7 +27,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(list_revocations))
 }
 
-/// Which certificates are asked for.
+/// Filters and pagination for a certificate listing.
 #[derive(Debug, Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct CertificatesQuery {
@@ -36,7 +36,7 @@ struct CertificatesQuery {
     limit: usize,
     /// The opaque position at which the page begins, from the previous page's `Link` header.
     cursor: Option<String>,
-    /// Only valid certificates that expire within this many ms, the soonest first. The answer is a
+    /// Only valid certificates that expire within this many ms, soonest first. The response is a
     /// single page, and `cursor` is ignored.
     expiring_within_ms: Option<u64>,
 }
@@ -49,7 +49,7 @@ impl Parameters for CertificatesQuery {
     }
 }
 
-/// Lists a formation's certificates by node id. Expired and revoked ones are among them for 30 days.
+/// Lists a formation's certificates by node ID. Expired and revoked certificates are listed for 30 days.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/certificates",
@@ -78,7 +78,7 @@ async fn list_certificates(
     Ok(shown.followed_by(next))
 }
 
-/// Certifies a key, or certifies it anew with other rights.
+/// Issues a certificate for a key, or reissues it with a different tier or permissions.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/certificates",
@@ -115,7 +115,7 @@ async fn issue_certificate(
     Ok(created(&org, &app, Shown::of(reply, Into::into)))
 }
 
-/// Registers a certificate that a mesh node with the permission to enrol others has signed.
+/// Registers a certificate that was signed by a device with permission to enroll others.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/delegated-certificates",
@@ -136,16 +136,16 @@ async fn register_certificate(
 
 fn created(org: &str, app: &str, shown: Shown<CertificateView>) -> Shown<CertificateView> {
     let node = shown.value().map(|view| view.peer_id.clone()).unwrap_or_default();
-    // A node id that would need escaping is left out of the location; the client knows the id.
+    // A node ID that would need escaping is omitted from the location; the client already knows the ID.
     shown.created(&format!("/orgs/{org}/formations/{app}/certificates/{node}"))
 }
 
-/// Shows a mesh node's newest certificate.
+/// Returns a device's latest certificate.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/certificates/{node_id}",
     tag = "certificates",
-    params(("node_id" = String, Path, description = "The mesh node's id, percent-encoded")),
+    params(("node_id" = String, Path, description = "The device's node ID, percent-encoded")),
     responses((status = 200, body = CertificateView))
 )]
 async fn get_certificate(
@@ -157,12 +157,12 @@ async fn get_certificate(
     Ok(Shown::of(reply, Into::into))
 }
 
-/// Revokes a mesh node's certificate, and its key for as long as the formation exists.
+/// Revokes a device's certificate. Its key stays revoked for as long as the formation exists.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/certificates/{node_id}/revoke",
     tag = "certificates",
-    params(("node_id" = String, Path, description = "The mesh node's id, percent-encoded")),
+    params(("node_id" = String, Path, description = "The device's node ID, percent-encoded")),
     request_body = RevocationBody,
     responses((status = 200, body = RevokedView))
 )]
@@ -181,7 +181,7 @@ async fn revoke_certificate(
     }))
 }
 
-/// Lists the keys that were revoked in a formation.
+/// Lists a formation's revoked keys.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/revocations",

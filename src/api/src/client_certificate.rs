@@ -1,10 +1,10 @@
-//! The certificates that a client showed in the TLS handshake.
+//! The certificates that a client presented in the TLS handshake.
 
 use std::sync::Arc;
 
 use rustls::pki_types::CertificateDer;
 
-/// A request extension: the client's chain, the holder's certificate first. The handshake has proved that the client has
-/// the key, and nothing more: an identity provider decides whether the chain is trusted.
+/// A request extension with the client's certificate chain, leaf first. The handshake only proves that the
+/// client has the private key; an identity provider decides whether the chain is trusted.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClientChain(pub(super) Arc<[CertificateDer<'static>]>);

@@ -1,4 +1,4 @@
-//! The cluster: nodes and settings.
+//! Routes for cluster status and settings.
 
 use axum::extract::State;
 use peat_gateway_state::command::UpdateSettings;
@@ -17,7 +17,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(get_settings, update_settings))
 }
 
-/// Shows the nodes and who leads. Asks every node; one that doesn't answer in 1 s is `down`.
+/// Returns the nodes and the leader. Queries every node; one that doesn't respond within 1 s is `down`.
 #[utoipa::path(get, path = "/cluster", tag = "cluster", responses((status = 200, body = ClusterView)))]
 async fn get_cluster(State(api): State<Api>, ask: Ask<()>) -> Answer<ClusterView> {
     let reply = api.service.cluster_status(&ask.call).await?;
@@ -26,15 +26,14 @@ async fn get_cluster(State(api): State<Api>, ask: Ask<()>) -> Answer<ClusterView
     Ok(Shown::of(reply, |status| ClusterView::of(status, restored)).tagged(index))
 }
 
-/// Lets a restored cluster deliver and observe meshes. A restored cluster waits for this request
-/// because its backup lacks later revocations and deliveries. Repeating the request changes
-/// nothing.
+/// Allows a restored cluster to deliver events and observe meshes. A restored cluster waits for this
+/// request because its backup lacks later revocations and deliveries. The request is idempotent.
 #[utoipa::path(post, path = "/cluster/release", tag = "cluster", responses((status = 204)))]
 async fn release_cluster(State(api): State<Api>, order: Order<Empty>) -> Answer<()> {
     Ok(Shown::nothing(api.service.release_restored(&order.call).await?))
 }
 
-/// Shows the settings that all nodes share.
+/// Returns the cluster-wide settings.
 #[utoipa::path(
     get,
     path = "/cluster/settings",
@@ -45,7 +44,7 @@ async fn get_settings(State(api): State<Api>, ask: Ask<()>) -> Answer<SettingsVi
     Ok(Shown::of(api.service.settings(&ask.call).await?, SettingsView::from))
 }
 
-/// Changes the cluster's settings. Omitted fields keep their values.
+/// Updates the cluster settings. Omitted fields keep their values.
 #[utoipa::path(
     patch,
     path = "/cluster/settings",

@@ -1,13 +1,13 @@
 //! Accepting, serving and draining connections.
 //!
 //! ```text
-//!  one connection = one task:  read ─► a stream for each request, polled here ─► write all that are ready at once
+//!  one connection = one task:  read ─► one stream per request, polled here ─► write all ready responses together
 //! ```
 //!
-//! Requests of an HTTP/2 connection run in the connection's own task. Tasks of their own would be woken and
-//! moved between threads one by one, and each would have its answer written by itself; a proxy's many
-//! connections use all processors all the same. A stream that panics is reset; its connection goes on. The TLS
-//! handshake, where there is one, runs in that task too and holds up no other connection.
+//! The requests of an HTTP/2 connection run in the connection's own task. Separate tasks would be woken and
+//! moved between threads individually, and each response would need its own write. A proxy opens many
+//! connections, so all CPU cores are still used. A stream that panics is reset, and its connection continues.
+//! The TLS handshake, if any, also runs in that task, so it doesn't block other connections.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -47,12 +47,12 @@ pub(super) use super::limits::Limits;
 use super::origin::Encrypted;
 use super::tls::ServerCertificate;
 
-/// Most requests under way on one HTTP/2 connection; the client's further ones wait on its side.
+/// Maximum number of in-flight requests on one HTTP/2 connection. The client queues further requests.
 const STREAMS_PER_CONNECTION_MAX: u32 = 256;
-/// Pause after a failed accept, such as for want of file descriptors, so that it doesn't spin.
+/// Delay after a failed accept, such as when out of file descriptors, so that the loop doesn't spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// What every connection is served with.
+/// The state shared by all connections.
 #[derive(Clone)]
 struct Server {
     router: Router,
@@ -60,8 +60,8 @@ struct Server {
     shutdown: CancellationToken,
 }
 
-/// Serves until `shutdown` is cancelled, then lets requests finish for up to [`DRAIN_TIMEOUT`]. With a certificate
-/// it speaks TLS only.
+/// Serves until `shutdown` is canceled, then lets requests finish for up to [`DRAIN_TIMEOUT`]. With a
+/// certificate, accepts only TLS connections.
 pub(super) async fn serve(
     listener: TcpListener,
     certificate: Option<ServerCertificate>,
@@ -86,7 +86,7 @@ pub(super) async fn serve(
         match accepted {
             Ok((stream, from, place)) => {
                 let server = server.clone();
-                // Tasks of two types: a plain connection pays nothing for TLS.
+                // Two separate task types, so that a plaintext connection has no TLS overhead.
                 match certificate.clone() {
                     None => connections.spawn(async move {
                         let _place = place;
@@ -106,7 +106,7 @@ pub(super) async fn serve(
             }
             Err(error) if is_the_clients(&error) => {}
             Err(error) => {
-                tracing::warn!(%error, "could not accept a connection");
+                tracing::warn!(%error, "failed to accept connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -114,26 +114,26 @@ pub(super) async fn serve(
     drop(listener);
     connections.close();
     if tokio::time::timeout(DRAIN_TIMEOUT, connections.wait()).await.is_err() {
-        tracing::warn!("connections were still open when the drain time was over; they are cut");
+        tracing::warn!("drain timed out; dropping the connections that are still open");
     }
 }
 
-/// The connection was gone before it was accepted.
+/// Whether the connection was closed before it was accepted.
 fn is_the_clients(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
     matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset)
 }
 
-/// Has the system send what is written at once; `false` where the connection is gone already.
+/// Sets `TCP_NODELAY`. Returns `false` if the connection is already closed.
 fn is_there(stream: &TcpStream) -> bool {
     let set = stream.set_nodelay(true);
     if let Err(error) = &set {
-        tracing::debug!(%error, "a connection was gone before it was served");
+        tracing::debug!(%error, "connection closed before it was served");
     }
     set.is_ok()
 }
 
-/// Shakes hands with a client; `None` where it fails, takes too long, or the node drains.
+/// Performs the TLS handshake. Returns `None` if it fails or times out, or if the node is draining.
 async fn handshake(
     stream: TcpStream,
     from: SocketAddr,
@@ -147,13 +147,13 @@ async fn handshake(
     let handshake = tokio::time::timeout(server.limits.first_request_timeout, handshake);
     match server.shutdown.run_until_cancelled(handshake).await? {
         Ok(Ok(stream)) => return Some(stream),
-        Ok(Err(error)) => tracing::debug!(%from, %error, "a TLS handshake failed"),
-        Err(_) => tracing::debug!(%from, "a TLS handshake took too long"),
+        Ok(Err(error)) => tracing::debug!(%from, %error, "TLS handshake failed"),
+        Err(_) => tracing::debug!(%from, "TLS handshake timed out"),
     }
     None
 }
 
-/// Serves one connection to its end; after `shutdown`, or where nothing is asked, only what is under way.
+/// Serves a connection until it closes. After `shutdown` or an idle timeout, only in-flight requests finish.
 async fn connection<S>(stream: S, from: SocketAddr, tls: Option<ClientChain>, server: Server)
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
@@ -194,10 +194,10 @@ where
         () = served.as_mut() => return,
         () = shutdown.cancelled() => {}
         () = asked.nothing() => {
-            tracing::debug!(%from, "closing a connection on which nothing is asked");
+            tracing::debug!(%from, "closing idle connection");
             if !asked.anything() {
-                // The connection may be in the middle of a request's head, for which there would be
-                // more time.
+                // The connection may have sent part of a request's headers, which a graceful shutdown would
+                // keep waiting for.
                 return;
             }
         }
@@ -208,8 +208,8 @@ where
     served.await;
 }
 
-/// A connection whose writes aren't vectored: then HTTP/2 copies answers of up to 1 KiB together and writes
-/// many at once, instead of each by itself.
+/// A connection with vectored writes disabled. HTTP/2 then coalesces responses of up to 1 KiB into a single
+/// write, instead of writing each one separately.
 struct Unvectored<S>(S);
 
 impl<S: AsyncRead + Unpin> AsyncRead for Unvectored<S> {
@@ -240,13 +240,13 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Unvectored<S> {
     }
 }
 
-/// What is asked on a connection. Neither the detection of the version nor HTTP/2 limits how long nothing is.
+/// Tracks in-flight requests to enforce the idle timeout, which neither protocol detection nor HTTP/2 provides.
 struct Asked {
     limits: Limits,
     began: Instant,
-    /// Streams of HTTP/2 that are under way; one for ever where HTTP/1.1 is spoken, which has its own limit.
+    /// The number of in-flight HTTP/2 streams. Stays at 1 for HTTP/1.1, which has its own idle timeout.
     under_way: AtomicUsize,
-    /// When the last one ended: milliseconds from `began`, plus one; 0 before the first.
+    /// When the last stream finished, in milliseconds since `began` plus one; 0 until the first finishes.
     last_ms: AtomicU64,
 }
 
@@ -260,12 +260,12 @@ impl Asked {
         self.under_way.store(1, Ordering::Relaxed);
     }
 
-    /// Whether anything ever was.
+    /// Whether the connection has ever received a request.
     fn anything(&self) -> bool {
         self.under_way.load(Ordering::Relaxed) > 0 || self.last_ms.load(Ordering::Relaxed) > 0
     }
 
-    /// Resolves once nothing has been asked for too long.
+    /// Resolves when the first-request timeout or the idle timeout expires.
     async fn nothing(&self) {
         let Limits { first_request_timeout, idle_timeout, .. } = self.limits;
         loop {
@@ -283,7 +283,7 @@ impl Asked {
     }
 }
 
-/// A stream that is under way, as long as it lives.
+/// A guard that counts a stream as in flight until it is dropped.
 struct UnderWay(Arc<Asked>);
 
 impl UnderWay {
@@ -301,7 +301,7 @@ impl Drop for UnderWay {
     }
 }
 
-/// Takes a connection's new streams; their connection polls them.
+/// An executor that collects a connection's new streams, so that the connection's task can poll them.
 #[derive(Clone)]
 struct Started {
     streams: Arc<Mutex<Vec<BoxFuture<'static, ()>>>>,
@@ -317,11 +317,12 @@ impl Started {
 impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Started {
     fn execute(&self, stream: F) {
         let under_way = UnderWay::on(&self.asked);
-        // Handlers' panics are answered; this one came from a body that had begun. Dropping the stream resets it.
+        // A handler panic becomes an error response, so a panic here comes from a body that is already
+        // streaming. Dropping the stream resets it.
         let stream = AssertUnwindSafe(stream).catch_unwind().map(move |ended| {
             drop(under_way);
             if ended.is_err() {
-                tracing::error!("an answer panicked on its way; its stream is reset");
+                tracing::error!("response body panicked; resetting the stream");
             }
         });
         self.streams.lock().unwrap_or_else(PoisonError::into_inner).push(Box::pin(stream));
@@ -330,7 +331,7 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Started {
 
 /// A connection with its streams.
 struct Served<C> {
-    /// `None` once the connection has ended.
+    /// `None` once the connection has closed.
     connection: Option<Pin<Box<C>>>,
     started: Started,
     streams: FuturesUnordered<BoxFuture<'static, ()>>,
@@ -344,13 +345,13 @@ where
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         loop {
-            // Streams are polled first, so that the connection writes all their answers at once.
+            // Streams are polled first, so that the connection writes all their responses together.
             while let Poll::Ready(Some(())) = self.streams.poll_next_unpin(context) {}
             if let Some(connection) = &mut self.connection
                 && let Poll::Ready(ended) = connection.as_mut().poll(context)
             {
                 if let Err(error) = ended {
-                    tracing::debug!(%error, "a connection ended early");
+                    tracing::debug!(%error, "connection closed with an error");
                 }
                 self.connection = None;
             }

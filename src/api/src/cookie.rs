@@ -1,4 +1,4 @@
-//! The session's cookie, and the rule that keeps other sites from using the cookie.
+//! The session cookie, and the check that prevents other sites from using it.
 
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
@@ -7,10 +7,12 @@ use peat_gateway_control::{Error, Kind};
 
 use super::origin::Origin;
 
-/// The header that every change by cookie carries. A page of another origin can't send it, because there is no CORS.
+/// The header required on every cookie-authenticated write. A cross-origin page can't send it, because CORS
+/// is not enabled.
 const UI: &str = "x-peat-ui";
 
-/// Returns the cookie's name and its last attribute. Over plain HTTP of another machine, browsers keep no Secure cookie.
+/// Returns the cookie's name and its last attribute. Browsers don't store `Secure` cookies that a remote host
+/// sets over plain HTTP.
 pub(super) fn form(origin: &Origin) -> (&'static str, &'static str) {
     if origin.private { ("__Host-peat", "; Secure") } else { ("peat", "") }
 }
@@ -39,10 +41,11 @@ pub(super) fn value<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
         .find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='))
 }
 
-/// Returns the session that a request's cookie names.
+/// Returns the session secret in a request's cookie.
 ///
 /// # Errors
-/// `cross_site_request` where another page made the request, or a change lacks the marks of the gateway's own page.
+/// `cross_site_request` if another page made the request, or if a write lacks the headers that the gateway's
+/// own page sends.
 pub(super) fn session(request: &Parts, origin: &Origin) -> Result<Option<Secret>, Error> {
     let Some(secret) = value(&request.headers, form(origin).0).and_then(Secret::parse) else {
         return Ok(None);
@@ -53,17 +56,17 @@ pub(super) fn session(request: &Parts, origin: &Origin) -> Result<Option<Secret>
         None => request.method.is_safe(),
     };
     if !is_trusted {
-        let detail = "a session's cookie counts only in requests of the gateway's own page, and a change must carry \
-                      `x-peat-ui: 1`; programs send `Authorization: Bearer <token>`";
+        let detail = "a session cookie is accepted only in requests from the gateway's own page, and writes must \
+                      include `x-peat-ui: 1`; programs should send `Authorization: Bearer <token>`";
         return Err(Error::new(Kind::Forbidden, "cross_site_request", detail));
     }
     Ok(Some(secret))
 }
 
-/// Whether the page that made a request has the gateway's origin; `None` where no page made the request.
+/// Whether the page that made a request has the gateway's origin; `None` if no page made the request.
 pub(super) fn is_from_own_page(request: &Parts) -> Option<bool> {
     if let Some(site) = request.headers.get("sec-fetch-site") {
-        // `none` is an address that the person typed.
+        // `none` means that the user entered the URL.
         return (site != "none").then(|| site == "same-origin");
     }
     let page = request

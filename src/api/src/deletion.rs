@@ -1,4 +1,4 @@
-//! Deletions that can be tried out with `dry_run=true`.
+//! Deletions that can be previewed with `dry_run=true`.
 
 use axum::http::HeaderMap;
 use peat_gateway_control::Error;
@@ -9,11 +9,11 @@ use super::Api;
 use super::request::{Empty, OrderWith, Pairs, Parameters, invalid_parameter};
 use super::response::{Answer, Shown};
 
-/// Whether a deletion is only tried out.
+/// Whether a deletion is a dry run.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct DryRun {
-    /// Deletes nothing, and answers 200 with what would be removed.
+    /// Returns 200 with what would be removed, without deleting anything.
     #[param(default = false)]
     dry_run: bool,
 }
@@ -28,10 +28,10 @@ impl Parameters for DryRun {
     }
 }
 
-/// A request to delete.
+/// A delete request.
 pub(super) type Deletion = OrderWith<Empty, DryRun>;
 
-/// Deletes a part of an organisation, or counts what that would remove.
+/// Deletes a part of an organization, or counts what that would remove.
 pub(super) async fn delete(
     api: &Api,
     org: &str,

@@ -21,11 +21,11 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct ActionQuery {
-    /// Previews a change to this mesh access.
+    /// Previews changing `mesh_access` to this value.
     mesh_access: Option<Access>,
     /// Previews the revocation of this node ID.
     revoke: Option<String>,
-    /// With `revoke`: a former key of the node ID.
+    /// With `revoke`: a previous key of the node ID.
     public_key: Option<String>,
     /// With `revoke`: also revokes the certificates that the device signed.
     #[param(default = false)]

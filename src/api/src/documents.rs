@@ -1,4 +1,4 @@
-//! Routes that list and show a formation's documents.
+//! Routes for listing and reading a formation's documents.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
@@ -24,12 +24,12 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(list_document_changes))
 }
 
-/// Takes a parameter that is one of two words; returns whether it is not the default.
+/// Takes a parameter that has two valid values, and returns whether it is set to the non-default one.
 fn deviates(pairs: &mut Pairs, name: &str, [default, other]: [&str; 2]) -> Result<bool, Error> {
     match pairs.take(name) {
         Some(word) if word == other => Ok(true),
         Some(word) if word != default => {
-            Err(invalid_parameter(name, &format!("is neither {default} nor {other}")))
+            Err(invalid_parameter(name, &format!("must be {default} or {other}")))
         }
         _ => Ok(false),
     }
@@ -40,8 +40,8 @@ fn deviates(pairs: &mut Pairs, name: &str, [default, other]: [&str; 2]) -> Resul
 struct SelectionQuery {
     /// Only this collection: the part of the key before the first `:`.
     collection: Option<String>,
-    /// Only documents whose key begins with this text; with `collection`, whose id after the `:`
-    /// does.
+    /// Only documents whose key starts with this text. With `collection`, the prefix applies to the ID
+    /// after the `:`.
     prefix: Option<String>,
     /// `true` selects only diverged documents, `false` only the others.
     diverged: Option<bool>,
@@ -53,7 +53,7 @@ impl Parameters for SelectionQuery {
             collection: pairs.take("collection").filter(|name| !name.is_empty()),
             prefix: pairs.take("prefix"),
             diverged: (pairs.take("diverged").map(|word| word.parse()).transpose())
-                .map_err(|_| invalid_parameter("diverged", "is neither false nor true"))?,
+                .map_err(|_| invalid_parameter("diverged", "must be false or true"))?,
         })
     }
 }
@@ -71,7 +71,7 @@ impl From<SelectionQuery> for Selection {
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct OrderQuery {
-    /// The sort order: `key`, the default, or `newest` for the last changed document first.
+    /// The sort order: `key` (the default), or `newest` for the most recently changed document first.
     #[param(rename = "order", required = false, value_type = String)]
     newest_first: bool,
 }
@@ -90,7 +90,7 @@ struct ReadingQuery {
     /// bytes in the field `data`, shown in base64.
     #[param(required = false, value_type = String)]
     form: Form,
-    /// Shows the document as it was after these changes: hashes, separated by commas.
+    /// Returns the document as of these changes: a comma-separated list of change hashes.
     heads: Option<String>,
     /// Also lists each field with its type, its last change, and values that were written concurrently.
     #[param(default = false)]
@@ -112,10 +112,10 @@ impl Parameters for ReadingQuery {
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct ChangesQuery {
-    /// Changes with numbers below this one.
+    /// Only changes with a number less than this.
     before: Option<usize>,
-    /// The page size: 1 to 1000 changes. A page of large changes ends early, and its `Link` header
-    /// leads to the rest.
+    /// The page size: 1 to 1000 changes. A page of large changes may contain fewer; follow its `Link`
+    /// header for the rest.
     #[param(default = 100, minimum = 1, maximum = 1000)]
     limit: usize,
 }
@@ -126,7 +126,7 @@ impl Parameters for ChangesQuery {
     }
 }
 
-/// Lists a formation's documents, deleted ones too.
+/// Lists a formation's documents, including deleted ones.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents",
@@ -158,10 +158,10 @@ fn time_and_key(cursor: &str) -> Result<(u64, DocumentKey), Error> {
     let read = cursor
         .split_once(' ')
         .and_then(|(time, key)| Some((time.parse().ok()?, DocumentKey::from_trusted(key))));
-    read.ok_or_else(|| invalid_parameter("cursor", "belongs to another order"))
+    read.ok_or_else(|| invalid_parameter("cursor", "belongs to a different sort order"))
 }
 
-/// Counts a formation's documents and their bytes, in all and per collection.
+/// Returns the number and size of a formation's documents, in total and per collection.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/collections",
@@ -178,7 +178,7 @@ async fn count_documents(
     Ok(Shown::of(reply, |counts| counts))
 }
 
-/// Shows a document with its content. Percent-encode the key; a `/` in it is `%2F`.
+/// Returns a document with its content. Percent-encode the key; a `/` in it is `%2F`.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}",
@@ -198,7 +198,7 @@ async fn get_document(
         .map(|hash| hash.trim().parse::<automerge::ChangeHash>())
         .collect();
     let heads = heads.map_err(|_| {
-        invalid_parameter("heads", "takes hashes of 64 hexadecimal digits, separated by commas")
+        invalid_parameter("heads", "must be comma-separated hashes of 64 hexadecimal digits")
     })?;
     let reading = Reading { form, heads, with_fields: fields };
     Ok(Shown::of(api.service.document(&ask.call, &org, &app, &key, reading).await?, |document| {
@@ -206,7 +206,7 @@ async fn get_document(
     }))
 }
 
-/// Lists a document's changes, the newest first. A deleted document has none.
+/// Lists a document's changes, newest first. A deleted document has none.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/changes",

@@ -1,4 +1,4 @@
-//! Enrolment: devices ask here without an account of their own; operators decide.
+//! Enrollment routes. Devices send requests without an account, and operators approve or deny them.
 
 use axum::Extension;
 use axum::extract::State;
@@ -33,7 +33,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(deny_enrollment))
 }
 
-/// Refuses a device whose request an operator denied.
+/// Rejects a device whose request an operator has denied.
 pub(super) fn check_not_denied(request: &EnrollmentRequest) -> Result<(), Error> {
     let Some(reason) = &request.denied else { return Ok(()) };
     Err(Error::new(
@@ -43,9 +43,9 @@ pub(super) fn check_not_denied(request: &EnrollmentRequest) -> Result<(), Error>
     ))
 }
 
-/// Enrols a device in a formation, or notes that it waits for an operator (202). The device repeats
-/// the request with the same key until there is a decision, and after a lost answer. A repetition
-/// gets the same certificate, or a new one from `renew_after` on.
+/// Enrolls a device in a formation, or records its request as pending operator approval (202). The device
+/// retries with the same key until there is a decision, and after a lost response. A retry returns the
+/// same certificate, or a new one once `renew_after` is reached.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/enroll",
@@ -94,8 +94,8 @@ fn renewal(org: &str, app: &str, order: Order<Body<RenewBody>>) -> Result<Renewa
     })
 }
 
-/// Renews a certificate for the holder of its key, once two thirds of its time are over. An earlier
-/// request, or one with a replaced certificate, gets the newest existing certificate.
+/// Renews a certificate for the holder of its key, once two thirds of its lifetime have passed. An earlier
+/// request, or one with a superseded certificate, returns the latest existing certificate.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/renew",
@@ -116,7 +116,7 @@ async fn renew_certificate(
     Ok(Shown::of(reply, CertificateView::renewed))
 }
 
-/// Lists the devices that wait for an operator or were denied.
+/// Lists the enrollment requests that are pending approval or were denied.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/enrollments",
@@ -142,7 +142,7 @@ async fn list_enrollment_requests(
     Ok(shown.followed_by(next))
 }
 
-/// Admits a waiting device. The device's next request returns the certificate.
+/// Approves a pending device. The device's next request returns the certificate.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/approve",
@@ -160,7 +160,7 @@ async fn approve_enrollment(
     Ok(Shown::of(reply, Into::into))
 }
 
-/// Denies a waiting device. For 7 days, the device's requests are answered with the denial.
+/// Denies a pending device. The device's requests return the denial for 7 days.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/deny",

@@ -1,4 +1,4 @@
-//! Formations: one mesh each.
+//! Routes for formations. Each formation is one mesh.
 
 use axum::extract::State;
 use peat_gateway_control::formations::{
@@ -31,7 +31,7 @@ fn shown(api: &Api, reply: Reply<Formation>) -> Shown<FormationView> {
     Shown::of(reply, |formation| FormationView::of(formation, addresses)).tagged(revision)
 }
 
-/// Lists an organisation's formations by id.
+/// Lists an organization's formations by ID.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations",
@@ -92,7 +92,7 @@ async fn create_formation(
     Ok(shown(&api, created).created(&location))
 }
 
-/// Shows a formation.
+/// Returns a formation.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}",
@@ -107,7 +107,7 @@ async fn get_formation(
     Ok(shown(&api, api.service.formation(&ask.call, &org, &app).await?))
 }
 
-/// Changes a formation.
+/// Updates a formation.
 #[utoipa::path(
     patch,
     path = "/orgs/{org_id}/formations/{app_id}",
@@ -163,7 +163,7 @@ async fn suspend_formation(
     set_status(&api, &ids, order, FormationStatus::Suspended).await
 }
 
-/// Observes a formation's mesh again.
+/// Resumes observing a formation's mesh.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/resume",
@@ -190,7 +190,7 @@ async fn set_status(
     Ok(shown(api, service.update_formation(&call, org, app, expected_revision, changes).await?))
 }
 
-/// Shows the secret credentials with which a node joins the formation's mesh.
+/// Returns the secret credentials that a device uses to join the formation's mesh.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/credentials",

@@ -23,8 +23,8 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(openapi))
 }
 
-/// Reports whether the process is alive, regardless of the cluster. Answers 503 when the disk has
-/// been stuck for so long that the process should be restarted.
+/// Reports whether the process is alive, regardless of the cluster state. Returns 503 if the disk has
+/// been stalled for so long that the process should be restarted.
 #[utoipa::path(get, path = "/livez", tag = "health", responses((status = 200, body = HealthView)))]
 async fn livez(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
     match api.service.alive() {
@@ -33,7 +33,7 @@ async fn livez(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
     }
 }
 
-/// Says whether this node can serve; 503 while it can't. Route requests elsewhere then.
+/// Reports whether this node is ready to serve requests. While it returns 503, route requests to other nodes.
 #[utoipa::path(get, path = "/readyz", tag = "health", responses((status = 200, body = HealthView)))]
 async fn readyz(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
     match api.ready() {
@@ -48,7 +48,7 @@ async fn readyz(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
 }
 
 impl Api {
-    /// Whether requests should be sent here; else what the node waits for.
+    /// Returns `Ok` if requests should be routed to this node, or else the reason that it isn't ready.
     fn ready(&self) -> Result<(), String> {
         if self.draining.is_cancelled() || self.shutdown.is_cancelled() {
             return Err("the node is draining".to_owned());
@@ -57,7 +57,7 @@ impl Api {
     }
 }
 
-/// Shows the node's health. Always answers 200, as scripts for earlier gateways expect.
+/// Returns the node's health. The status is always 200, as scripts for earlier gateways expect.
 #[utoipa::path(get, path = "/health", tag = "health", responses((status = 200, body = HealthView)))]
 async fn health(State(api): State<Api>) -> Json<HealthView> {
     let mut health = HealthView::of(api.ready(), api.service.node_health().alarms);
@@ -71,8 +71,8 @@ async fn health(State(api): State<Api>) -> Json<HealthView> {
     Json(health)
 }
 
-/// Shows this node's metrics as Prometheus text. Series that name organisations are shown only to
-/// callers who may read them.
+/// Returns this node's metrics in the Prometheus text format. Series with an organization label are
+/// included only for callers with permission to read them.
 #[utoipa::path(
     get,
     path = "/metrics",
@@ -93,7 +93,7 @@ async fn metrics(
     Ok(([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response())
 }
 
-/// Shows the OpenAPI document of this API.
+/// Returns the OpenAPI document of this API.
 #[utoipa::path(
     get,
     path = "/openapi.json",

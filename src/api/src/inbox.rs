@@ -1,4 +1,4 @@
-//! Devices that wait, over formations: listed, counted, and decided several at a time.
+//! Routes that list, count, and batch-approve or deny pending devices across formations.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri};
@@ -19,10 +19,10 @@ use crate::shapes::inbox::{
     ApprovalOrDenial, DecisionResult, DecisionsBody, DeviceDecision, InboxEntry,
 };
 
-/// Most decisions in one request; more are refused.
+/// Maximum number of decisions in one request. Larger requests are rejected.
 const DECISIONS_MAX: usize = 100;
 
-/// Decisions of one request that are under way at once.
+/// Maximum number of a request's decisions that are processed concurrently.
 const DECIDING_MAX: usize = 8;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -33,7 +33,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(reopen_enrollment))
 }
 
-/// Which requests are asked for.
+/// Filters enrollment requests by state.
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct StateQuery {
@@ -48,7 +48,7 @@ impl Parameters for StateQuery {
     }
 }
 
-/// Lists the devices that wait or were denied in all formations that the caller may read.
+/// Lists the pending and denied devices in all formations that the caller can read.
 #[utoipa::path(
     get,
     path = "/enrollments",
@@ -70,7 +70,7 @@ async fn list_all_enrollments(
     Ok(paged(&uri, reply, key, InboxEntry::from))
 }
 
-/// Counts the devices that wait or were denied, by formation.
+/// Counts the pending and denied devices, by formation.
 #[utoipa::path(
     get,
     path = "/enrollments/counts",
@@ -84,7 +84,8 @@ async fn count_enrollments(State(api): State<Api>, ask: Ask<ReachQuery>) -> Answ
     }))
 }
 
-/// Approves or denies several devices. Each decision succeeds or fails alone; the results are in their order.
+/// Approves or denies several devices. Each decision succeeds or fails independently, and the results are
+/// returned in request order.
 #[utoipa::path(
     post,
     path = "/enrollments/decisions",
@@ -100,7 +101,7 @@ async fn decide_enrollments(
     Reach::default().authorize(&call.caller, Operation::DecideEnrollment)?;
     if decisions.len() > DECISIONS_MAX {
         let detail = format!(
-            "a request may hold {DECISIONS_MAX} decisions, not {}; send them in parts",
+            "a request can contain at most {DECISIONS_MAX} decisions, not {}; send them in smaller batches",
             decisions.len()
         );
         return Err(Error::field("too_many_decisions", "/decisions", detail).into());
@@ -113,7 +114,7 @@ async fn decide_enrollments(
     Ok(Shown::of(Reply { value, index }, |results| results))
 }
 
-/// Gives a decision an idempotency key of its own, so that a repeated request does only what is left.
+/// Derives a separate idempotency key for each decision, so that a retry applies only the remaining ones.
 fn part_of(call: &Call, number: usize) -> Call {
     let mut part = call.clone();
     if let Some(idempotency) = &mut part.idempotency {
@@ -122,7 +123,7 @@ fn part_of(call: &Call, number: usize) -> Call {
     part
 }
 
-/// Carries a decision out; returns the log index that contains it, or 0, and the result.
+/// Applies a decision. Returns its log index (0 on failure) and the result.
 async fn decide(api: &Api, call: Call, one: DeviceDecision) -> (u64, DecisionResult) {
     let DeviceDecision { org_id, app_id, public_key, decision } = one;
     let (service, org, app, key) = (&api.service, &org_id, &app_id, &public_key);
@@ -146,7 +147,7 @@ async fn decide(api: &Api, call: Call, one: DeviceDecision) -> (u64, DecisionRes
     (index, DecisionResult { org_id, app_id, public_key, status: status.as_u16(), code, detail })
 }
 
-/// Takes a denial back: the device waits again. Needs cluster version 7.
+/// Reverses a denial, so that the device is pending again. Requires cluster version 7.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/reopen",

@@ -1,4 +1,4 @@
-//! Jobs: redrives, re-wraps, verifications and backups.
+//! Jobs: redrives, rewraps, verifications and backups.
 
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -22,7 +22,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct OwnerQuery {
-    /// The organisation whose jobs are listed. Default: the cluster's own jobs.
+    /// The organization whose jobs are listed. Default: the cluster's own jobs.
     org_id: Option<String>,
 }
 
@@ -32,7 +32,7 @@ impl Parameters for OwnerQuery {
     }
 }
 
-/// Lists the last 50 jobs of an organisation or of the cluster, the newest first.
+/// Lists the last 50 jobs of an organization or of the cluster, newest first.
 #[utoipa::path(get, path = "/jobs", tag = "jobs", params(OwnerQuery), responses((status = 200, body = [JobView])))]
 async fn list_jobs(State(api): State<Api>, ask: Ask<OwnerQuery>) -> Answer<Vec<JobView>> {
     Ok(Shown::of(api.service.jobs(&ask.call, ask.parameters.org_id.as_deref()).await?, |jobs| jobs))
@@ -47,13 +47,13 @@ async fn start_job(State(api): State<Api>, order: Order<Body<JobBody>>) -> Answe
     Ok(Shown::of(reply, |job| job).created(&location))
 }
 
-/// Shows a job and its progress.
+/// Returns a job and its progress.
 #[utoipa::path(get, path = "/jobs/{job_id}", tag = "jobs", responses((status = 200, body = JobView)))]
 async fn get_job(State(api): State<Api>, Ids(id): Ids<String>, ask: Ask<()>) -> Answer<JobView> {
     Ok(Shown::of(api.service.job(&ask.call, &id).await?, |job| job))
 }
 
-/// Cancels a redrive or a verification. Letters that are being sent at that moment may still arrive.
+/// Cancels a redrive or a verification. Dead letters that are already in flight may still be delivered.
 #[utoipa::path(post, path = "/jobs/{job_id}/cancel", tag = "jobs", responses((status = 200, body = JobView)))]
 async fn cancel_job(
     State(api): State<Api>,

@@ -1,4 +1,4 @@
-//! The journal: read in pages, or followed live as server-sent events.
+//! Routes for reading the journal in pages, or following it live as server-sent events.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -24,21 +24,21 @@ use super::request::{Ask, Ids, Pairs, Parameters, invalid_parameter, limit};
 use super::response::{Answer, Shown};
 use crate::shapes::journal::EventView;
 
-/// The pause between comments on a quiet stream, so that proxies keep it open.
+/// Interval between keep-alive comments on an idle stream, so that proxies keep it open.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(get_journal)).routes(routes!(follow_journal))
 }
 
-/// Which part of a journal is asked for.
+/// Selects a page of the journal.
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct JournalQuery {
-    /// Events above this sequence.
+    /// Only events after this sequence number.
     #[param(default = 0)]
     after: u64,
-    /// The page size: 1 to 1000 events. A page of large events may hold fewer.
+    /// The page size: 1 to 1000 events. A page of large events may contain fewer.
     #[param(default = 100, minimum = 1, maximum = 1000)]
     limit: usize,
 }
@@ -50,12 +50,12 @@ impl Parameters for JournalQuery {
     }
 }
 
-/// Where a live stream begins.
+/// The start position of a live stream.
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct StreamQuery {
-    /// Streams the events above this sequence; by default, events from now on. The header
-    /// `Last-Event-ID`, which browsers send when they reconnect, takes precedence.
+    /// Streams the events after this sequence number. Default: only new events. The `Last-Event-ID`
+    /// header, which browsers send when they reconnect, takes precedence.
     after: Option<u64>,
 }
 
@@ -65,7 +65,7 @@ impl Parameters for StreamQuery {
         let last = match headers.get("last-event-id") {
             Some(last) => {
                 let number = last.to_str().ok().and_then(|last| last.parse().ok());
-                let malformed = || invalid_parameter("Last-Event-ID", "is not a sequence");
+                let malformed = || invalid_parameter("Last-Event-ID", "is not a sequence number");
                 Some(number.ok_or_else(malformed)?)
             }
             None => None,
@@ -74,7 +74,7 @@ impl Parameters for StreamQuery {
     }
 }
 
-/// Shows events in sequence. Events that every enabled sink has acknowledged may be gone.
+/// Lists events in sequence order. Events that every enabled sink has acknowledged may have been trimmed.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/journal",
@@ -98,8 +98,8 @@ async fn get_journal(
         .followed_by(next))
 }
 
-/// Follows the journal live. Each message `event` carries one event and its sequence as id; a message
-/// `trimmed` says up to which sequence events were gone before they could be sent.
+/// Follows the journal live. Each `event` message contains one event, with its sequence number as the ID. A
+/// `trimmed` message reports the sequence number up to which events were trimmed before they could be sent.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/journal/stream",
@@ -126,12 +126,12 @@ async fn follow_journal(
 struct Live {
     follower: Follower,
     shutdown: CancellationToken,
-    /// Counts the stream for as long as it is open.
+    /// Counts toward the stream limit while the stream is open.
     _place: OwnedSemaphorePermit,
 }
 
 impl Live {
-    /// Waits for the next messages; `None` ends the stream, and the client comes again elsewhere.
+    /// Waits for the next messages. `None` closes the stream, and the client reconnects to another node.
     async fn next(mut self) -> Option<(Vec<Result<Message, Infallible>>, Self)> {
         let followed = tokio::select! {
             followed = self.follower.next() => followed,
@@ -145,7 +145,7 @@ impl Live {
             }
             Ok(None) => return None,
             Err(error) => {
-                tracing::warn!(%error, "a live stream of the journal ended");
+                tracing::warn!(%error, "live journal stream failed");
                 return None;
             }
         };
@@ -156,6 +156,6 @@ impl Live {
 fn message(event: Event) -> Result<Message, Infallible> {
     let sequence = event.sequence.to_string();
     let view = EventView::from(event);
-    let data = serde_json::to_string(&view).expect("an event is JSON under text keys");
+    let data = serde_json::to_string(&view).expect("an event has only string keys");
     Ok(Message::default().event("event").id(sequence).data(data))
 }

@@ -1,4 +1,4 @@
-//! The keys that seal secrets.
+//! Routes for the keys that encrypt secrets.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(rewrap_keys))
 }
 
-/// Shows the sealing key, each node's keys, and the progress of the newest re-wrap.
+/// Returns the active encryption key, each node's keys, and the progress of the most recent rewrap.
 #[utoipa::path(
     get,
     path = "/cluster/keys",
@@ -30,7 +30,7 @@ async fn get_keys(State(api): State<Api>, ask: Ask<()>) -> Answer<KeysView> {
     Ok(Shown::of(api.service.keys(&ask.call).await?, KeysView::from))
 }
 
-/// Counts sealed secrets by the name of their sealing key. Reads every sealed secret.
+/// Counts encrypted secrets by the name of their encryption key. Reads every encrypted secret.
 #[utoipa::path(
     get,
     path = "/cluster/keys/in-use",
@@ -41,8 +41,8 @@ async fn get_keys_in_use(State(api): State<Api>, ask: Ask<()>) -> Answer<BTreeMa
     Ok(Shown::of(api.service.keys_in_use(&ask.call).await?, |keys| keys))
 }
 
-/// Makes this node's configured key the sealing key, and re-wraps every secret. If that key already
-/// seals, its provider first makes a new version.
+/// Makes this node's configured key the active encryption key, and rewraps every secret. If that key is
+/// already active, its provider first creates a new version.
 #[utoipa::path(
     post,
     path = "/cluster/keys/rotate",
@@ -59,7 +59,7 @@ async fn rotate_keys(
     Ok(Shown::of(begun, RewrapView::from))
 }
 
-/// Re-wraps everything that isn't sealed with the newest version of the key that seals.
+/// Rewraps every secret that isn't encrypted with the latest version of the active encryption key.
 #[utoipa::path(
     post,
     path = "/cluster/keys/rewrap",

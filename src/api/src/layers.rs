@@ -1,4 +1,4 @@
-//! The steps around every handler: request id, limits, authentication, metrics and common headers.
+//! The middleware around every handler: request ID, limits, authentication, metrics and common headers.
 
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
@@ -23,14 +23,14 @@ use super::problem::{self, Failed, Failure};
 use super::protection::protect;
 use super::transfer::Wishes;
 
-/// The header of a request's id.
+/// The request ID header.
 pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
-/// The header of the index that an answer reflects.
+/// The header with the log index that a response reflects.
 pub(super) const INDEX: HeaderName = HeaderName::from_static("x-peat-index");
-/// Most bytes of a request's id; a longer one is replaced.
+/// Maximum length of a request ID in bytes. A longer ID is replaced.
 const REQUEST_ID_BYTES_MAX: usize = 128;
 
-/// A request's id: the client's, where it is harmless in logs, else a new one.
+/// Returns the client's request ID if it is safe to log, or else generates one.
 fn request_id(request: &Request) -> String {
     let harmless = |text: &&str| {
         (1..=REQUEST_ID_BYTES_MAX).contains(&text.len())
@@ -43,11 +43,10 @@ fn request_id(request: &Request) -> String {
     }
 }
 
-/// What surrounds every request, in this order: its id; a place and a limit in time;
-/// authentication; the handler; then the count of refusals, the document of a failure, the index,
-/// and what is measured.
+/// Runs around every request, in this order: request ID; concurrency permit and timeout; authentication;
+/// the handler; then rejection counting, the problem document, the index header, and metrics.
 ///
-/// One function and not a layer for each: every layer has its own box and is cloned for every request.
+/// This is one function instead of a layer per step, because every layer is boxed and cloned for each request.
 pub(super) async fn surround(State(api): State<Api>, mut request: Request, next: Next) -> Response {
     let began = Instant::now();
     let method = request.method().clone();
@@ -95,14 +94,13 @@ pub(super) async fn surround(State(api): State<Api>, mut request: Request, next:
     let headers = response.headers_mut();
     protect(&method, headers);
     if !headers.contains_key(INDEX) {
-        // Nothing newer was read for this answer than what is applied here by now.
+        // The response can't reflect anything newer than this node's current applied index.
         headers.insert(INDEX, api.service.applied_index().into());
     }
     if !method.is_safe()
         && let Some(index) = headers.get_mut(INDEX)
     {
-        // Each write has a new index, which would only push useful entries out of HTTP/2's header
-        // table.
+        // Each write has a new index, which would only evict useful entries from the HTTP/2 header table.
         index.set_sensitive(true);
     }
     // HTTP/2 has no such header; its connections get a GOAWAY when the server drains.
@@ -110,7 +108,7 @@ pub(super) async fn surround(State(api): State<Api>, mut request: Request, next:
         headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
     if let Ok(mut value) = HeaderValue::from_str(&asker.request_id) {
-        // Request ids never repeat, so they stay out of HTTP/2's header table too.
+        // Request IDs never repeat, so they stay out of HTTP/2's header table too.
         value.set_sensitive(true);
         headers.insert(REQUEST_ID, value);
     }
@@ -118,7 +116,7 @@ pub(super) async fn surround(State(api): State<Api>, mut request: Request, next:
     response
 }
 
-/// Runs a handler within the node's capacity, and answers a panic as an internal failure.
+/// Runs a handler within the node's capacity limits, and converts a panic into an internal error.
 async fn bound(api: &Api, method: &Method, handler: impl Future<Output = Response>) -> Response {
     let effect =
         if matches!(*method, Method::GET | Method::HEAD) { Effect::Read } else { Effect::Write };

@@ -1,18 +1,18 @@
-//! HTTP: routes, bodies, problem documents. Translates, decides nothing.
+//! The HTTP API: routes, bodies and problem documents. It translates requests and has no business logic.
 //!
 //! ```text
-//!   connection ─► request id ─► room? time? ─► who asks? ─► handler ─► Service
+//!   connection ─► request ID ─► limits ─► authentication ─► handler ─► Service
 //!                     │                                        │
-//!     problem+json ◄──┴── every failure, whoever found it ◄────┘ index, metrics
+//!     problem+json ◄──┴── any error, from any step ◄───────────┘ index, metrics
 //! ```
 //!
-//! * [`auth`]: who asks. * [`origin`]: from where, and whether others could read along.
-//! * [`problem`]: failures as RFC 9457 documents.
-//! * [`request`], [`response`]: what all routes read and answer alike.
-//! * [`connections`]: accepting, serving and draining connections. * [`tls`]: their certificate.
-//! * [`layers`]: what surrounds every request.
+//! * [`auth`]: authentication. * [`origin`]: the client address, and whether the transport is secure.
+//! * [`problem`]: errors as RFC 9457 documents.
+//! * [`request`], [`response`]: request parsing and response building shared by all routes.
+//! * [`connections`]: accepting, serving and draining connections. * [`tls`]: the server certificate.
+//! * [`layers`]: the middleware around every request.
 //! * [`openapi`]: the document at `/openapi.json`, also in `docs/reference/openapi.json`.
-//! * A file per resource: its routes. The JSON that they take and give is in `crate::shapes`.
+//! * One file of routes per resource. Their request and response types are in `crate::shapes`.
 
 mod access;
 mod applicant;
@@ -91,32 +91,32 @@ pub use tls::ServerCertificate;
 use connections::Limits;
 use metrics::Metrics;
 
-/// How long requests may go on once the node drains; then their connections are closed.
+/// How long in-flight requests may continue once the node starts draining, before their connections close.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the API is told by the node's configuration.
+/// The API settings from the node's configuration.
 #[derive(Clone, Debug)]
 pub struct ApiSettings {
     /// How callers are authenticated.
     pub access: Access,
-    /// Where this API's metrics are registered, and what `/metrics` shows. One per node.
+    /// The registry for this API's metrics, which `/metrics` exposes. One per node.
     pub registry: Registry,
-    /// Cancelled when a planned stop begins: `/readyz` answers 503 and connections are asked to close,
-    /// while everything is served on.
+    /// Canceled when a graceful shutdown starts: `/readyz` returns 503 and clients are told to close their
+    /// connections, while requests continue to be served.
     pub draining: CancellationToken,
-    /// What `/health` says besides.
+    /// Additional problems that `/health` reports.
     pub notices: Notices,
-    /// What is served at `/_/`.
+    /// The UI served at `/_/`.
     pub ui: Ui,
-    /// The certificate of this node; without one it speaks plain HTTP.
+    /// This node's server certificate. Without one, the node serves plain HTTP.
     pub certificate: Option<ServerCertificate>,
-    /// Proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed.
+    /// Proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` headers are trusted.
     pub trusted_proxies: TrustedProxies,
-    /// Serves other machines over plain HTTP too.
+    /// Whether remote clients may use plain HTTP.
     pub allow_plain_http: bool,
 }
 
-/// What handlers share. Cheap to clone.
+/// The state shared by handlers. Cheap to clone.
 #[derive(Clone)]
 struct Api(Arc<Shared>);
 
@@ -127,10 +127,10 @@ struct Shared {
     allow_plain_http: bool,
     metrics: Metrics,
     ui: Ui,
-    /// A planned stop has begun; requests are served on.
+    /// Canceled when a graceful shutdown starts. Requests continue to be served.
     draining: CancellationToken,
     notices: Notices,
-    /// No more connections, and live streams end.
+    /// Canceled to stop accepting connections and to close live streams.
     shutdown: CancellationToken,
     openapi: Bytes,
 }
@@ -143,16 +143,16 @@ impl Deref for Api {
     }
 }
 
-/// Returns all routes. Requests need `ConnectInfo<SocketAddr>`, else they count as remote. The settings' certificate
-/// is for [`serve`].
+/// Returns the router with all routes. Requests without `ConnectInfo<SocketAddr>` are treated as remote. The
+/// certificate in the settings is used only by [`serve`].
 ///
-/// Refusals are counted but written into the audit log only by [`serve`].
+/// Rejected requests are counted, but only [`serve`] writes them to the audit log.
 pub fn router(service: Service, settings: ApiSettings) -> Router {
     build(service, settings, CancellationToken::new())
 }
 
-/// Serves the API until `shutdown` is cancelled, then drains: accepts no more, ends live streams, and
-/// lets requests finish for up to [`DRAIN_TIMEOUT`].
+/// Serves the API until `shutdown` is canceled, then drains: stops accepting connections, closes live
+/// streams, and lets requests finish for up to [`DRAIN_TIMEOUT`].
 pub async fn serve(
     listener: TcpListener,
     service: Service,
@@ -171,7 +171,7 @@ pub async fn serve(
     if let Err(error) = recorder.await
         && error.is_panic()
     {
-        tracing::error!(%error, "the recorder of refusals ended early");
+        tracing::error!(%error, "the task that records rejected requests panicked");
     }
 }
 

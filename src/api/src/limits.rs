@@ -1,30 +1,31 @@
-//! What connections may take of this node.
+//! Limits on the resources that client connections can use on this node.
 
 use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
 
-/// What connections may take.
+/// Connection limits and timeouts.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
-    /// Most connections at once; further ones wait in the system's queue.
+    /// Maximum number of concurrent connections. Further connections wait in the listen backlog.
     pub(super) connections_max: usize,
-    /// How long a new connection may take to ask for something, and before that for its TLS handshake; then it
-    /// is closed.
+    /// How long a new connection may take to send its first request before it is closed. The same timeout
+    /// applies separately to the TLS handshake.
     pub(super) first_request_timeout: Duration,
-    /// How long a connection may be idle afterwards, or an HTTP/1.1 one in the middle of a request's head;
-    /// longer than usual proxies keep idle connections, so that the proxy closes them first.
+    /// How long a connection may be idle after that, or an HTTP/1.1 connection may take to send request headers.
+    /// Longer than the idle timeout of typical proxies, so that the proxy closes the connection first.
     pub(super) idle_timeout: Duration,
-    /// A quiet HTTP/2 connection is asked for a sign of life this often, and closed without one.
+    /// The ping interval for an idle HTTP/2 connection. The connection is closed if it doesn't respond.
     pub(super) keep_alive: Duration,
 }
 
-/// Most connections, however many files may be open.
+/// Maximum number of connections, regardless of the open file limit.
 const CONNECTIONS_MAX: u64 = 8_192;
-/// Open files that are left to storage, other nodes, meshes and sinks. A database that can't open a file ends the node.
+/// File descriptors reserved for storage, other nodes, meshes and sinks. The node exits if the database can't
+/// open a file.
 const FILES_KEPT: u64 = 700;
 
-/// How many clients there is room for, where so many files may be open.
+/// Returns the maximum number of client connections for the given open file limit.
 fn places(files: u64) -> usize {
     let places = files.saturating_sub(FILES_KEPT).max(files / 4).clamp(1, CONNECTIONS_MAX);
     usize::try_from(places).unwrap_or(usize::MAX)
@@ -47,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_leave_the_other_parts_of_a_node_their_files() {
+    fn connection_limit_reserves_file_descriptors_for_other_components() {
         for (files, clients) in [(1024, 324), (256, 64), (4096, 3396), (1 << 20, 8192), (0, 1)] {
             assert_eq!(places(files), clients, "{files} open files");
         }

@@ -1,4 +1,4 @@
-//! Changes of the cluster's members. Each order may carry `If-Match` with the tag of
+//! Routes for membership changes. Each request may include `If-Match` with the entity tag from
 //! `GET /cluster`.
 
 use axum::extract::State;
@@ -24,7 +24,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(join_cluster))
 }
 
-/// Adds the node that waits at an address as a learner. The learner is promoted after catching up.
+/// Adds the node waiting at the given address as a learner. The learner is promoted once it has caught up.
 #[utoipa::path(
     post,
     path = "/cluster/members",
@@ -66,7 +66,7 @@ async fn promote_member(
     Ok(Shown::of(reply, MembershipChangedView::from).tagged(membership))
 }
 
-/// Removes a member for good: its process ends, and its id never comes back.
+/// Removes a member permanently. Its process exits, and its ID can never rejoin.
 #[utoipa::path(
     delete,
     path = "/cluster/members/{node_id}",
@@ -89,7 +89,7 @@ async fn remove_member(
     Ok(Shown::of(reply, MembershipChangedView::from).tagged(membership))
 }
 
-/// Transfers leadership to another voter, and waits until that voter leads.
+/// Transfers leadership to another voter, and waits until that voter is the leader.
 #[utoipa::path(
     post,
     path = "/cluster/transfer",
@@ -107,13 +107,13 @@ async fn transfer_leadership(
     Ok(Shown::of(reply, MembershipChangedView::from))
 }
 
-/// Makes the cluster that this node's configuration describes. For a node with `PEAT_BOOTSTRAP=wait`.
+/// Bootstraps the cluster described by this node's configuration. For a node with `PEAT_BOOTSTRAP=wait`.
 #[utoipa::path(post, path = "/cluster/init", tag = "cluster", responses((status = 204)))]
 async fn init_cluster(State(api): State<Api>, order: Order<Empty>) -> Answer<()> {
     Ok(Shown::nothing(api.service.found_cluster(&order.call).await?))
 }
 
-/// Has this node join a cluster. For a node with `PEAT_BOOTSTRAP=wait`.
+/// Joins this node to a cluster. For a node with `PEAT_BOOTSTRAP=wait`.
 #[utoipa::path(
     post,
     path = "/cluster/join",

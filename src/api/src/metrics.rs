@@ -1,4 +1,4 @@
-//! What is measured: every request, and this node's part in the cluster.
+//! Metrics for HTTP requests and for this node's cluster status.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use prometheus::{
 
 use super::storage_metrics::StorageMetrics;
 
-/// Upper bounds of the duration histogram, seconds.
+/// Upper bounds of the duration histogram buckets, in seconds.
 const DURATION_BUCKETS_SECONDS: &[f64] =
     &[0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0, 30.0];
 
@@ -30,7 +30,7 @@ pub(super) struct Metrics {
 }
 
 impl Metrics {
-    /// Makes the metrics and registers them.
+    /// Creates and registers the metrics.
     pub(super) fn register(registry: &Registry) -> Self {
         let gauge = |name: &str, help: &str| {
             IntGauge::new(name, help).expect("the name is a valid metric name")
@@ -38,25 +38,25 @@ impl Metrics {
         let metrics = Self {
             registry: registry.clone(),
             requests: IntCounterVec::new(
-                Opts::new("peat_http_requests_total", "HTTP requests that were answered"),
+                Opts::new("peat_http_requests_total", "Total number of HTTP requests handled"),
                 &["route", "method", "status"],
             )
             .expect("the names are valid"),
             durations: HistogramVec::new(
                 HistogramOpts::new(
                     "peat_http_request_duration_seconds",
-                    "Time from a request's head to its answer's head",
+                    "Time from receiving the request headers to sending the response headers",
                 )
                 .buckets(DURATION_BUCKETS_SECONDS.to_vec()),
                 &["route", "method"],
             )
-            .expect("the names are valid and the buckets ascend"),
+            .expect("the names are valid and the buckets are in ascending order"),
             applied_index: gauge("peat_cluster_applied_index", "Log index applied on this node"),
-            last_log_index: gauge("peat_cluster_last_log_index", "End of this node's log"),
+            last_log_index: gauge("peat_cluster_last_log_index", "Last log index on this node"),
             term: gauge("peat_cluster_term", "Raft term of this node"),
-            is_leader: gauge("peat_cluster_is_leader", "1 where this node leads"),
-            is_ready: gauge("peat_cluster_is_ready", "1 where this node is ready to serve"),
-            version: gauge("peat_cluster_version", "Commands up to this version are used"),
+            is_leader: gauge("peat_cluster_is_leader", "1 if this node is the leader"),
+            is_ready: gauge("peat_cluster_is_ready", "1 if this node is ready to serve"),
+            version: gauge("peat_cluster_version", "Cluster version, which determines the commands in use"),
             storage: StorageMetrics::register(registry),
         };
         let collectors: [Box<dyn Collector>; 8] = [
@@ -71,24 +71,24 @@ impl Metrics {
         ];
         for collector in collectors {
             if let Err(error) = registry.register(collector) {
-                tracing::error!(%error, "a metric is not shown: give each node its own registry");
+                tracing::error!(%error, "failed to register metric; each node needs its own registry");
             }
         }
         metrics
     }
 
-    /// Counts an answered request. `route` is a template, so that nobody can make up new series.
+    /// Records a completed request. `route` is a path template, so that clients can't create arbitrary series.
     pub(super) fn observe(&self, route: &str, method: &Method, status: StatusCode, took: Duration) {
         let method = known(method);
         self.requests.with_label_values(&[route, method, status.as_str()]).inc();
         self.durations.with_label_values(&[route, method]).observe(took.as_secs_f64());
     }
 
-    /// Returns the registry's metrics and the node's current status as Prometheus text. Series that
-    /// name an organisation are included only with `with_organizations`.
+    /// Returns the registry's metrics and the node's current status in the Prometheus text format. Series
+    /// with an organization label are included only with `with_organizations`.
     ///
     /// # Errors
-    /// A metric of the registry can't be written.
+    /// A metric in the registry can't be encoded.
     pub(super) fn render(
         &self,
         node: &NodeStatus,
@@ -120,7 +120,7 @@ impl Metrics {
     }
 }
 
-/// The name of a method that some route has, and "other" for all that a client may make up.
+/// Returns the name of a known method, or "other" for any other method that a client sends.
 pub(super) fn known(method: &Method) -> &str {
     match *method {
         Method::GET | Method::HEAD | Method::POST | Method::PUT | Method::PATCH | Method::DELETE => {

@@ -1,4 +1,4 @@
-//! The OpenAPI 3.1 document: each route's own description, plus the parameters and failures that
+//! The OpenAPI 3.1 document: each route's own description, plus the parameters and errors that
 //! all routes share.
 
 use peat_gateway_control::watch::ChangedPath;
@@ -14,29 +14,29 @@ use super::problem;
 use crate::shapes::problem::Problem;
 use crate::shapes::watch::WatchHello;
 
-/// What stands in the document besides the routes.
+/// The parts of the document other than the routes.
 #[derive(OpenApi)]
 #[openapi(
     info(
         title = "peat-gateway",
-        description = "The office of peer-to-peer Peat meshes. Any node answers; reads are \
-                       linearizable unless a stale one is asked for.",
+        description = "Control plane for Peat meshes. Any node can serve requests. Reads are \
+                       linearizable unless a stale read is requested.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
     components(schemas(oidc::Settings, saml::Settings, certificate::Settings, Problem, WatchHello, ChangedPath)),
     tags(
-        (name = "health", description = "What probes and scrapers ask of a node"),
+        (name = "health", description = "Endpoints for health probes and metrics scrapers"),
         (name = "cluster", description = "Nodes and settings"),
         (name = "access", description = "Sessions, roles, API tokens and approvals"),
-        (name = "overview", description = "Search and live views over all that the caller may read"),
+        (name = "overview", description = "Search and live views across everything the caller can read"),
         (name = "providers", description = "Identity providers, and signing in through them"),
         (name = "organizations", description = "Tenants"),
         (name = "formations", description = "Meshes, one per formation"),
-        (name = "documents", description = "What meshes share"),
-        (name = "sinks", description = "Where events go"),
-        (name = "jobs", description = "Long work and its progress"),
-        (name = "journal", description = "Events in sequence"),
-        (name = "audit", description = "Who did what, in hash chains"),
+        (name = "documents", description = "Documents shared within a mesh"),
+        (name = "sinks", description = "Destinations for events"),
+        (name = "jobs", description = "Long-running operations and their progress"),
+        (name = "journal", description = "The ordered log of events"),
+        (name = "audit", description = "Hash-chained audit logs"),
     ),
 )]
 struct Base;
@@ -46,31 +46,31 @@ pub(super) fn base() -> Document {
     Base::openapi()
 }
 
-/// What each `{name}` in a path is.
+/// The description of each `{name}` path parameter.
 const PATH_PARAMETERS: &[(&str, &str)] = &[
-    ("org_id", "The organisation"),
-    ("app_id", "The formation"),
-    ("binding_id", "The role binding"),
-    ("api_token_id", "The API token's id; not its secret"),
-    ("session_id", "The session's id; not its cookie"),
-    ("approval_id", "The request for approval"),
-    ("idp_id", "The identity provider's id"),
-    ("provider", "The identity provider: ORG:ID, or ID for the platform's"),
-    ("sink_id", "The sink"),
-    ("sequence", "The event's place in the organisation's journal"),
+    ("org_id", "The organization ID"),
+    ("app_id", "The formation ID"),
+    ("binding_id", "The role binding ID"),
+    ("api_token_id", "The API token ID (not the secret)"),
+    ("session_id", "The session ID (not the cookie)"),
+    ("approval_id", "The approval request ID"),
+    ("idp_id", "The identity provider ID"),
+    ("provider", "The identity provider: ORG:ID, or ID for a platform provider"),
+    ("sink_id", "The sink ID"),
+    ("sequence", "The event's sequence number in the organization's journal"),
     ("number", "The entry's position in its audit chain"),
-    ("job_id", "The job: `acme.8412`"),
+    ("job_id", "The job ID, such as `acme.8412`"),
     ("document_id", "The document's key, percent-encoded"),
-    ("rule_id", "The admission rule's id"),
-    ("token_id", "The token's id; not its secret"),
-    ("public_key", "The device's Ed25519 key: 64 hexadecimal digits"),
+    ("rule_id", "The admission rule ID"),
+    ("token_id", "The token ID (not the secret)"),
+    ("public_key", "The device's Ed25519 public key: 64 hexadecimal digits"),
 ];
 
-/// Returns the document as JSON text, completed by what all routes have in common.
+/// Returns the document as JSON text, with the elements that all routes share added.
 pub(super) fn render(document: &Document) -> String {
-    let mut value = serde_json::to_value(document).expect("the document is JSON under text keys");
+    let mut value = serde_json::to_value(document).expect("the document has only string keys");
     value["components"]["securitySchemes"] = json!({
-        "bearer": { "type": "http", "scheme": "bearer", "description": "An API token, a provider's access token, or the administrator's token" }
+        "bearer": { "type": "http", "scheme": "bearer", "description": "An API token, an identity provider's access token, or the admin token" }
     });
     let paths = value["paths"].as_object_mut().map(std::mem::take).unwrap_or_default();
     let completed = paths.into_iter().map(|(path, mut item)| {
@@ -83,12 +83,12 @@ pub(super) fn render(document: &Document) -> String {
     });
     value["paths"] = Value::Object(completed.collect());
     list_known_words(&mut value["components"]["schemas"]);
-    let mut text = serde_json::to_string_pretty(&value).expect("a value is JSON");
+    let mut text = serde_json::to_string_pretty(&value).expect("a JSON value is serializable");
     text.push('\n');
     text
 }
 
-/// Lists the actions and roles that this build knows. Other words stay valid: later builds add some.
+/// Lists the actions and roles that this build supports. Other values stay valid, as later builds add more.
 fn list_known_words(schemas: &mut Value) {
     let roles: Vec<_> = Role::ALL.iter().map(|role| role.name()).collect();
     let fields: [(&str, Value, &[&str]); 2] = [
@@ -103,7 +103,7 @@ fn list_known_words(schemas: &mut Value) {
     }
 }
 
-/// Adds parameters, headers, security and failures.
+/// Adds the common parameters, headers, security requirements and error responses.
 fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
     let public = is_for_anybody(path);
     let mut parameters: Vec<Value> = PATH_PARAMETERS
@@ -113,7 +113,7 @@ fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
         .collect();
     if let Some(Value::Array(mut own)) = operation.remove("parameters") {
         for parameter in &mut own {
-            // What has a default may be left out.
+            // A parameter with a default is optional.
             if parameter["schema"].get("default").is_some() {
                 parameter["required"] = false.into();
             }
@@ -123,16 +123,16 @@ fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
     let number = || json!({ "type": "integer", "format": "int64", "minimum": 0 });
     let reads = method == "get";
     if !public && path != "/openapi.json" {
-        let min_index = "Answer only from this log index on: a header x-peat-index seen before";
+        let min_index = "Minimum log index that the response must reflect, from an earlier x-peat-index header";
         parameters.push(parameter("query", "min_index", min_index, number()));
         parameters.push(parameter("header", "x-peat-min-index", min_index, number()));
         if reads {
             let kinds = json!({ "type": "string", "enum": ["linearizable", "stale"] });
-            let text = "stale reads what this node has, without asking the leader";
+            let text = "stale reads this node's local state without contacting the leader";
             parameters.push(parameter("query", "consistency", text, kinds));
-            let text = "With stale: contain all that was done this long ago, or refuse";
+            let text = "For stale reads: fail unless the response includes all writes older than this many ms";
             parameters.push(parameter("query", "max_staleness_ms", text, number()));
-            let text = "Entity tags that the client has: 304 where one is still current";
+            let text = "Entity tags that the client has cached; returns 304 if one is still current";
             parameters.push(parameter(
                 "header",
                 "If-None-Match",
@@ -140,10 +140,10 @@ fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
                 json!({ "type": "string" }),
             ));
         } else {
-            let text = "Makes a retry the same request: 1 to 255 printable ASCII characters";
+            let text = "Identifies retries of the same request: 1 to 255 printable ASCII characters";
             let key = json!({ "type": "string", "minLength": 1, "maxLength": 255 });
             parameters.push(parameter("header", "Idempotency-Key", text, key));
-            let text = "Why, for the audit log: percent-encoded UTF-8";
+            let text = "The reason to record in the audit log: percent-encoded UTF-8";
             parameters.push(parameter(
                 "header",
                 "x-peat-reason",
@@ -151,7 +151,7 @@ fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
                 json!({ "type": "string" }),
             ));
             if method == "delete" || path.matches('{').count() > usize::from(method == "post") {
-                let text = "Do it only to the version with this entity tag";
+                let text = "Applies the request only if the current entity tag matches";
                 let tag = json!({ "type": "string" });
                 parameters.push(parameter("header", "If-Match", text, tag));
             }
@@ -174,14 +174,14 @@ fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
                 .get("200")
                 .is_some_and(|done| done["content"]["application/json"].is_object())
         {
-            let unchanged = json!({ "description": "If-None-Match names the current entity tag" });
+            let unchanged = json!({ "description": "Not modified: If-None-Match matches the current entity tag" });
             responses.insert("304".to_owned(), unchanged);
         }
         let content = json!({ "schema": { "$ref": "#/components/schemas/Problem" } });
         responses.insert(
             "default".to_owned(),
             json!({
-                "description": "What went wrong",
+                "description": "Error",
                 "headers": headers("default", false),
                 "content": { problem::CONTENT_TYPE: content },
             }),
@@ -189,13 +189,13 @@ fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
     }
 }
 
-/// What a status means where the route doesn't say more.
+/// Returns the default description of a status, for routes that don't provide one.
 fn meaning(status: &str) -> &'static str {
     match status {
-        "201" => "It is created; the header Location says where",
-        "202" => "It is noted, and waits for an operator",
-        "204" => "Done; there is nothing to show",
-        _ => "Done",
+        "201" => "Created; the Location header contains the path of the resource",
+        "202" => "Accepted; pending operator approval",
+        "204" => "Success; no content",
+        _ => "Success",
     }
 }
 
@@ -209,16 +209,16 @@ fn parameter(place: &str, name: &str, text: &str, schema: Value) -> Value {
     })
 }
 
-/// Describes the headers of an answer with this status.
+/// Describes the headers of a response with this status.
 fn headers(status: &str, is_paged: bool) -> Value {
     let has_object = matches!(status, "200" | "201");
     let all = [
-        ("x-request-id", true, "string", "Names the request in logs and the audit log"),
-        ("x-peat-index", true, "integer", "The log index that the answer reflects"),
+        ("x-request-id", true, "string", "Identifies the request in logs and the audit log"),
+        ("x-peat-index", true, "integer", "The log index that the response reflects"),
         ("ETag", has_object, "string", "The revision, or a weak tag of the content"),
-        ("Link", is_paged, "string", "The next page, where there is one"),
-        ("Location", status == "201", "string", "The path of what was created"),
-        ("Retry-After", status == "default", "integer", "Seconds until another try may succeed"),
+        ("Link", is_paged, "string", "The next page, if there is one"),
+        ("Location", status == "201", "string", "The path of the created resource"),
+        ("Retry-After", status == "default", "integer", "Seconds to wait before retrying"),
     ];
     let sent = all.into_iter().filter(|(_, is_sent, ..)| *is_sent);
     sent.map(|(name, _, kind, text)| {

@@ -1,4 +1,4 @@
-//! Routes that create, show, change and delete organisations.
+//! Routes for creating, reading, updating and deleting organizations.
 
 use axum::extract::State;
 use peat_gateway_control::removal::{Part, Removal};
@@ -25,7 +25,7 @@ fn shown(reply: peat_gateway_control::Reply<Organization>) -> Shown<Organization
     Shown::of(reply, OrganizationView::from).tagged(revision)
 }
 
-/// Lists organisations by id.
+/// Lists organizations by ID.
 #[utoipa::path(
     get,
     path = "/orgs",
@@ -48,7 +48,7 @@ async fn list_organizations(
         .followed_by(next))
 }
 
-/// Creates an organisation.
+/// Creates an organization.
 #[utoipa::path(
     post,
     path = "/orgs",
@@ -66,7 +66,7 @@ async fn create_organization(
     Ok(shown(reply).created(&format!("/orgs/{org_id}")))
 }
 
-/// Shows an organisation.
+/// Returns an organization.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}",
@@ -81,7 +81,7 @@ async fn get_organization(
     Ok(shown(api.service.organization(&ask.call, &org).await?))
 }
 
-/// Changes an organisation.
+/// Updates an organization.
 #[utoipa::path(
     patch,
     path = "/orgs/{org_id}",
@@ -103,7 +103,7 @@ async fn update_organization(
     Ok(shown(reply))
 }
 
-/// Deletes an organisation with its formations, sinks, documents and journal. Its audit chain stays.
+/// Deletes an organization with its formations, sinks, documents and journal. Its audit chain is retained.
 #[utoipa::path(
     delete,
     path = "/orgs/{org_id}",

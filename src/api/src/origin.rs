@@ -1,12 +1,12 @@
-//! Where a request comes from: whose address counts, and whether anybody on the way could read it.
+//! Determines a request's client address, and whether the request could have been eavesdropped on.
 //!
 //! ```text
 //!   client ──► proxy ──► proxy ──► this node       X-Forwarded-For: whatever the client wrote, client, proxy
 //!      └──────────────────────── the last one that isn't trusted, read from the right ──────┘
 //! ```
 //!
-//! Only a proxy that the configuration names is believed. Forwarding headers from any other sender
-//! have one effect: the request no longer counts as local.
+//! Only proxies listed in the configuration are trusted. Forwarding headers from any other sender have
+//! just one effect: the request is not treated as local.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -17,7 +17,7 @@ use peat_gateway_config::Network;
 static FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 static FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 
-/// Headers that show that a request came through a proxy, so that its connection says nothing of the client.
+/// Headers that indicate a proxied request, whose connection therefore doesn't identify the client.
 static PROXY_HEADERS: [HeaderName; 5] = [
     HeaderName::from_static("x-forwarded-for"),
     HeaderName::from_static("x-forwarded-proto"),
@@ -26,14 +26,14 @@ static PROXY_HEADERS: [HeaderName; 5] = [
     header::FORWARDED,
 ];
 
-/// Marks requests that came over TLS, in their extensions.
+/// A request extension that marks requests received over TLS.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Encrypted;
 
 /// Where a request comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Origin {
-    /// The client's address; `None` where it is unknown.
+    /// The client address; `None` if unknown.
     pub(super) address: Option<IpAddr>,
     /// Whether the request has a proxy's forwarding headers.
     pub(super) forwarded: bool,
@@ -42,7 +42,7 @@ pub(super) struct Origin {
 }
 
 impl Origin {
-    /// Finds out where a request comes from, by its connection and by what trusted proxies say.
+    /// Determines a request's origin from its connection and from the headers of trusted proxies.
     pub(super) fn of(request: &Request, trusted: &[Network]) -> Self {
         let headers = request.headers();
         let forwarded = PROXY_HEADERS.iter().any(|name| headers.contains_key(name));
@@ -62,8 +62,8 @@ impl Origin {
         }
     }
 
-    /// Returns the client's address without port, or an empty text. The audit log shows this
-    /// source, and counts refusals by it.
+    /// Returns the client address without the port, or an empty string. The audit log records this
+    /// source, and aggregates rejected requests by it.
     pub(super) fn source(&self) -> String {
         self.address.map_or_else(String::new, |address| address.to_string())
     }
@@ -73,9 +73,9 @@ fn is_trusted(trusted: &[Network], address: IpAddr) -> bool {
     trusted.iter().any(|network| network.contains(address))
 }
 
-/// Returns the last forwarded address that isn't a trusted proxy's, or the first if all are. An
-/// unreadable entry and all before it may be invented, so the proxy that passed the entry on counts
-/// as the client.
+/// Returns the last forwarded address that isn't a trusted proxy, or the first if all are trusted. An
+/// unparsable entry and all entries before it may be spoofed, so the proxy that forwarded that entry is
+/// treated as the client.
 fn client(headers: &HeaderMap, trusted: &[Network], proxy: IpAddr) -> IpAddr {
     let values = headers.get_all(&FORWARDED_FOR).iter().rev();
     let entries = values.flat_map(|value| value.to_str().unwrap_or_default().rsplit(','));
@@ -90,13 +90,13 @@ fn client(headers: &HeaderMap, trusted: &[Network], proxy: IpAddr) -> IpAddr {
     nearest
 }
 
-/// Reads an entry; some proxies add the client's port.
+/// Parses an entry. Some proxies append the client's port.
 fn address(entry: &str) -> Option<IpAddr> {
     let with_port = || entry.parse::<SocketAddr>().ok().map(|address| address.ip());
     entry.parse::<IpAddr>().ok().or_else(with_port).map(|address| address.to_canonical())
 }
 
-/// Whether the proxy says that the client spoke TLS; only its own word counts, which is the last.
+/// Whether the proxy reports that the client used TLS. Only the last value, the proxy's own, is trusted.
 fn spoke_tls(headers: &HeaderMap) -> bool {
     let value = headers.get_all(&FORWARDED_PROTO).iter().next_back();
     let protocol = value.and_then(|value| value.to_str().ok()?.rsplit(',').next());
@@ -111,8 +111,8 @@ mod tests {
 
     const BALANCER: &str = "10.0.0.1";
 
-    /// Where a request comes from that this address sent on, with these headers. Trusted are `10.0.0.0/8`,
-    /// `fd00::/8` and `127.0.0.1`.
+    /// Returns the origin of a request from this address with these headers. The trusted proxies are
+    /// `10.0.0.0/8`, `fd00::/8` and `127.0.0.1`.
     fn origin(connected: &str, headers: &[(&str, &str)]) -> Origin {
         let trusted = ["10.0.0.0/8", "fd00::/8", "127.0.0.1"].map(|text| text.parse().unwrap());
         let mut request = Request::get("/");
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_trusted_proxy_says_who_the_client_is() {
+    fn only_a_trusted_proxy_can_set_the_client_address() {
         assert_eq!(source(BALANCER, &["198.51.100.7"]), "198.51.100.7");
         assert_eq!(source("203.0.113.5", &["198.51.100.7"]), "203.0.113.5");
         assert_eq!(source("::ffff:10.0.0.1", &["198.51.100.7"]), "198.51.100.7");
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_client_itself_wrote_before_the_proxies_counts_for_nothing() {
+    fn forwarded_addresses_supplied_by_the_client_are_ignored() {
         assert_eq!(source(BALANCER, &["192.0.2.1, 198.51.100.7"]), "198.51.100.7");
         assert_eq!(source(BALANCER, &["10.0.0.9, 198.51.100.7"]), "198.51.100.7");
         assert_eq!(source(BALANCER, &["192.0.2.1", "198.51.100.7"]), "198.51.100.7");
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_read_in_every_form_in_which_proxies_write_them() {
+    fn addresses_are_parsed_in_every_format_that_proxies_use() {
         for (entry, expected) in [
             ("2001:db8::7", "2001:db8::7"),
             ("2001:DB8:0::7", "2001:db8::7"),
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_ends_the_search_and_counts_as_the_proxys() {
+    fn a_malformed_entry_stops_the_search_at_the_proxy_that_forwarded_it() {
         for malformed in ["unknown", "", "198.51.100.7,", "198.51.100.7, _hidden", "1.2.3"] {
             assert_eq!(source(BALANCER, &[malformed]), BALANCER, "{malformed:?}");
         }
@@ -194,7 +194,7 @@ mod tests {
             (BALANCER, vec![client, proto("https"), proto("http")], false),
             (BALANCER, vec![client, proto("http, https")], true),
             ("198.51.100.7", vec![proto("https")], false),
-            // A proxy on this machine: trusted, and not.
+            // A proxy on this machine, first trusted and then untrusted.
             ("127.0.0.1", vec![client, proto("http")], false),
             ("::1", vec![client, proto("https")], false),
         ] {

@@ -1,4 +1,4 @@
-//! Routes for search, the flow of events, completeness, and the usage of quotas.
+//! Routes for search, event flow, completeness and quota usage.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
@@ -24,11 +24,11 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(get_usage))
 }
 
-/// What is searched for.
+/// The search query.
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct SearchQuery {
-    /// The beginning of an id or a name, or at least 8 digits of a device's key.
+    /// A prefix of an ID or a name, or at least 8 digits of a device's key.
     q: Option<String>,
 }
 
@@ -38,7 +38,7 @@ impl Parameters for SearchQuery {
     }
 }
 
-/// Searches by id, name or key. Returns at most 20 hits that the caller may read, exact matches
+/// Searches by ID, name or key. Returns at most 20 hits that the caller can read, exact matches
 /// first.
 #[utoipa::path(get, path = "/search", tag = "overview", params(SearchQuery), responses((status = 200, body = [SearchHit])))]
 async fn search(State(api): State<Api>, ask: Ask<SearchQuery>) -> Answer<Vec<SearchHit>> {
@@ -48,13 +48,13 @@ async fn search(State(api): State<Api>, ask: Ask<SearchQuery>) -> Answer<Vec<Sea
     ))
 }
 
-/// Which part of the flow is asked for.
+/// Filters for the event flow.
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct FlowQuery {
-    /// Only the flow of this organisation.
+    /// Only the flow of this organization.
     org_id: Option<String>,
-    /// Only points from this Unix time in ms on.
+    /// Only data points at or after this Unix time in ms.
     since: Option<u64>,
 }
 
@@ -65,7 +65,7 @@ impl Parameters for (FlowQuery, PageQuery) {
     }
 }
 
-/// Shows journal heads and sinks' cursors over the last 15 minutes, or since this node started.
+/// Returns journal heads and sink cursors for the last 15 minutes, or since this node started.
 #[utoipa::path(
     get,
     path = "/flow",
@@ -104,7 +104,7 @@ async fn list_completeness(
     Ok(paged(&uri, reply, |one| format!("{}/{}", one.org_id, one.app_id), |one| one))
 }
 
-/// Shows what an organisation uses of each quota.
+/// Returns an organization's usage of each quota.
 #[utoipa::path(get, path = "/orgs/{org_id}/usage", tag = "organizations", responses((status = 200, body = Usage)))]
 async fn get_usage(State(api): State<Api>, Ids(org): Ids<String>, ask: Ask<()>) -> Answer<Usage> {
     Ok(Shown::of(api.service.usage(&ask.call, &org).await?, |usage| usage))

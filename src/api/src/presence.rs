@@ -1,4 +1,4 @@
-//! Which devices are there: a formation's peers, and certificates over formations.
+//! Routes for listing devices: a formation's peers, and certificates across formations.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
@@ -19,7 +19,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(list_peers)).routes(routes!(list_all_certificates))
 }
 
-/// Which of a formation's peers are asked for.
+/// Pagination for a formation's peers.
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct PeersQuery {
@@ -60,11 +60,11 @@ async fn list_peers(
     Ok(paged(&uri, reply, |met| met.peer.peer_id.clone(), show))
 }
 
-/// Which devices are asked for.
+/// Filters for a device listing.
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct DevicesQuery {
-    /// Only devices whose node id begins with this text.
+    /// Only devices whose node ID begins with this text.
     name: Option<String>,
     /// Only valid certificates that expire within this many ms.
     expiring_within_ms: Option<u64>,
@@ -79,7 +79,7 @@ impl Parameters for DevicesQuery {
     }
 }
 
-/// Lists the certificates of all formations that the caller may read, by organisation, formation and node id.
+/// Lists the certificates of all formations that the caller can read, by organization, formation and node ID.
 #[utoipa::path(
     get,
     path = "/certificates",

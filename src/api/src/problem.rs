@@ -1,7 +1,7 @@
-//! Failures as RFC 9457 problem documents, and the one table that maps kinds to statuses.
+//! Errors as RFC 9457 problem documents, and the single table that maps error kinds to HTTP statuses.
 //!
-//! A handler fails with a [`Failure`]; the outermost layer, which knows the request's id, turns it
-//! into the document and logs what only the operator should see.
+//! A handler fails with a [`Failure`]. The outermost layer, which knows the request ID, converts it into
+//! a problem document and logs the details that only the operator should see.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -27,11 +27,11 @@ impl From<Error> for Failure {
     }
 }
 
-/// A failure on its way out, in a response's extensions.
+/// A response extension that carries the error to the outer layers.
 #[derive(Clone)]
 pub(super) struct Failed(pub(super) Arc<Error>);
 
-/// The status of each kind of failure.
+/// Returns the HTTP status for an error kind.
 pub(super) fn status(kind: Kind) -> StatusCode {
     match kind {
         Kind::Invalid => StatusCode::BAD_REQUEST,
@@ -60,12 +60,12 @@ impl IntoResponse for Failure {
     }
 }
 
-/// Gives a failed response its document, and logs what is the gateway's own fault.
+/// Adds the problem document to an error response, and logs internal errors.
 pub(super) fn describe(response: Response, request_id: &str) -> Response {
     let Some(Failed(error)) = response.extensions().get().cloned() else { return response };
     log_fault(&error, request_id);
     if response.headers().contains_key(header::CONTENT_TYPE) {
-        // The handler has written a page for a person, or an error in OAuth's form.
+        // The handler has already written an HTML error page or an OAuth error response.
         return response;
     }
     let status = status(error.kind);
@@ -82,7 +82,7 @@ pub(super) fn describe(response: Response, request_id: &str) -> Response {
             .into_iter()
             .collect(),
     };
-    let body = serde_json::to_vec(&problem).expect("a problem is texts and numbers");
+    let body = serde_json::to_vec(&problem).expect("a problem has only strings and numbers");
     let (mut parts, _) = response.into_parts();
     let headers = &mut parts.headers;
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
@@ -91,7 +91,7 @@ pub(super) fn describe(response: Response, request_id: &str) -> Response {
         headers.insert(header::RETRY_AFTER, seconds.into());
     }
     if error.kind == Kind::TooLarge {
-        // The rest of the body stays unread, so the connection ends; the client must not use it again.
+        // The rest of the body is not read, so the connection closes and the client must not reuse it.
         headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
     if error.kind == Kind::Unauthenticated {
@@ -105,12 +105,12 @@ pub(super) async fn unknown_path() -> Failure {
     Failure(Error::new(
         Kind::NotFound,
         "unknown_path",
-        "there is nothing at this path; /openapi.json lists all paths",
+        "unknown path; /openapi.json lists all paths",
     ))
 }
 
 pub(super) async fn wrong_method(method: Method) -> Failure {
-    let detail = format!("{method} can't be done on this path; the header Allow says what can");
+    let detail = format!("{method} is not allowed on this path; the Allow header lists the allowed methods");
     Failure(Error::new(Kind::MethodNotAllowed, "method_not_allowed", detail))
 }
 
@@ -123,9 +123,9 @@ pub(super) fn panicked(panic: &(dyn Any + Send)) -> Response {
     Failure(Error::internal(format!("a handler panicked: {text}"))).into_response()
 }
 
-/// Logs a failure that is the gateway's own fault, with the causes that clients don't see.
+/// Logs an internal error, including the causes that are hidden from clients.
 pub(super) fn log_fault(error: &Error, request_id: &str) {
     if error.kind == Kind::Internal {
-        tracing::error!(request_id, error = chain(error), "a request failed");
+        tracing::error!(request_id, error = chain(error), "request failed");
     }
 }

@@ -1,14 +1,14 @@
-//! Security headers, which restrict a browser's use of an answer.
+//! Security headers, which restrict what a browser can do with a response.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 
-/// The content security policy of all answers but the UI's page.
+/// The content security policy for all responses except the UI page.
 pub(super) const NOTHING_LOADS: &str = "default-src 'none'; frame-ancestors 'none'";
 
 const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
 const OPENER_POLICY: HeaderName = HeaderName::from_static("cross-origin-opener-policy");
 
-/// Adds the missing security headers. Each header costs time on every request, so an answer gets
+/// Adds any missing security headers. Each header adds overhead to every request, so a response gets
 /// only the relevant ones.
 pub(super) fn protect(method: &Method, headers: &mut HeaderMap) {
     let is_data =
@@ -20,7 +20,7 @@ pub(super) fn protect(method: &Method, headers: &mut HeaderMap) {
     add(header::X_CONTENT_TYPE_OPTIONS, const { HeaderValue::from_static("nosniff") });
     if method.is_safe() {
         add(RESOURCE_POLICY, const { HeaderValue::from_static("same-origin") });
-        // A shared cache can't tell that a cookie made an answer personal.
+        // A shared cache can't detect that a response is specific to a cookie.
         add(header::CACHE_CONTROL, const { HeaderValue::from_static("private, no-cache") });
     }
     if !is_data {

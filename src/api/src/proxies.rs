@@ -1,7 +1,7 @@
-//! The proxies that this node trusts: fixed networks, and the addresses that names lead to at the moment.
+//! The proxies that this node trusts: fixed networks, and the addresses that DNS names currently resolve to.
 //!
-//! An ingress controller's pods get any address of the pod network. The name of a headless Service in front of the
-//! controller leads to those pods and to no others.
+//! An ingress controller's pods can get any address in the pod network. The name of a headless Service in front
+//! of the controller resolves to exactly those pods.
 
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
@@ -10,9 +10,9 @@ use futures_util::future::join_all;
 use peat_gateway_config::Network;
 use peat_gateway_control::notices::Notices;
 
-/// Pause between two lookups of the names.
+/// Interval between DNS lookups.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a lookup may take; then the name leads nowhere until a later lookup succeeds.
+/// Timeout for a DNS lookup. After a timeout, the name has no addresses until a later lookup succeeds.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The networks of trusted proxies. Clones share them.
@@ -26,14 +26,14 @@ impl FromIterator<Network> for TrustedProxies {
 }
 
 impl TrustedProxies {
-    /// Returns the networks that are trusted now.
+    /// Returns the currently trusted networks.
     pub(super) fn current(&self) -> Arc<[Network]> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Trusts the addresses of `names` beside the fixed networks, for as long as the future is polled.
+    /// Trusts the addresses of `names` in addition to the fixed networks, for as long as the future is polled.
     ///
-    /// A name that can't be looked up loses its addresses, because other programs may get those addresses next.
+    /// If a name fails to resolve, its addresses are dropped, because they may be reassigned to other programs.
     pub async fn follow(self, names: Vec<String>, notices: Notices) {
         if names.is_empty() {
             return;
@@ -59,7 +59,7 @@ async fn look_up(name: &str) -> Result<Vec<Network>, String> {
     match found.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         Ok(addresses) => Ok(addresses.map(|address| address.ip().into()).collect()),
         Err(error) => {
-            Err(format!("could not look up {name}, so its proxies aren't trusted: {error}"))
+            Err(format!("failed to resolve {name}, so its proxies aren't trusted: {error}"))
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What the lists over organisations and formations share: their filter, and links to their next pages.
+//! The scope filter and pagination links shared by listings that span organizations and formations.
 
 use axum::http::{HeaderMap, Uri};
 use peat_gateway_control::reach::Reach;
@@ -10,13 +10,13 @@ use utoipa::IntoParams;
 use super::request::{Pairs, Parameters, cursor_after, invalid_parameter};
 use super::response::Shown;
 
-/// Which formations are asked for; without a filter, all that the caller may read.
+/// Filters a listing by formation. Without a filter, it covers all formations that the caller can read.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct ReachQuery {
-    /// Only formations of this organisation.
+    /// Only formations of this organization.
     org_id: Option<String>,
-    /// Only formations of this id.
+    /// Only formations with this ID.
     app_id: Option<String>,
 }
 
@@ -38,13 +38,13 @@ impl<A: Parameters, B: Parameters, C: Parameters> Parameters for (A, B, C) {
     }
 }
 
-/// Reads a parameter's value as a variant of an enum. The error lists the variants.
+/// Parses a parameter value as an enum variant. The error lists the valid variants.
 pub(super) fn word<T: DeserializeOwned>(name: &str, text: &str) -> Result<T, Error> {
     T::deserialize(StrDeserializer::<WordError>::new(text.trim()))
         .map_err(|error| invalid_parameter(name, &format!("has an {error}")))
 }
 
-/// Shows a page. Its link repeats the request with the cursor behind the last item.
+/// Builds the response for one page. Its link repeats the request with the cursor after the last item.
 pub(super) fn paged<T, V>(
     uri: &Uri,
     reply: Reply<Page<T>>,

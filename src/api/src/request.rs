@@ -1,4 +1,4 @@
-//! What all routes read alike: ids, query parameters, bodies and conditions.
+//! Request parsing shared by all routes: path IDs, query parameters, bodies and preconditions.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -28,12 +28,12 @@ use super::Api;
 use super::asker::Asker;
 use super::problem::Failure;
 
-/// The header of a demanded index.
+/// The header with the minimum log index that a request requires.
 const MIN_INDEX: HeaderName = HeaderName::from_static("x-peat-min-index");
-/// The header of an idempotency key.
+/// The idempotency key header.
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
-/// Ids from the path.
+/// IDs from the path.
 pub(super) struct Ids<T>(pub(super) T);
 
 impl<T: DeserializeOwned + Send> FromRequestParts<Api> for Ids<T> {
@@ -47,7 +47,7 @@ impl<T: DeserializeOwned + Send> FromRequestParts<Api> for Ids<T> {
     }
 }
 
-/// A read: the caller, how new the answer must be, and the route's own parameters.
+/// A read request: the caller, the required consistency, and the route's own parameters.
 pub(super) struct Ask<P> {
     pub(super) call: Call,
     pub(super) parameters: P,
@@ -65,15 +65,15 @@ impl<P: Parameters> FromRequestParts<Api> for Ask<P> {
     }
 }
 
-/// A write: the caller, the body, and the condition.
+/// A write request: the caller, the body, and the precondition.
 pub(super) struct Order<B> {
     pub(super) call: Call,
     pub(super) body: B,
-    /// The revision of `If-Match`; `None` where there is no condition.
+    /// The revision in `If-Match`; `None` if there is no precondition.
     pub(super) expected_revision: Option<u64>,
 }
 
-/// A write with query parameters of its own.
+/// A write request with its own query parameters.
 pub(super) struct OrderWith<B, P>(pub(super) Order<B>, pub(super) P);
 
 impl<B: Readable> FromRequest<Api> for Order<B> {
@@ -105,7 +105,7 @@ impl<B: Readable, P: Parameters> FromRequest<Api> for OrderWith<B, P> {
     }
 }
 
-/// Takes the caller out of the request: a route reads that once.
+/// Builds the call by removing the request context from the request, so a route can do this only once.
 pub(super) fn call(
     parts: &mut Parts,
     consistency: Consistency,
@@ -116,7 +116,7 @@ pub(super) fn call(
     Call { caller, source, request_id, idempotency, reason: None, consistency }
 }
 
-/// What a body may be.
+/// A type that can be parsed from a request body.
 pub(super) trait Readable: Sized {
     fn read(headers: &HeaderMap, bytes: &Bytes) -> Result<Self, Error>;
 }
@@ -163,7 +163,7 @@ impl<T: DeserializeOwned> Readable for Body<T> {
     }
 }
 
-/// A JSON body, or none: then the type's default.
+/// An optional JSON body. An empty body yields the type's default.
 pub(super) struct BodyOrNothing<T>(pub(super) T);
 
 impl<T: DeserializeOwned + Default> Readable for BodyOrNothing<T> {
@@ -183,7 +183,7 @@ pub(super) fn is_json(headers: &HeaderMap) -> bool {
         || (essence.starts_with("application/") && essence.ends_with("+json"))
 }
 
-/// The innermost cause: what the parser itself says.
+/// Returns the innermost cause, which is the parser's own message.
 fn cause(rejection: &dyn std::error::Error) -> String {
     match rejection.source() {
         Some(source) => source.to_string(),
@@ -191,8 +191,8 @@ fn cause(rejection: &dyn std::error::Error) -> String {
     }
 }
 
-/// Leaves out the text that stood where something else was expected: it may be a secret in the wrong place, and answers
-/// are logged by clients.
+/// Removes the unexpected string value from a parser error. It may be a secret in the wrong field, and
+/// clients log responses.
 fn without_found_text(detail: String) -> String {
     let found = detail.split_once(": string \"").and_then(|(before, rest)| {
         let (_, expected) = rest.rsplit_once("\", expected ")?;
@@ -201,7 +201,7 @@ fn without_found_text(detail: String) -> String {
     found.unwrap_or(detail)
 }
 
-/// The JSON pointer in a parser's text `sink_type.Webhook.url: invalid type …`.
+/// Extracts the JSON pointer from a parser error such as `sink_type.Webhook.url: invalid type …`.
 fn pointer(detail: &str) -> Option<String> {
     let (path, _) = detail.split_once(": ")?;
     let named =
@@ -218,10 +218,10 @@ fn unreadable(error: &axum::Error) -> Error {
         }
         cause = error.source();
     }
-    Error::new(Kind::Invalid, "unreadable_body", format!("could not read the body: {error}"))
+    Error::new(Kind::Invalid, "unreadable_body", format!("failed to read the body: {error}"))
 }
 
-/// Reads `If-Match`: one strong entity tag of ours, or `*`.
+/// Parses `If-Match`: a single strong entity tag issued by the gateway, or `*`.
 fn if_match(headers: &HeaderMap) -> Result<Option<u64>, Error> {
     let mut values = headers.get_all(header::IF_MATCH).iter();
     let Some(value) = values.next() else {
@@ -231,7 +231,7 @@ fn if_match(headers: &HeaderMap) -> Result<Option<u64>, Error> {
         Error::new(
             Kind::Invalid,
             "invalid_if_match",
-            "If-Match must be one entity tag as in the header ETag: a number in double quotes",
+            "If-Match must be one entity tag as in the ETag header: a number in double quotes",
         )
     };
     let tag = value.to_str().map_err(|_| malformed())?.trim();
@@ -247,13 +247,13 @@ fn if_match(headers: &HeaderMap) -> Result<Option<u64>, Error> {
     let revision: u64 = digits.and_then(|tag| tag.parse().ok()).ok_or_else(malformed)?;
     if weak {
         // Weak tags never match in If-Match. (RFC 9110 §13.1.1)
-        let detail = "a weak entity tag never matches; send the header ETag as it was";
+        let detail = "a weak entity tag never matches; send the ETag header value unchanged";
         return Err(Error::new(Kind::PreconditionFailed, "precondition_failed", detail));
     }
     Ok(Some(revision))
 }
 
-/// Reads `x-peat-reason`: UTF-8, percent-encoded where a header can't carry it.
+/// Parses `x-peat-reason`: UTF-8, with characters that are invalid in a header percent-encoded.
 fn reason(headers: &HeaderMap) -> Result<Option<String>, Error> {
     let Some(value) = headers.get("x-peat-reason") else { return Ok(None) };
     match percent_encoding::percent_decode(value.as_bytes()).decode_utf8() {
@@ -290,12 +290,12 @@ fn idempotency(parts: &Parts, body: &[u8]) -> Result<Option<Idempotency>, Error>
     Ok(Some(Idempotency { key: key.to_owned(), request_digest }))
 }
 
-/// The query's parameters; each may occur once, and none may be left over.
+/// The query parameters. Duplicate and unknown parameters are rejected.
 #[derive(Default)]
 pub(super) struct Pairs(BTreeMap<String, String>);
 
 impl Pairs {
-    /// Whether a parameter was given and isn't taken yet.
+    /// Whether a parameter is present and has not been taken yet.
     pub(super) fn has(&self, name: &str) -> bool {
         self.0.contains_key(name)
     }
@@ -304,7 +304,7 @@ impl Pairs {
         let mut kept = BTreeMap::new();
         for (name, value) in form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()) {
             if kept.contains_key(&*name) {
-                return Err(invalid_parameter(&name, "was given twice"));
+                return Err(invalid_parameter(&name, "was specified twice"));
             }
             kept.insert(name.into_owned(), value.into_owned());
         }
@@ -321,12 +321,12 @@ impl Pairs {
         let Some(text) = self.take(name) else {
             return Ok(None);
         };
-        text.parse().map(Some).map_err(|_| invalid_parameter(name, "is not a number in its range"))
+        text.parse().map(Some).map_err(|_| invalid_parameter(name, "is not a number in the valid range"))
     }
 
     fn finish(self) -> Result<(), Error> {
         match self.0.keys().next() {
-            Some(name) => Err(invalid_parameter(name, "is not known here")),
+            Some(name) => Err(invalid_parameter(name, "is not supported by this endpoint")),
             None => Ok(()),
         }
     }
@@ -337,7 +337,7 @@ pub(super) fn invalid_parameter(name: &str, why: &str) -> Error {
     Error::new(Kind::Invalid, "invalid_query", format!("the query parameter '{name}' {why}"))
 }
 
-/// Returns how new a view the request asks for, before a handler has checked the query.
+/// Returns the consistency that the request specifies, before a handler has validated the query.
 pub(super) fn asked_consistency(parts: &Parts) -> Consistency {
     consistency(&mut Pairs::of(&parts.uri).unwrap_or_default(), &parts.headers).unwrap_or_default()
 }
@@ -352,7 +352,7 @@ fn min_index(pairs: &mut Pairs, headers: &HeaderMap) -> Result<u64, Error> {
         Some(value) => {
             let number = value.to_str().ok().and_then(|text| text.parse::<u64>().ok());
             Some(number.ok_or_else(|| {
-                let detail = "the header x-peat-min-index is not a number";
+                let detail = "the x-peat-min-index header is not a number";
                 Error::new(Kind::Invalid, "invalid_min_index", detail)
             })?)
         }
@@ -371,7 +371,7 @@ fn staleness(pairs: &mut Pairs) -> Result<Consistency, Error> {
         }
     };
     if max_staleness_ms.is_some() && !stale {
-        return Err(invalid_parameter("max_staleness_ms", "needs consistency=stale"));
+        return Err(invalid_parameter("max_staleness_ms", "requires consistency=stale"));
     }
     let max_staleness = max_staleness_ms.map(Duration::from_millis);
     Ok(Consistency { stale, max_staleness, min_index: 0 })
@@ -394,7 +394,7 @@ impl Parameters for () {
     }
 }
 
-/// Which part of a listing is asked for.
+/// Pagination parameters for a listing.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct PageQuery {
@@ -414,7 +414,7 @@ impl Parameters for PageQuery {
                     .ok()
                     .and_then(|bytes| String::from_utf8(bytes).ok())
                     .ok_or_else(|| {
-                        invalid_parameter("cursor", "is not one that a header Link gave")
+                        invalid_parameter("cursor", "is not a cursor from a Link header")
                     })?,
             ),
             None => None,
@@ -423,7 +423,7 @@ impl Parameters for PageQuery {
     }
 }
 
-/// Takes the limit of a page.
+/// Takes the page size.
 pub(super) fn limit(pairs: &mut Pairs) -> Result<usize, Error> {
     let limit = pairs.number("limit")?.unwrap_or(PAGE_LIMIT_DEFAULT);
     if (1..=PAGE_LIMIT_MAX).contains(&limit) {
@@ -432,17 +432,17 @@ pub(super) fn limit(pairs: &mut Pairs) -> Result<usize, Error> {
     Err(invalid_parameter("limit", &format!("must be 1 to {PAGE_LIMIT_MAX}")))
 }
 
-/// Returns the address of the next page: the same request, with another position.
+/// Returns the URL of the next page: the same request with a different position.
 pub(super) fn continued(uri: &Uri, position: &str, value: impl ToString) -> String {
     let asked = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
     let mut query = form_urlencoded::Serializer::new(String::new());
-    // Clients add the parameters of consistency to each request, and no parameter may come twice.
+    // Clients add the consistency parameters to each request, and duplicate parameters are rejected.
     let own = [position, "min_index", "consistency", "max_staleness_ms"];
     query.extend_pairs(asked.filter(|(name, _)| !own.contains(&&**name)));
     format!("{}?{}", uri.path(), query.append_pair(position, &value.to_string()).finish())
 }
 
-/// Makes the cursor of the page after an entry.
+/// Encodes the cursor for the page that follows an entry.
 pub(super) fn cursor_after(key: &str) -> String {
     URL_SAFE_NO_PAD.encode(key)
 }

@@ -1,4 +1,4 @@
-//! What all routes answer alike: JSON, the index, the entity tag and the next page.
+//! Response building shared by all routes: the JSON body, the index, the entity tag and the next page link.
 
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
@@ -9,13 +9,13 @@ use serde::Serialize;
 use super::layers::INDEX;
 use super::problem::Failure;
 
-/// Room for an answer's headers, including the ones that layers and HTTP add.
+/// Initial capacity of a response's header map, including the headers that the middleware and HTTP add.
 const HEADERS: usize = 12;
 
-/// What a handler gives back.
+/// The return type of a handler.
 pub(super) type Answer<T> = Result<Shown<T>, Failure>;
 
-/// A value on its way out.
+/// A successful response, before serialization.
 #[derive(Debug)]
 pub(super) struct Shown<T> {
     status: StatusCode,
@@ -24,28 +24,28 @@ pub(super) struct Shown<T> {
 }
 
 impl<T> Shown<T> {
-    /// Shows a use case's answer.
+    /// Builds a response from a use case's result.
     pub(super) fn of<V>(reply: Reply<V>, show: impl FnOnce(V) -> T) -> Self {
         let mut headers = HeaderMap::with_capacity(HEADERS);
         headers.insert(INDEX, reply.index.into());
         Self { status: StatusCode::OK, value: Some(show(reply.value)), headers }
     }
 
-    /// Shows that something is gone.
+    /// Builds a 204 response with no body.
     pub(super) fn nothing(reply: Reply<()>) -> Self {
         let mut headers = HeaderMap::with_capacity(HEADERS);
         headers.insert(INDEX, reply.index.into());
         Self { status: StatusCode::NO_CONTENT, value: None, headers }
     }
 
-    /// Makes the answer a 201 with this `Location`.
+    /// Sets the status to 201, with this `Location`.
     pub(super) fn created(mut self, location: &str) -> Self {
         self.status = StatusCode::CREATED;
         self.header(header::LOCATION, location);
         self
     }
 
-    /// Says which job the request began, if any.
+    /// Sets `Location` to the job that the request started, if any.
     pub(super) fn with_job(mut self, job_id: Option<String>) -> Self {
         if let Some(id) = job_id {
             self.header(header::LOCATION, &format!("/jobs/{id}"));
@@ -59,7 +59,7 @@ impl<T> Shown<T> {
         self
     }
 
-    /// What is shown.
+    /// Returns the value of the response body.
     pub(super) fn value(&self) -> Option<&T> {
         self.value.as_ref()
     }
@@ -70,7 +70,7 @@ impl<T> Shown<T> {
         self
     }
 
-    /// Forbids storing: the answer shows a secret.
+    /// Forbids caching, because the response contains a secret.
     pub(super) fn secret(mut self) -> Self {
         self.header(header::CACHE_CONTROL, "no-store");
         self
@@ -82,7 +82,7 @@ impl<T> Shown<T> {
         self.secret()
     }
 
-    /// Says where the next page is; `None` where there is none.
+    /// Adds a link to the next page, if there is one.
     pub(super) fn followed_by(mut self, next: Option<String>) -> Self {
         if let Some(next) = next {
             self.header(header::LINK, &format!("<{next}>; rel=\"next\""));
@@ -91,7 +91,7 @@ impl<T> Shown<T> {
     }
 
     fn header(&mut self, name: header::HeaderName, value: &str) {
-        // Ids are plain ASCII and cursors base64; anything else is left out, not sent broken.
+        // IDs are plain ASCII and cursors are base64. An invalid value is omitted rather than sent malformed.
         if let Ok(value) = HeaderValue::from_str(value) {
             self.headers.insert(name, value);
         }
@@ -108,7 +108,7 @@ impl<T: Serialize> IntoResponse for Shown<T> {
                 Response::new(Body::from(json))
             }
             Some(Err(error)) => {
-                let error = format!("could not write the answer as JSON: {error}");
+                let error = format!("failed to serialize the response as JSON: {error}");
                 return Failure(Error::internal(error)).into_response();
             }
             None => Response::new(Body::empty()),

@@ -1,4 +1,4 @@
-//! The whole state, streamed: what `peat-gateway snapshot save` reads.
+//! Streams a snapshot of the entire state, as used by `peat-gateway snapshot save`.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -21,19 +21,19 @@ use super::layers::INDEX;
 use super::problem::Failure;
 use super::request::Ask;
 
-/// Bytes of the snapshot in one chunk.
+/// The size of a snapshot chunk in bytes.
 const CHUNK_BYTES: usize = 256 << 10;
-/// Chunks that wait for the client; then reading the state waits.
+/// Maximum number of chunks queued for the client. When the queue is full, reading the state blocks.
 const CHUNKS_AHEAD: usize = 4;
-/// How long a client may take for one chunk: a snapshot that nobody reads holds old rows on the disk.
+/// How long a client may take to read one chunk. A stalled snapshot keeps old rows on disk.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(get_snapshot))
 }
 
-/// Streams a snapshot of the whole state, as new as the request demands; secrets in it are sealed.
-/// The stream checks itself: `peat-gateway snapshot inspect` says whether all of it arrived.
+/// Streams a snapshot of the entire state at the requested consistency. Secrets in it are encrypted.
+/// The stream is self-verifying: `peat-gateway snapshot inspect` reports whether it is complete.
 #[utoipa::path(
     get,
     path = "/cluster/snapshot",
@@ -72,14 +72,14 @@ fn stream(source: SnapshotSource, mut to: Chunks, _place: OwnedSemaphorePermit) 
         Ok(()) => {}
         Err(error) => {
             let (SnapshotError::Refused(reason) | SnapshotError::Failed(reason)) = &error;
-            tracing::warn!(index, reason, "a snapshot was not read to its end");
+            tracing::warn!(index, reason, "snapshot stream was aborted");
             // Sending fails if the client has disconnected, and then nobody needs the error.
             to.send(Err(io::Error::other(error))).ok();
         }
     }
 }
 
-/// The body as a writer. Its thread waits for the client, the runtime doesn't.
+/// A writer for the response body. It blocks its own thread on the client, not the runtime.
 struct Chunks {
     buffer: Vec<u8>,
     chunks: mpsc::Sender<io::Result<Bytes>>,
@@ -93,7 +93,7 @@ impl Chunks {
             tokio::select! {
                 sent = tokio::time::timeout(STALL_TIMEOUT, self.chunks.send(chunk)) => match sent {
                     Ok(Ok(())) => Ok(()),
-                    Ok(Err(_)) => Err(io::Error::other("the client went away")),
+                    Ok(Err(_)) => Err(io::Error::other("the client disconnected")),
                     Err(_) => Err(io::Error::other("the client stopped reading")),
                 },
                 () = self.shutdown.cancelled() => Err(io::Error::other("the node is stopping")),

@@ -1,4 +1,4 @@
-//! Metrics of this node's disk, clock and checks of stored data.
+//! Metrics for this node's disk, clock and data integrity checks.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -9,11 +9,11 @@ use prometheus::proto::{
     Bucket, Counter, Gauge, Histogram, LabelPair, Metric, MetricFamily, MetricType,
 };
 
-/// A family without labels: its name, its help, and how it is read.
+/// A metric family without labels: its name, help text, type, and a function that reads its value.
 type Family = (&'static str, &'static str, MetricType, fn(&NodeHealth) -> f64);
 
 const FAMILIES: &[Family] = &[
-    ("peat_storage_free_bytes", "Free bytes of the data directory", MetricType::GAUGE, |health| {
+    ("peat_storage_free_bytes", "Free bytes in the data directory", MetricType::GAUGE, |health| {
         health.space.free_bytes as f64
     }),
     (
@@ -22,62 +22,62 @@ const FAMILIES: &[Family] = &[
         MetricType::GAUGE,
         |health| health.space.total_bytes as f64,
     ),
-    ("peat_storage_stalled", "1 while a sync doesn't end", MetricType::GAUGE, |health| {
+    ("peat_storage_stalled", "1 while a disk sync is stalled", MetricType::GAUGE, |health| {
         let stalled = AlarmCode::DiskStalled.name();
         f64::from(u8::from(health.alarms.iter().any(|alarm| alarm.code == stalled)))
     }),
     (
         "peat_storage_sync_under_way_seconds",
-        "Age of the sync that is under way",
+        "Elapsed time of the in-flight disk sync",
         MetricType::GAUGE,
         |health| health.sync_under_way.map_or(0.0, |took| took.as_secs_f64()),
     ),
-    ("peat_storage_log_bytes", "Bytes of log entries", MetricType::GAUGE, |health| {
+    ("peat_storage_log_bytes", "Size of the log entries in bytes", MetricType::GAUGE, |health| {
         health.log_bytes as f64
     }),
     (
         "peat_consistency_comparisons_total",
-        "Comparisons with other nodes in which states were equal",
+        "State comparisons with other nodes that matched",
         MetricType::COUNTER,
         |health| health.comparisons as f64,
     ),
     (
         "peat_consistency_compared_index",
-        "Newest log index at which states were compared and equal",
+        "Latest log index at which a state comparison matched",
         MetricType::GAUGE,
         |health| health.compared_index as f64,
     ),
     (
         "peat_scrub_passes_total",
-        "Passes over everything that is stored, without a finding",
+        "Scrub passes over all stored data that found no errors",
         MetricType::COUNTER,
         |health| health.scrubs as f64,
     ),
     (
         "peat_scrub_failures_total",
-        "Passes that found damage or could not read",
+        "Scrub passes that found corruption or failed to read data",
         MetricType::COUNTER,
         |health| health.scrub_failures as f64,
     ),
-    ("peat_scrub_rows_total", "Rows read by passes", MetricType::COUNTER, |health| {
+    ("peat_scrub_rows_total", "Rows read by scrub passes", MetricType::COUNTER, |health| {
         health.scrubbed_rows as f64
     }),
-    ("peat_scrub_bytes_total", "Bytes read by passes", MetricType::COUNTER, |health| {
+    ("peat_scrub_bytes_total", "Bytes read by scrub passes", MetricType::COUNTER, |health| {
         health.scrubbed_bytes as f64
     }),
-    ("peat_scrub_duration_seconds", "How long the last pass took", MetricType::GAUGE, |health| {
+    ("peat_scrub_duration_seconds", "Duration of the last scrub", MetricType::GAUGE, |health| {
         health.scrub_duration.as_secs_f64()
     }),
     (
         "peat_clock_offset_seconds",
-        "How much this node's clock is ahead of the median of the voters' clocks",
+        "How far this node's clock is ahead of the median of the voters' clocks",
         MetricType::GAUGE,
         |health| health.clock_offset_ms.unwrap_or_default() as f64 / 1_000.0,
     ),
 ];
-const ALARM: (&str, &str) = ("peat_alarm", "1 while something is wrong with this node");
+const ALARM: (&str, &str) = ("peat_alarm", "1 while the alarm is active on this node");
 const SYNC: (&str, &str) =
-    ("peat_storage_sync_seconds", "How long syncs of the write-ahead log took");
+    ("peat_storage_sync_seconds", "Duration of syncs of the write-ahead log to disk");
 
 /// A collector that reports the node's health as it was last set.
 #[derive(Clone)]
@@ -87,7 +87,7 @@ pub(super) struct StorageMetrics {
 }
 
 impl StorageMetrics {
-    /// Makes the metrics and registers them.
+    /// Creates and registers the metrics.
     pub(super) fn register(registry: &Registry) -> Self {
         let describe = |name: &str, help: &str, label: Option<&str>| {
             let labels = label.map(str::to_owned).into_iter().collect();
@@ -100,12 +100,12 @@ impl StorageMetrics {
         descriptions.push(describe(SYNC.0, SYNC.1, None));
         let metrics = Self { health: Arc::default(), descriptions };
         if let Err(error) = registry.register(Box::new(metrics.clone())) {
-            tracing::error!(%error, "metrics are not shown: give each node its own registry");
+            tracing::error!(%error, "failed to register metrics; each node needs its own registry");
         }
         metrics
     }
 
-    /// Tells what to show from now on.
+    /// Sets the health that subsequent collections report.
     pub(super) fn set(&self, health: &NodeHealth) {
         *self.health.write().unwrap_or_else(PoisonError::into_inner) = health.clone();
     }
@@ -185,7 +185,7 @@ mod tests {
     use prometheus::{Encoder, TextEncoder};
 
     #[test]
-    fn alarms_and_syncs_are_shown_as_they_were_told() {
+    fn alarms_and_syncs_are_exported_as_last_set() {
         let registry = Registry::new();
         let metrics = StorageMetrics::register(&registry);
         let mut health =

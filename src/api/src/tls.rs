@@ -1,8 +1,8 @@
-//! The API's certificate, replaced as a whole when its files change.
+//! The API's server certificate, which is replaced atomically when its files change.
 //!
 //! ```text
-//!  files ──► read, checked ──► current ──► the next handshake
-//!                └── refused: the one in use stays
+//!  files ──► read, validated ──► current ──► the next handshake
+//!                └── rejected: the current certificate stays in use
 //! ```
 
 use std::fmt;
@@ -23,7 +23,7 @@ use zeroize::Zeroizing;
 /// The protocols offered by ALPN, the preferred one first.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
-/// The certificate that clients are shown, and its key. Clones share it: a replacement counts for all.
+/// The server certificate and its key. Clones share them, so a reload applies to all clones.
 #[derive(Clone)]
 pub struct ServerCertificate(Arc<Shared>);
 
@@ -35,11 +35,11 @@ struct Shared {
 struct Files {
     cert: PathBuf,
     key: PathBuf,
-    /// Whether clients are asked for a certificate of their own.
+    /// Whether the handshake requests a client certificate.
     asks_clients: bool,
 }
 
-/// One reading of the files.
+/// One loaded version of the files.
 struct Loaded {
     server: Arc<ServerConfig>,
     /// When the certificate expires.
@@ -48,26 +48,26 @@ struct Loaded {
 }
 
 impl ServerCertificate {
-    /// Reads a PEM file with a certificate chain and one with its key. Blocks on the disk.
+    /// Loads a PEM certificate chain and its PEM key from two files. Blocks on disk I/O.
     ///
-    /// A certificate out of its time is only warned of: a correct one is taken up without a restart. With
-    /// `asks_clients`, a handshake asks for the client's certificate, and goes on without one.
+    /// An expired or not yet valid certificate only logs a warning, because a valid one can be loaded without a
+    /// restart. With `asks_clients`, the handshake requests a client certificate but doesn't require one.
     ///
     /// # Errors
-    /// A file can't be read, or key and certificate don't belong together.
+    /// A file can't be read, or the key doesn't match the certificate.
     pub fn load(cert: PathBuf, key: PathBuf, asks_clients: bool) -> Result<Self, String> {
         let files = Files { cert, key, asks_clients };
         let (loaded, good_now) = Contents::read(&files)?.load(&files)?;
         if let Err(reason) = good_now {
-            tracing::warn!(reason, "clients will refuse the HTTP API's certificate");
+            tracing::warn!(reason, "clients will reject the HTTP API's certificate");
         }
         Ok(Self(Arc::new(Shared { files, current: RwLock::new(Arc::new(loaded)) })))
     }
 
-    /// Reads the files again; `false` where they are the same. Blocks on the disk.
+    /// Reloads the files. Returns `false` if they are unchanged. Blocks on disk I/O.
     ///
     /// # Errors
-    /// The files can't be used, or clients would refuse the certificate. The old certificate stays
+    /// The files are invalid, or clients would reject the certificate. The old certificate stays
     /// in use.
     pub fn reload(&self) -> Result<bool, String> {
         let Shared { files, current } = &*self.0;
@@ -86,10 +86,10 @@ impl ServerCertificate {
         self.current().expires
     }
 
-    /// Shakes hands with a client. The caller limits how long that may take.
+    /// Performs the TLS handshake with a client. The caller enforces the timeout.
     ///
     /// # Errors
-    /// The client doesn't speak TLS, or refuses the certificate.
+    /// The client doesn't use TLS, or rejects the certificate.
     pub(super) async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let acceptor = TlsAcceptor::from(self.current().server.clone());
         acceptor.accept(stream).await
@@ -126,7 +126,7 @@ impl Contents {
         hasher.finalize().into()
     }
 
-    /// Makes what handshakes need, and says whether the certificate is good at this time.
+    /// Builds the TLS server configuration, and reports whether the certificate is currently valid.
     fn load(&self, files: &Files) -> Result<(Loaded, Result<(), String>), String> {
         let wrong = |path: &Path, reason: String| format!("{}: {reason}", path.display());
         let in_cert = |reason| wrong(&files.cert, reason);
@@ -153,7 +153,7 @@ impl Contents {
             .and_then(|server| server.with_single_cert(chain, key));
         let mut server = server.map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => in_key(format!(
-                "it isn't the key of any certificate in {}: the two aren't consistent",
+                "it doesn't match any certificate in {}: the key and certificate are inconsistent",
                 files.cert.display()
             )),
             error => in_key(error.to_string()),

@@ -1,4 +1,4 @@
-//! Enrolment in the words of OAuth: token exchange (RFC 8693) and device code (RFC 8628).
+//! Enrollment through OAuth: token exchange (RFC 8693) and the device code grant (RFC 8628).
 
 use std::sync::Arc;
 
@@ -29,7 +29,8 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(exchange_token)).routes(routes!(begin_device_enrollment))
 }
 
-/// A form, or the same fields as JSON. As RFC 6749 §3.2 demands, empty and unknown parameters are ignored and repeated ones refused.
+/// A form, or the same fields as JSON. As RFC 6749 §3.2 requires, empty and unknown parameters are ignored and
+/// duplicate ones are rejected.
 struct Form<T>(T);
 
 impl<T: DeserializeOwned> Readable for Form<T> {
@@ -40,7 +41,7 @@ impl<T: DeserializeOwned> Readable for Form<T> {
         let pairs = form_urlencoded::parse(bytes).filter(|(_, value)| !value.is_empty());
         let read = T::deserialize(MapDeserializer::<_, FormError>::new(pairs));
         read.map(Self)
-            .map_err(|why| invalid("invalid_request", format!("the form can't be read: {why}")))
+            .map_err(|why| invalid("invalid_request", format!("failed to parse the form: {why}")))
     }
 }
 
@@ -55,7 +56,8 @@ fn oauth_error(error: &str, code: &str, detail: &str) -> Response {
     (StatusCode::BAD_REQUEST, [(header::CACHE_CONTROL, "no-store")], Json(body)).into_response()
 }
 
-/// Translates a refusal. The gateway's own troubles keep their status and problem document, so that clients try again.
+/// Converts a rejection into an OAuth error. Server-side and limit errors keep their status and problem
+/// document, so that clients retry.
 fn refusal(error: Error, is_device_grant: bool) -> Response {
     let word = match (error.kind, &*error.code) {
         (_, "too_many_attempts") if is_device_grant => "slow_down",
@@ -74,7 +76,7 @@ fn refusal(error: Error, is_device_grant: bool) -> Response {
         (Kind::NotFound, _) | (_, "invalid_target") => "invalid_target",
         (Kind::Forbidden, _) if is_device_grant => "access_denied",
         (Kind::Unauthenticated | Kind::Conflict, _) if is_device_grant => "invalid_grant",
-        // RFC 8693 §2.2.2 has this one word for tokens that are invalid or unacceptable by policy.
+        // RFC 8693 §2.2.2 uses this one code for tokens that are invalid or unacceptable by policy.
         _ => "invalid_request",
     };
     let mut response = oauth_error(word, &error.code, &error.detail);
@@ -90,7 +92,7 @@ fn refusal(error: Error, is_device_grant: bool) -> Response {
     request_body(content = ExchangeForm, content_type = "application/x-www-form-urlencoded"),
     responses(
         (status = 200, body = ExchangedView),
-        (status = 400, body = OauthError, description = "Refused, or not approved yet")
+        (status = 400, body = OauthError, description = "Rejected, or not approved yet")
     )
 )]
 async fn exchange_token(
@@ -117,12 +119,13 @@ async fn exchange_token(
             Admission::Unapproved { slow_down: false } => "authorization_pending",
             Admission::Unapproved { slow_down: true } => "slow_down",
         };
-        Ok(oauth_error(word, word, "nobody has approved the device yet; ask again later"))
+        Ok(oauth_error(word, word, "the device has not been approved yet; retry later"))
     };
     exchange.await.unwrap_or_else(|error| refusal(error, is_device_grant))
 }
 
-/// Gets a code that a device without a keyboard shows to a person. The device then asks `enroll` or `token` with it.
+/// Returns a device code, which a device without a keyboard displays to a user. The device then polls `enroll`
+/// or `token` with the code.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/formations/{app_id}/device-code",

@@ -1,4 +1,4 @@
-//! Enrolment tokens. A token's secret is in the answer to its creation, and nowhere else.
+//! Routes for enrollment tokens. A token's secret is returned only when the token is created.
 
 use axum::extract::State;
 use utoipa_axum::router::OpenApiRouter;
@@ -17,7 +17,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(revoke_token))
 }
 
-/// Makes an enrolment token.
+/// Creates an enrollment token.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/tokens",
@@ -38,7 +38,7 @@ async fn create_token(
     Ok(shown.created(&location).secret())
 }
 
-/// Lists a formation's enrolment tokens, without their secrets.
+/// Lists a formation's enrollment tokens, without their secrets.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/tokens",
@@ -62,7 +62,7 @@ async fn list_tokens(
     Ok(shown.followed_by(next))
 }
 
-/// Shows an enrolment token, without its secret.
+/// Returns an enrollment token, without its secret.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/tokens/{token_id}",
@@ -77,7 +77,7 @@ async fn get_token(
     Ok(Shown::of(api.service.token(&ask.call, &org, &token).await?, Into::into))
 }
 
-/// Ends an enrolment token: it admits nobody from then on. Enrolled devices keep their
+/// Revokes an enrollment token, so that no more devices can enroll with it. Enrolled devices keep their
 /// certificates.
 #[utoipa::path(
     post,
@@ -93,7 +93,7 @@ async fn revoke_token(
     Ok(Shown::of(api.service.revoke_token(&order.call, &org, &token).await?, Into::into))
 }
 
-/// Deletes an enrolment token.
+/// Deletes an enrollment token.
 #[utoipa::path(
     delete,
     path = "/orgs/{org_id}/tokens/{token_id}",

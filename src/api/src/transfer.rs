@@ -1,4 +1,5 @@
-//! Sends less: 304 for what the client has, and gzip for large answers. (RFC 9110 §13.1.2, §12.5.3)
+//! Reduces response sizes: 304 for content that the client has cached, and gzip for large responses
+//! (RFC 9110 §13.1.2, §12.5.3).
 
 use std::io::{self, Write};
 
@@ -13,20 +14,20 @@ use sha2::{Digest, Sha256};
 
 use super::problem::Failure;
 
-/// Smaller answers fit into one packet as they are.
+/// Minimum size for compression. Smaller responses already fit in one packet.
 const COMPRESSED_BYTES_MIN: usize = 1024;
-/// Routes whose whole answer changes only with the revision. Other tagged routes also show
-/// counters, such as a formation's documents, which a 304 would freeze.
+/// Routes whose response changes only with the revision. Other routes with an entity tag also return
+/// counters, such as a formation's document count, which a 304 would leave stale.
 const COVERED_BY_REVISION: [&str; 2] = ["/orgs/{org_id}", "/orgs/{org_id}/sinks/{sink_id}"];
 
-/// How a client wants a read answered.
+/// The response options of a read request: `If-None-Match` and `Accept-Encoding`.
 pub(super) struct Wishes {
     known_tags: Option<HeaderValue>,
     takes_gzip: bool,
 }
 
 impl Wishes {
-    /// Reads a request's wishes; `None` for a write.
+    /// Parses a request's response options. Returns `None` for a write.
     pub(super) fn of(request: &Request) -> Option<Self> {
         request.method().is_safe().then(|| Self {
             known_tags: request.headers().get(header::IF_NONE_MATCH).cloned(),
@@ -34,8 +35,8 @@ impl Wishes {
         })
     }
 
-    /// Tags, shortens or compresses an answer. Streams stay as they are, and so do secrets, whose compressed length would
-    /// tell something about them.
+    /// Adds an entity tag to a response, converts it to a 304, or compresses it. Streams are left unchanged, as
+    /// are responses with secrets, whose compressed length would leak information about them.
     pub(super) async fn apply(self, route: &str, response: Response) -> Response {
         if !is_whole_and_storable(&response) {
             return response;
@@ -58,7 +59,7 @@ impl Wishes {
     async fn by_content(self, response: Response) -> Result<Response, Error> {
         let (mut parts, body) = response.into_parts();
         let mut bytes = to_bytes(body, usize::MAX).await.map_err(Error::internal)?;
-        // A cache keeps headers that a 304 leaves out, so a page that has lost its next page needs another tag.
+        // A cache keeps headers that a 304 omits, so the tag must change when a page no longer has a next page.
         let more = if parts.headers.contains_key(header::LINK) { "+" } else { "" };
         let tag = format!("W/\"{}{more}\"", fingerprint(&bytes));
         parts.headers.insert(header::ETAG, HeaderValue::from_str(&tag).map_err(Error::internal)?);
@@ -97,18 +98,18 @@ fn gzip(bytes: &[u8]) -> io::Result<Bytes> {
     encoder.finish().map(Bytes::from)
 }
 
-/// Returns 16 hexadecimal digits that tell contents apart, the same on every node.
+/// Returns a content hash of 16 hexadecimal digits, which is the same on every node.
 pub(super) fn fingerprint(bytes: &[u8]) -> String {
     hex::encode(&Sha256::digest(bytes)[..8])
 }
 
-/// Whether a header `If-None-Match` names a tag, by weak comparison.
+/// Whether an `If-None-Match` header contains a tag, using weak comparison.
 pub(super) fn has_tag(known: Option<&HeaderValue>, tag: &str) -> bool {
     items(known)
         .any(|item| item == "*" || item.trim_start_matches("W/") == tag.trim_start_matches("W/"))
 }
 
-/// Whether a header `Accept` or `Accept-Encoding` names something with a weight above zero.
+/// Whether an `Accept` or `Accept-Encoding` header lists a value with a weight above zero.
 pub(super) fn accepts(accepted: Option<&HeaderValue>, name: &str) -> bool {
     let is_zero =
         |part: &str| part.strip_prefix("q=").is_some_and(|weight| weight.parse() == Ok(0.0_f32));

@@ -1,4 +1,4 @@
-//! Routes of upgrades: what holds an upgrade back, and the order to finish.
+//! The route for finishing an upgrade.
 
 use axum::extract::State;
 use peat_gateway_control::members::node_id;
@@ -14,8 +14,8 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(finish_upgrade))
 }
 
-/// Finishes an upgrade: raises the cluster's version to the newest that every member supports. No
-/// older build can rejoin afterwards. Repeating the request changes nothing.
+/// Finishes an upgrade by raising the cluster version to the newest that every member supports. Older
+/// builds can't rejoin afterward. The request is idempotent.
 #[utoipa::path(
     post,
     path = "/cluster/upgrade",

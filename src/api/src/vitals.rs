@@ -1,4 +1,4 @@
-//! What each member says of its machine and its backups.
+//! Routes for each member's machine status and backups.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -29,7 +29,7 @@ fn shown_backups(survey: Survey<Option<BackupStatus>>) -> Shown<Vec<MemberBackup
     shown(survey, |member, backups| MemberBackups { member, backups: backups.flatten() })
 }
 
-/// Shows each member's uptime, disk, clock and certificates. Needs no majority.
+/// Returns each member's uptime, disk, clock and certificates. Does not require a quorum.
 #[utoipa::path(get, path = "/cluster/vitals", tag = "cluster", responses((status = 200, body = [MemberVitals])))]
 async fn list_vitals(State(api): State<Api>, ask: Ask<()>) -> Answer<Vec<MemberVitals>> {
     Ok(shown(api.service.vitals(&ask.call).await?, |member, vitals| MemberVitals {
@@ -38,7 +38,7 @@ async fn list_vitals(State(api): State<Api>, ask: Ask<()>) -> Answer<Vec<MemberV
     }))
 }
 
-/// Shows each member's saved snapshots, when the next is due, and the last failure. Needs no majority.
+/// Returns each member's saved snapshots, next scheduled backup, and last failure. Does not require a quorum.
 #[utoipa::path(get, path = "/cluster/backups", tag = "cluster", responses((status = 200, body = [MemberBackups])))]
 async fn list_backups(State(api): State<Api>, ask: Ask<()>) -> Answer<Vec<MemberBackups>> {
     Ok(shown_backups(api.service.backups(&ask.call).await?))
@@ -46,12 +46,12 @@ async fn list_backups(State(api): State<Api>, ask: Ask<()>) -> Answer<Vec<Member
 
 /// Saves a snapshot on each member that has a backup directory.
 ///
-/// With the administrator's token this needs no majority.
+/// With the admin token, this does not require a quorum.
 #[utoipa::path(
     post,
     path = "/cluster/backups",
     tag = "cluster",
-    responses((status = 202, body = [MemberBackups], description = "Begun; a member is done when its `saving` is false"))
+    responses((status = 202, body = [MemberBackups], description = "Started; a member is done when its `saving` is false"))
 )]
 async fn back_up_now(State(api): State<Api>, order: Order<Empty>) -> Answer<Vec<MemberBackups>> {
     Ok(shown_backups(api.service.back_up_now(&order.call).await?).with_status(StatusCode::ACCEPTED))

@@ -1,4 +1,4 @@
-//! `GET /watch`: what changes, as server-sent events.
+//! `GET /watch`: change notifications as server-sent events.
 
 use std::time::Duration;
 
@@ -25,26 +25,28 @@ use super::request::{Ask, Pairs, Parameters, invalid_parameter};
 use crate::shapes::cluster::ClusterView;
 use crate::shapes::watch::WatchHello;
 
-/// Time between comments on a quiet stream, so that proxies keep it open and clients notice a dead one.
+/// Interval between keep-alive comments on an idle stream, so that proxies keep it open and clients detect a
+/// dead connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
-/// Messages that wait for a slow client; then its watcher waits.
+/// Maximum number of messages queued for a slow client. When the queue is full, its watcher waits.
 const QUEUED_MAX: usize = 4;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(watch))
 }
 
-/// What is watched.
+/// Selects what to watch.
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct WatchQuery {
     /// The topics to stream, separated by commas: `changed`, `flow` and `cluster`. Default: all.
     #[param(value_type = Option<String>)]
     topics: Vec<Topic>,
-    /// Only this organisation's changes and flow.
+    /// Only this organization's changes and flow.
     org_id: Option<String>,
-    /// Changes above this log index; without it, from now on. The header `Last-Event-ID` takes precedence.
+    /// Streams changes after this log index. Default: only new changes. The `Last-Event-ID` header takes
+    /// precedence.
     after: Option<u64>,
 }
 
@@ -65,10 +67,11 @@ impl Parameters for WatchQuery {
     }
 }
 
-/// Streams notices of changes that the caller may read. Needs no majority.
+/// Streams notifications of changes that the caller can read. Does not require a quorum.
 ///
-/// The messages are `hello` (WatchHello), `changed` (a list of ChangedPath), `flow` (a Flow by each organisation's path),
-/// `cluster` (ClusterView) and `reset` (read everything anew). Each has a log index as its id.
+/// The messages are `hello` (WatchHello), `changed` (a list of ChangedPath), `flow` (a Flow for each
+/// organization, keyed by path), `cluster` (ClusterView) and `reset` (reload all data). Each message has a log
+/// index as its ID.
 #[utoipa::path(
     get,
     path = "/watch",
@@ -94,7 +97,7 @@ async fn watch(State(api): State<Api>, ask: Ask<WatchQuery>) -> Result<Response,
     let headers = response.headers_mut();
     headers.insert(INDEX, index.into());
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    // Without this, nginx collects messages until its buffer is full.
+    // Without this, nginx buffers messages until its buffer is full.
     headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
     Ok(response)
 }

@@ -1,4 +1,4 @@
-//! Routes of API tokens. A secret is shown only in the answer to its creation or rotation.
+//! Routes for API tokens. A secret is returned only when the token is created or rotated.
 
 use axum::extract::State;
 use peat_gateway_control::Reply;
@@ -40,7 +40,7 @@ async fn list_api_tokens(State(api): State<Api>, ask: Ask<Listing>) -> Answer<Ve
     Ok(listing::page("/access/tokens", &ask.parameters, reply, |token| token.id.clone()))
 }
 
-/// Makes an API token. The caller must have all permissions of the token's role.
+/// Creates an API token. The caller must have all permissions of the token's role.
 #[utoipa::path(
     post,
     path = "/access/tokens",
@@ -64,7 +64,7 @@ async fn create_api_token(
     Ok(with_secret(reply).created(&location))
 }
 
-/// Gives an API token a new secret; the old secret works on for the overlap.
+/// Rotates an API token's secret. The old secret remains valid during the overlap period.
 #[utoipa::path(
     post,
     path = "/access/tokens/{api_token_id}/rotate",
@@ -88,7 +88,7 @@ async fn rotate_api_token(
     Ok(with_secret(rotated.await?))
 }
 
-/// Deletes an API token, and ends the sessions that were opened with the token.
+/// Deletes an API token and revokes the sessions that were created with it.
 #[utoipa::path(
     delete,
     path = "/access/tokens/{api_token_id}",

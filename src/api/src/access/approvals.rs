@@ -1,4 +1,4 @@
-//! The two-person rule of an organisation, and requests for a second person's consent.
+//! Routes for an organization's two-person rule and approval requests.
 
 use axum::extract::State;
 use utoipa_axum::router::OpenApiRouter;
@@ -17,7 +17,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(delete_approval))
 }
 
-/// Says whether dangerous acts take two people.
+/// Returns whether dangerous actions require a second person's approval.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/two-person-rule",
@@ -34,7 +34,7 @@ async fn get_two_person_rule(
     }))
 }
 
-/// Switches the two-person rule on or off. Switching it off takes two people.
+/// Enables or disables the two-person rule. Disabling it requires a second person's approval.
 #[utoipa::path(
     put,
     path = "/orgs/{org_id}/two-person-rule",
@@ -51,7 +51,7 @@ async fn set_two_person_rule(
     Ok(Shown::of(reply, |enabled| TwoPersonRule { enabled }))
 }
 
-/// Lists the open requests for consent, oldest first. There are at most 100.
+/// Lists the open approval requests, oldest first. There are at most 100.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/approvals",
@@ -68,7 +68,7 @@ async fn list_approvals(
     }))
 }
 
-/// Asks for a second person's consent.
+/// Requests a second person's approval.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/approvals",
@@ -87,7 +87,7 @@ async fn request_approval(
     Ok(Shown::of(reply, Into::into).created(&location))
 }
 
-/// Consents to another person's request.
+/// Approves another person's request.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/approvals/{approval_id}/approve",
@@ -102,7 +102,7 @@ async fn approve_act(
     Ok(Shown::of(api.service.approve_act(&order.call, &org, &id).await?, Into::into))
 }
 
-/// Withdraws or denies a request for consent.
+/// Withdraws or denies an approval request.
 #[utoipa::path(
     delete,
     path = "/orgs/{org_id}/approvals/{approval_id}",

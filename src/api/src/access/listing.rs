@@ -1,4 +1,4 @@
-//! The query and the pages that all listings about access share.
+//! The query parameters and pagination shared by all access control listings.
 
 use axum::http::HeaderMap;
 use peat_gateway_control::access::Listing;
@@ -9,11 +9,11 @@ use utoipa::IntoParams;
 use crate::request::{PageQuery, Pairs, Parameters, cursor_after};
 use crate::response::Shown;
 
-/// Whose records are listed.
+/// Filters a listing by owner.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct OwnerQuery {
-    /// Only records of this organisation. Default: all that the caller may read.
+    /// Only records of this organization. Default: all that the caller can read.
     org_id: Option<String>,
 }
 
@@ -25,7 +25,7 @@ impl Parameters for Listing {
     }
 }
 
-/// Shows a page of the listing at `path`, with the link to the next page.
+/// Builds the response for one page of the listing at `path`, with a link to the next page.
 pub(super) fn page<T, V: From<T>>(
     path: &str,
     listing: &Listing,

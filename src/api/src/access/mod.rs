@@ -1,4 +1,4 @@
-//! Routes about access: the caller's session, roles, API tokens and approvals.
+//! Routes for access control: the caller's session, roles, API tokens and approvals.
 
 mod api_tokens;
 mod approvals;

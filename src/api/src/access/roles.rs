@@ -1,4 +1,4 @@
-//! Roles, their bindings to people and groups, and trying out what somebody may do.
+//! Routes for roles, role bindings for users and groups, and access checks.
 
 use axum::Json;
 use axum::extract::State;
@@ -25,7 +25,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(check_access))
 }
 
-/// Lists the roles with their permissions, to everybody who is signed in.
+/// Lists the roles with their permissions. Available to any authenticated caller.
 #[utoipa::path(
     get,
     path = "/access/roles",
@@ -36,7 +36,7 @@ async fn list_roles(_: Ask<()>) -> Json<Vec<RoleView>> {
     Json(Role::ALL.iter().copied().map(RoleView::from).collect())
 }
 
-/// Lists which people and groups have which roles.
+/// Lists the role bindings of users and groups.
 #[utoipa::path(
     get,
     path = "/access/bindings",
@@ -49,7 +49,7 @@ async fn list_bindings(State(api): State<Api>, ask: Ask<Listing>) -> Answer<Vec<
     Ok(listing::page("/access/bindings", &ask.parameters, reply, RoleBinding::id))
 }
 
-/// Gives a role to a person or a group. The caller must have all of the role's permissions.
+/// Grants a role to a user or a group. The caller must have all of the role's permissions.
 #[utoipa::path(
     post,
     path = "/access/bindings",
@@ -77,7 +77,7 @@ async fn create_binding(
     Ok(Shown::of(reply, Into::into).created(&location))
 }
 
-/// Takes a role away, at once and on every node.
+/// Revokes a role. Takes effect immediately on every node.
 #[utoipa::path(
     delete,
     path = "/access/bindings/{binding_id}",
@@ -92,7 +92,7 @@ async fn delete_binding(
     Ok(Shown::nothing(api.service.withdraw_role(&order.call, &id).await?))
 }
 
-/// Says whether a person may do something, and why. Changes nothing.
+/// Checks whether a user has a permission, and explains why. Makes no changes.
 #[utoipa::path(
     post,
     path = "/access/check",

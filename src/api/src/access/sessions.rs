@@ -1,4 +1,4 @@
-//! The caller's own session, signing in with a token, signing out, and other people's sessions.
+//! Routes for the caller's own session, signing in with a token, signing out, and other users' sessions.
 
 use axum::Extension;
 use axum::extract::State;
@@ -27,11 +27,11 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(end_session))
 }
 
-/// Whether the caller's own sessions are asked for.
+/// Whether to list only the caller's own sessions.
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct MineQuery {
-    /// Lists the caller's own sessions, for which no role is needed.
+    /// Lists the caller's own sessions, which requires no role.
     mine: Option<bool>,
 }
 
@@ -43,7 +43,7 @@ impl Parameters for (MineQuery, Listing) {
     }
 }
 
-/// Says who the caller is and what the caller may do.
+/// Returns the caller's identity and permissions.
 #[utoipa::path(
     get,
     path = "/session",
@@ -60,7 +60,7 @@ async fn get_session(
         .secret())
 }
 
-/// Exchanges the bearer token for a session's cookie, so that no script of a page holds the token.
+/// Exchanges the bearer token for a session cookie, so that scripts in the page don't hold the token.
 #[utoipa::path(
     post,
     path = "/session",
@@ -83,7 +83,7 @@ async fn create_session(
         .with_cookie(&cookie))
 }
 
-/// Signs out: ends the current session, or all of the caller's sessions.
+/// Signs out by revoking the current session, or all of the caller's sessions.
 #[utoipa::path(
     delete,
     path = "/session",
@@ -100,7 +100,7 @@ async fn delete_session(
     Ok(Shown::nothing(reply).with_cookie(&cookie::clear(&origin)))
 }
 
-/// Lists the open sessions and their holders.
+/// Lists the active sessions and their principals.
 #[utoipa::path(
     get,
     path = "/access/sessions",
@@ -120,7 +120,7 @@ async fn list_sessions(
     Ok(listing::page("/access/sessions", &listing, reply, |session| session.id.clone()))
 }
 
-/// Ends a session, at once and on every node.
+/// Revokes a session. Takes effect immediately on every node.
 #[utoipa::path(
     delete,
     path = "/access/sessions/{session_id}",

@@ -1,4 +1,4 @@
-//! Forwarding a chain to a SIEM or to files.
+//! Routes for forwarding an audit chain to a SIEM or to files.
 
 use axum::extract::State;
 use peat_gateway_control::Reply;
@@ -21,7 +21,7 @@ fn shown(reply: Reply<ForwardingStatus>) -> Shown<ForwardingAnswer> {
     Shown::of(reply, ForwardingAnswer::from)
 }
 
-/// Shows the destination and progress of the audit chain's forwarding.
+/// Returns the audit chain's forwarding destination and progress.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/audit/forwarding",
@@ -36,7 +36,7 @@ async fn get_audit_forwarding(
     Ok(shown(api.service.forwarding(&ask.call, path.org_id.as_deref()).await?))
 }
 
-/// Forwards the audit chain from its first entry on. Replacing a forwarding keeps its position.
+/// Forwards the audit chain, starting with its first entry. Replacing existing settings keeps the position.
 #[utoipa::path(
     put,
     path = "/orgs/{org_id}/audit/forwarding",
@@ -60,7 +60,7 @@ async fn set_audit_forwarding(
     Ok(shown(reply).secret())
 }
 
-/// Stops forwarding the audit chain, and deletes the forwarding's credentials and positions.
+/// Stops forwarding the audit chain, and deletes the forwarding credentials and positions.
 #[utoipa::path(delete, path = "/orgs/{org_id}/audit/forwarding", tag = "audit", responses((status = 204)))]
 async fn end_audit_forwarding(
     State(api): State<Api>,

@@ -1,4 +1,4 @@
-//! The audit chains. Each route of an organisation's chain is served for the cluster's chain too.
+//! Routes for audit chains. Each route for an organization's chain also exists for the cluster's chain.
 
 mod forwarding;
 mod search;
@@ -26,7 +26,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .merge(forwarding::routes())
 }
 
-/// Serves and documents routes below `/orgs/{org_id}/audit` a second time, below `/cluster/audit`.
+/// Serves and documents the routes under `/orgs/{org_id}/audit` under `/cluster/audit` as well.
 fn for_both_chains(routes: UtoipaMethodRouter<Api>) -> OpenApiRouter<Api> {
     let (schemas, mut paths, handlers) = routes.clone();
     for (path, mut item) in std::mem::take(&mut paths.paths) {
@@ -41,7 +41,7 @@ fn for_both_chains(routes: UtoipaMethodRouter<Api>) -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes).routes((schemas, paths, handlers))
 }
 
-/// The chain in a path: without an organisation, the cluster's.
+/// The chain identified by a path. Without an organization, it is the cluster's chain.
 #[derive(Deserialize)]
 struct ChainPath {
     org_id: Option<String>,
@@ -53,12 +53,12 @@ struct EntryPath {
     number: u64,
 }
 
-/// Returns the names of the actions that this build knows, for the OpenAPI document.
+/// Returns the names of the actions that this build supports, for the OpenAPI document.
 pub(super) fn action_names() -> Vec<String> {
     actions().map(|(_, action)| action_word(action)).collect()
 }
 
-/// Shows one entry of the audit chain.
+/// Returns one entry of the audit chain.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/audit/entries/{number}",
@@ -74,7 +74,7 @@ async fn get_audit_entry(
     Ok(Shown::of(reply, |entry| entry))
 }
 
-/// Shows where the audit chain begins and ends, and its newest checkpoint.
+/// Returns the audit chain's first and last entry numbers and its latest checkpoint.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/audit/status",
@@ -107,8 +107,8 @@ async fn verify_audit(
     Ok(Shown::of(reply, ReportView::from))
 }
 
-/// Signs the audit chain now, and shows the checkpoint. If all entries are signed already, shows
-/// the newest checkpoint.
+/// Signs the audit chain immediately and returns the checkpoint. If all entries are already signed,
+/// returns the latest checkpoint.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/audit/checkpoints",
@@ -123,12 +123,12 @@ async fn sign_audit(
     Ok(Shown::of(api.service.sign_audit(&order.call, path.org_id.as_deref()).await?, |entry| entry))
 }
 
-/// Says who let a device in, and when.
+/// Returns who admitted a device, and when.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/certificates/{node_id}/admission",
     tag = "audit",
-    params(("node_id" = String, Path, description = "The device's id in the mesh, percent-encoded")),
+    params(("node_id" = String, Path, description = "The device's node ID, percent-encoded")),
     responses((status = 200, body = DeviceAdmission))
 )]
 async fn get_admission(

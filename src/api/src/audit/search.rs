@@ -1,4 +1,4 @@
-//! Searching and exporting a chain.
+//! Routes for searching and exporting an audit chain.
 
 use std::io;
 
@@ -33,32 +33,32 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(get_refused_devices))
 }
 
-/// Which entries of a chain are asked for.
+/// Filters for the entries of an audit chain.
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct SearchQuery {
-    /// Only entries about this formation, with its certificates, tokens and documents.
+    /// Only entries about this formation, including its certificates, tokens and documents.
     app_id: Option<String>,
-    /// Only entries whose principal's name contains this text, in any letter case.
+    /// Only entries whose principal name contains this text (case-insensitive).
     actor: Option<String>,
     /// Only entries with one of these actions, separated by commas.
     action: Option<String>,
     /// Only entries about this target or a target below it, such as `certificate/acme/field`.
     target: Option<String>,
-    /// Only entries with this result: `done`, a refusal's code, or `refused` for every refusal.
+    /// Only entries with this result: `done`, an error code, or `refused` for all rejected requests.
     result: Option<String>,
     /// Only entries of the request with this `x-request-id`.
     request_id: Option<String>,
-    /// Only entries whose target or details contain this text, in any letter case, or the entry
-    /// with this hash.
+    /// Only entries whose target or details contain this text (case-insensitive), or the entry with
+    /// this hash.
     text: Option<String>,
-    /// Only entries written at this Unix time in ms or later.
+    /// Only entries written at or after this Unix time in ms.
     from: Option<u64>,
     /// Only entries written before this Unix time in ms.
     until: Option<u64>,
-    /// Entries with numbers above this one.
+    /// Only entries with a number greater than this.
     after: Option<u64>,
-    /// Entries with numbers below this one.
+    /// Only entries with a number less than this.
     before: Option<u64>,
 }
 
@@ -66,7 +66,7 @@ impl Parameters for SearchQuery {
     fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
         let app_id = pairs.take("app_id");
         if app_id.as_deref().is_some_and(|app| AppId::parse(app).is_err()) {
-            return Err(invalid_parameter("app_id", "is no formation's id"));
+            return Err(invalid_parameter("app_id", "is not a valid formation ID"));
         }
         let mut typed = |name| {
             pairs.take(name).map(|text| trim(&text).to_owned()).filter(|text| !text.is_empty())
@@ -114,19 +114,19 @@ impl SearchQuery {
     }
 }
 
-/// Reads an action. A misspelt one is refused, because an empty answer would say that nobody did it.
+/// Parses an action. A misspelled one is rejected, because an empty result would suggest it never occurred.
 fn action(typed: &str) -> Result<AuditAction, Error> {
     let word = trim(typed).to_lowercase().replace([' ', '-'], "_");
     let known = actions().map(|(_, action)| action).find(|action| action_word(*action) == word);
     known.ok_or_else(|| {
-        invalid_parameter("action", &format!("takes only {}", action_names().join(", ")))
+        invalid_parameter("action", &format!("must be one of {}", action_names().join(", ")))
     })
 }
 
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct LimitQuery {
-    /// The page size: 1 to 1000 entries. One request looks through 10 000 entries, so a short page
+    /// The page size: 1 to 1000 entries. One request scans at most 10,000 entries, so a short page
     /// may still have a `Link` header.
     #[param(default = 100, minimum = 1, maximum = 1000)]
     limit: usize,
@@ -151,7 +151,7 @@ impl Parameters for FormatQuery {
         let format = match pairs.take("format").as_deref() {
             None | Some("jsonl") => ExportFormat::Jsonl,
             Some("csv") => ExportFormat::Csv,
-            Some(_) => return Err(invalid_parameter("format", "is neither jsonl nor csv")),
+            Some(_) => return Err(invalid_parameter("format", "must be jsonl or csv")),
         };
         Ok(Self { format })
     }
@@ -167,7 +167,7 @@ fn shown(uri: &Uri, reply: Reply<AuditPage>) -> Shown<Vec<AuditEntryView>> {
     Shown::of(reply, |page| views(page).collect()).followed_by(next)
 }
 
-/// Searches the audit chain, the newest entry first.
+/// Searches the audit chain, newest entry first.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/audit",
@@ -188,9 +188,10 @@ async fn get_audit(
     ))
 }
 
-/// Counts the entries that a search matches.
+/// Counts the entries that match a search.
 ///
-/// A count by times and numbers alone is always exact. With other conditions, one request looks through 100 000 entries.
+/// The count is always exact if only time and entry number filters are used. With other filters, one request
+/// scans at most 100,000 entries.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/audit/count",
@@ -208,8 +209,8 @@ async fn count_audit(
     Ok(Shown::of(reply, AuditCountView::from))
 }
 
-/// Shows refused requests of an organisation's devices, the newest first, counted per source and minute. They are
-/// entries of the cluster's chain.
+/// Lists rejected requests from an organization's devices, newest first, aggregated by source and minute.
+/// These are entries of the cluster's chain.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/audit/refused-devices",
@@ -227,7 +228,7 @@ async fn get_refused_devices(
     Ok(shown(&uri, api.service.refused_devices(&ask.call, &org, search.parse()?, limit).await?))
 }
 
-/// Streams the matching entries as a file, the oldest first. A failure on the way breaks the connection off.
+/// Streams the matching entries as a file, oldest first. A failure during streaming aborts the connection.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/audit/export",

@@ -1,4 +1,4 @@
-//! The admin UI at `/_/`. The page holds no data, so anybody gets it, also over plain HTTP.
+//! The admin UI at `/_/`. The page contains no data, so it is served to anyone, even over plain HTTP.
 
 mod source;
 
@@ -14,10 +14,10 @@ use super::{Api, problem, protection};
 use source::Asset;
 pub use source::Ui;
 
-/// Where the UI begins.
+/// The root path of the UI.
 const ROOT: &str = "/_/";
 
-/// Returns the routes of the page. They are no part of the API or of its document.
+/// Returns the UI routes. They are not part of the API or of the OpenAPI document.
 pub(super) fn routes() -> Router<Api> {
     Router::new()
         .route("/_", get(async || Redirect::temporary(ROOT)))
@@ -25,7 +25,7 @@ pub(super) fn routes() -> Router<Api> {
         .route("/_/{*address}", get(page))
 }
 
-/// Sends a browser from `/` to the UI, and tells everybody else that the path is unknown.
+/// Redirects a browser from `/` to the UI, and returns an unknown path error for all other requests.
 pub(super) async fn fallback(method: Method, uri: Uri, headers: HeaderMap) -> Response {
     if method.is_safe() && uri.path() == "/" && accepts(headers.get(header::ACCEPT), "text/html") {
         return Redirect::temporary(ROOT).into_response();
@@ -41,7 +41,7 @@ async fn page(State(api): State<Api>, uri: Uri, asked: HeaderMap) -> Response {
         Ok(asset) => answer(asset, &asked),
         Err(error) => {
             let text = format!(
-                "could not read the UI in PEAT_UI_DIR: {error}; build the UI there, or unset the variable\n"
+                "failed to read the UI in PEAT_UI_DIR: {error}; build the UI there, or unset the variable\n"
             );
             (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
         }

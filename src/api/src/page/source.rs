@@ -1,4 +1,4 @@
-//! Where the UI's bytes come from: the binary, or the folder of `PEAT_UI_DIR`.
+//! The source of the UI files: the binary, or the `PEAT_UI_DIR` directory.
 
 use std::fs;
 use std::io::{self, Read};
@@ -14,10 +14,10 @@ use crate::protection::NOTHING_LOADS;
 use crate::transfer::fingerprint;
 
 const HTML: &str = "text/html; charset=utf-8";
-/// The policy of a folder that has no file `policy`: its own files may load, and nothing of another origin.
+/// The content security policy for a directory without a `policy` file: only same-origin resources may load.
 const FOLDER_POLICY: &str = "default-src 'self' 'unsafe-inline'; img-src 'self' data:; base-uri 'self'; frame-ancestors 'none'";
 
-/// The page in the binary. `build.rs` leaves the files empty where the UI wasn't built.
+/// The page embedded in the binary. `build.rs` leaves the files empty if the UI wasn't built.
 static EMBEDDED: LazyLock<Asset> = LazyLock::new(|| {
     let brotli = Bytes::from_static(include_bytes!(concat!(env!("OUT_DIR"), "/index.html.br")));
     let gzip = Bytes::from_static(include_bytes!(concat!(env!("OUT_DIR"), "/index.html.gz")));
@@ -35,7 +35,7 @@ static EMBEDDED: LazyLock<Asset> = LazyLock::new(|| {
 /// The UI that a node serves.
 #[derive(Clone, Debug, Default)]
 pub struct Ui {
-    /// The folder that is served instead of the page in the binary.
+    /// The directory to serve instead of the embedded page.
     pub folder: Option<PathBuf>,
 }
 
@@ -43,7 +43,7 @@ pub struct Ui {
 #[derive(Clone)]
 pub(super) struct Asset {
     pub(super) plain: Bytes,
-    /// The same bytes by content coding, the smallest first.
+    /// The same content in each content coding, smallest first.
     pub(super) encoded: Vec<(&'static str, Bytes)>,
     pub(super) content_type: &'static str,
     pub(super) policy: HeaderValue,
@@ -51,12 +51,12 @@ pub(super) struct Asset {
 }
 
 impl Ui {
-    /// Returns the page's hash, which tells builds of the UI apart; empty where the folder can't be read. Blocks.
+    /// Returns the page's hash, which identifies the UI build; empty if the directory can't be read. Blocks.
     pub fn hash(&self) -> String {
         self.asset("").map(|page| page.hash).unwrap_or_default()
     }
 
-    /// Returns the folder's file at an address below `/_/`, and the page for every other address. Blocks.
+    /// Returns the directory's file for a path under `/_/`, or the page for any other path. Blocks.
     pub(super) fn asset(&self, address: &str) -> io::Result<Asset> {
         let Some(folder) = &self.folder else { return Ok(EMBEDDED.clone()) };
         let policy = match fs::read_to_string(folder.join("policy")) {
@@ -90,14 +90,15 @@ impl Asset {
     }
 }
 
-/// Makes a header of a policy that may be written over several lines.
+/// Converts a policy, which may span several lines, into a header value.
 fn policy(text: &str) -> io::Result<HeaderValue> {
     let words: Vec<_> = text.trim_start_matches('\u{feff}').split_whitespace().collect();
     let header = HeaderValue::from_str(&words.join(" ")).ok().filter(|header| !header.is_empty());
-    header.ok_or_else(|| io::Error::other("the file `policy` holds no content security policy"))
+    header.ok_or_else(|| io::Error::other("the `policy` file contains no valid content security policy"))
 }
 
-/// Reads a file of a kind that pages load. Hidden files and whatever lies outside the folder, by a link too, aren't found.
+/// Reads a file of a type that pages load. Returns `None` for hidden files and for files outside the
+/// directory, including those reached through a symlink.
 fn file_within(folder: &Path, address: &str) -> Option<(Bytes, &'static str)> {
     let address = percent_decode_str(address).decode_utf8().ok()?;
     let content_type = match address.rsplit_once('.')?.1 {

@@ -1,4 +1,4 @@
-//! The routes that a browser passes while a person signs in.
+//! The routes that a browser visits while a user signs in.
 
 use axum::Extension;
 use axum::extract::State;
@@ -31,7 +31,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct MethodsQuery {
-    /// Adds this organisation's providers to the platform's.
+    /// Adds this organization's providers to the platform's.
     org_id: Option<String>,
 }
 
@@ -54,7 +54,7 @@ impl Parameters for LoginQuery {
     }
 }
 
-/// Lists the providers to sign in with. The answer reveals no organisation other than `org_id`.
+/// Lists the providers available for sign-in. The response reveals no organization other than `org_id`.
 #[utoipa::path(
     get,
     path = "/session/methods",
@@ -76,13 +76,13 @@ async fn list_sign_in_methods(
     Ok(Shown::of(reply, |all| SignInMethods { providers: all.into_iter().map(method).collect() }))
 }
 
-/// Sends the browser to the provider, or signs the holder of the connection's client certificate in.
+/// Redirects the browser to the provider, or signs in the user with the connection's client certificate.
 #[utoipa::path(
     get,
     path = "/session/login/{provider}",
     tag = "providers",
     params(LoginQuery),
-    responses((status = 303, description = "On to the provider, or to the UI"))
+    responses((status = 303, description = "Redirect to the provider or to the UI"))
 )]
 async fn begin_sign_in(
     State(api): State<Api>,
@@ -95,7 +95,7 @@ async fn begin_sign_in(
         let destination = Destination::page(ask.parameters.return_to.as_deref().unwrap_or("/_/"))?;
         let same_site = match api.service.sign_in_kind(&provider).await? {
             ProviderKind::Oidc => "; SameSite=Lax",
-            // A SAML answer is a POST from another site. Browsers take `None` only together with `Secure`.
+            // A SAML response is a cross-site POST. Browsers accept `None` only together with `Secure`.
             ProviderKind::Saml if origin.private => "; SameSite=None",
             ProviderKind::Saml => "",
             ProviderKind::Certificate => {
@@ -115,12 +115,12 @@ async fn begin_sign_in(
     begun.await.unwrap_or_else(|error| failed(&request.headers, error))
 }
 
-/// Takes an OpenID provider's answer, and signs the browser in.
+/// Handles an OpenID provider's response and signs the browser in.
 #[utoipa::path(
     get,
     path = "/session/callback/{provider}",
     tag = "providers",
-    responses((status = 303, description = "On to the UI"), (status = 307, description = "On to the command line"))
+    responses((status = 303, description = "Redirect to the UI"), (status = 307, description = "Redirect to the CLI"))
 )]
 async fn take_redirected_answer(
     State(api): State<Api>,
@@ -132,13 +132,13 @@ async fn take_redirected_answer(
     finish(&api, &provider, &origin, request, &answer).await
 }
 
-/// Takes a SAML provider's answer, and signs the browser in.
+/// Handles a SAML provider's response and signs the browser in.
 #[utoipa::path(
     post,
     path = "/session/callback/{provider}",
     tag = "providers",
     request_body(content = Object, content_type = "application/x-www-form-urlencoded"),
-    responses((status = 303, description = "On to the UI"), (status = 307, description = "On to the command line"))
+    responses((status = 303, description = "Redirect to the UI"), (status = 307, description = "Redirect to the CLI"))
 )]
 async fn take_posted_answer(
     State(api): State<Api>,
@@ -175,7 +175,7 @@ async fn finish(
     }
 }
 
-/// Each sign-in has a cookie of its own, so that several tabs can be under way.
+/// Each sign-in has its own cookie, so that sign-ins can be in progress in several tabs.
 fn ticket_name(origin: &Origin, state: &str) -> String {
     format!("{}-login-{state}", cookie::form(origin).0)
 }
@@ -191,7 +191,7 @@ fn redirect<const N: usize>(location: String, cookies: [String; N]) -> Response 
     (StatusCode::SEE_OTHER, [(LOCATION, location)], private, cookies, ()).into_response()
 }
 
-/// Answers a person with a page, and a program with the usual problem document.
+/// Returns an HTML error page to a browser, and the usual problem document to other clients.
 fn failed(headers: &HeaderMap, error: Error) -> Response {
     let why = error.detail.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     let failure = Failure(error).into_response();
@@ -200,7 +200,7 @@ fn failed(headers: &HeaderMap, error: Error) -> Response {
     }
     let page = format!(
         "<!doctype html><html lang=\"en\"><meta name=\"viewport\" content=\"width=device-width\">\
-         <title>Not signed in</title><main><h1>You are not signed in</h1><p>The reason: {why}</p>\
+         <title>Not signed in</title><main><h1>You are not signed in</h1><p>Reason: {why}</p>\
          <p><a href=\"/_/login\" rel=\"noreferrer\">Back to the sign-in page</a></p></main></html>"
     );
     (failure.into_parts().0, Html(page)).into_response()

@@ -1,4 +1,4 @@
-//! `/orgs/{org_id}/idps` and `/access/idps`: the same routes for an organisation and for the platform.
+//! `/orgs/{org_id}/idps` and `/access/idps`: the same routes for an organization and for the platform.
 
 use axum::extract::State;
 use peat_gateway_control::Reply;
@@ -49,7 +49,7 @@ struct Named {
     idp_id: String,
 }
 
-/// Adds an identity provider without contacting it. The route `check` tests the provider.
+/// Adds an identity provider without contacting it. Use the `check` endpoint to test the provider.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/idps",
@@ -91,7 +91,7 @@ async fn list_providers(
     }))
 }
 
-/// Shows an identity provider, without its secret.
+/// Returns an identity provider, without its secret.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/idps/{idp_id}",
@@ -106,7 +106,7 @@ async fn get_provider(
     Ok(shown(&api, api.service.provider(&ask.call, named.org_id.as_deref(), &named.idp_id).await?))
 }
 
-/// Changes the given fields of an identity provider.
+/// Updates the specified fields of an identity provider.
 #[utoipa::path(
     patch,
     path = "/orgs/{org_id}/idps/{idp_id}",
@@ -127,7 +127,7 @@ async fn update_provider(
     ))
 }
 
-/// Deletes an identity provider, with the roles and sessions of its people.
+/// Deletes an identity provider, with the roles and sessions of its users.
 #[utoipa::path(
     delete,
     path = "/orgs/{org_id}/idps/{idp_id}",
@@ -144,7 +144,7 @@ async fn delete_provider(
     Ok(Shown::nothing(reply))
 }
 
-/// Tries an identity provider from this node, and says in words what is wrong.
+/// Tests an identity provider from this node, and describes any problems.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/idps/{idp_id}/check",

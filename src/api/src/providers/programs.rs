@@ -1,4 +1,4 @@
-//! The sign-in routes that programs ask: `peat-gateway login`, and the providers themselves.
+//! The sign-in routes that programs call: `peat-gateway login`, and the providers themselves.
 
 use axum::Extension;
 use axum::body::Bytes;
@@ -36,7 +36,7 @@ impl Readable for Form {
     }
 }
 
-/// Begins a program's sign-in with a browser on the same machine.
+/// Starts a program's sign-in through a browser on the same machine.
 #[utoipa::path(
     post,
     path = "/session/login/{provider}",
@@ -54,7 +54,7 @@ async fn begin_terminal_sign_in(
     Ok(unstored(&api, TerminalSignIn { url, state, ticket }))
 }
 
-/// Begins a program's sign-in with a code that the person approves on any machine.
+/// Starts a program's sign-in with a device code, which the user approves on any machine.
 #[utoipa::path(
     post,
     path = "/session/device/{provider}",
@@ -69,7 +69,7 @@ async fn begin_sign_in_by_code(
     Ok(unstored(&api, api.service.begin_sign_in_by_code(&provider).await?))
 }
 
-/// Finishes a program's sign-in, and shows the session's secret once.
+/// Completes a program's sign-in, and returns the session secret once.
 #[utoipa::path(
     post,
     path = "/session/token/{provider}",
@@ -102,7 +102,7 @@ async fn redeem_sign_in(
             api.service.sign_in_with_certificate(&call, &provider, &chain).await?
         }
         _ => {
-            let detail = "give either ticket and answer, or device_code";
+            let detail = "specify either ticket and answer, or device_code";
             return Err(Error::new(Kind::Unprocessable, "invalid_body", detail).into());
         }
     };
@@ -114,7 +114,8 @@ async fn redeem_sign_in(
     Ok(shown.created("/session").secret())
 }
 
-/// Ends the sessions that an OpenID provider's `logout_token` names. (OpenID Connect Back-Channel Logout 1.0)
+/// Revokes the sessions identified by an OpenID provider's `logout_token` (OpenID Connect Back-Channel
+/// Logout 1.0).
 #[utoipa::path(
     post,
     path = "/session/logout/{provider}",
@@ -128,7 +129,7 @@ async fn back_channel_logout(
     order: Order<Form>,
 ) -> Answer<()> {
     match api.service.back_channel_logout(&order.call, &provider, &order.body.0).await {
-        // §2.8 of the standard demands 400 for a token that is refused.
+        // §2.8 of the specification requires 400 for a rejected token.
         Err(error) if error.kind == Kind::Unauthenticated => {
             Err(Error { kind: Kind::Invalid, ..error }.into())
         }
@@ -136,7 +137,7 @@ async fn back_channel_logout(
     }
 }
 
-/// Shows the gateway's metadata as a SAML service provider.
+/// Returns the gateway's SAML service provider metadata.
 #[utoipa::path(
     get,
     path = "/session/metadata/{provider}",
@@ -151,7 +152,7 @@ async fn service_provider_metadata(
     Ok(([(header::CONTENT_TYPE, "application/samlmetadata+xml")], metadata))
 }
 
-/// Shows a secret value that doesn't come from the replicated state.
+/// Builds a response for a secret value that doesn't come from the replicated state.
 fn unstored<T>(api: &Api, value: T) -> Shown<T> {
     Shown::of(Reply { value, index: api.service.applied_index() }, |value| value).secret()
 }

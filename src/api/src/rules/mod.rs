@@ -1,4 +1,4 @@
-//! Admission rules: what a device gets for a proof from its organisation's identity provider.
+//! Routes for admission rules, which determine what a device is granted for an identity provider's credential.
 
 mod simulation;
 
@@ -43,7 +43,7 @@ async fn create_rule(
     Ok(shown(reply).created(&location))
 }
 
-/// Lists all admission rules in the order in which they are tried.
+/// Lists all admission rules in evaluation order.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/policy-rules",
@@ -59,7 +59,7 @@ async fn list_rules(
     Ok(Shown::of(reply, |rules| rules.into_iter().map(Into::into).collect()))
 }
 
-/// Shows an admission rule.
+/// Returns an admission rule.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/policy-rules/{rule_id}",
@@ -74,7 +74,7 @@ async fn get_rule(
     Ok(shown(api.service.rule(&ask.call, &org, &id).await?))
 }
 
-/// Replaces an admission rule as a whole.
+/// Replaces an entire admission rule.
 #[utoipa::path(
     put,
     path = "/orgs/{org_id}/policy-rules/{rule_id}",

@@ -1,4 +1,4 @@
-//! Trying admission rules out.
+//! The route for simulating admission rules.
 
 use axum::extract::State;
 use peat_gateway_control::Error;
@@ -12,10 +12,11 @@ use crate::response::{Answer, Shown};
 use crate::shapes::applicant::chain;
 use crate::shapes::simulation::{SimulationBody, SimulationView};
 
-/// More plain claims than a token could carry are refused, counted as JSON.
+/// Maximum size of `claims` as JSON. Claims that are too large for a token are rejected.
 const CLAIMS_BYTES_MAX: usize = 32 << 10;
 
-/// Shows each rule's verdict on a proof or on plain claims. Nothing is stored, and the proof isn't used up.
+/// Evaluates each rule against a credential or a set of claims. Nothing is stored, and the credential is
+/// not consumed.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/policy-rules/simulate",
@@ -39,7 +40,7 @@ pub(super) async fn simulate_rules(
         (None, None, None, Some(pem)) => Specimen::Proof(Proof::Certificate(chain(&pem)?)),
         _ => {
             let detail = format!(
-                "give exactly one of `claims` (at most {CLAIMS_BYTES_MAX} bytes), `token`, `assertion` and `certificate`"
+                "specify exactly one of `claims` (at most {CLAIMS_BYTES_MAX} bytes), `token`, `assertion` and `certificate`"
             );
             return Err(Error::field("invalid_proof", "/claims", detail).into());
         }

@@ -1,4 +1,4 @@
-//! The JSON of API tokens.
+//! API types for API tokens.
 
 use peat_gateway_control::access::api_tokens::MadeApiToken;
 use peat_gateway_state::record::ApiToken;
@@ -7,17 +7,17 @@ use utoipa::ToSchema;
 
 use super::grants::{GrantView, StampView};
 
-/// An API token to make.
+/// A request to create an API token.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ApiTokenBody {
-    /// The token's name in the audit log; unique in the organisation.
+    /// The token's name in the audit log; unique in the organization.
     pub(crate) name: String,
-    /// The role's name, as `GET /access/roles` lists it.
+    /// The role name, as listed by `GET /access/roles`.
     pub(crate) role: String,
-    /// The organisation in which the role applies; omit it for a platform role.
+    /// The organization in which the role applies; omit it for a platform role.
     pub(crate) org_id: Option<String>,
-    /// The only formation in which the role applies; omit it for the whole organisation.
+    /// Restricts the role to this formation; omit it for the whole organization.
     pub(crate) app_id: Option<String>,
     /// The client networks from which the token is accepted, such as `10.0.0.0/8`. Default: all.
     pub(crate) networks: Option<Vec<String>>,
@@ -25,20 +25,20 @@ pub(crate) struct ApiTokenBody {
     pub(crate) valid_for_ms: Option<u64>,
 }
 
-/// How an API token's secret is replaced.
+/// Options for rotating an API token's secret.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ApiTokenRotation {
-    /// How long the old secret still works, in ms; 0 ends it at once. Default: one hour.
+    /// How long the old secret remains valid, in ms; 0 invalidates it immediately. Default: one hour.
     pub(crate) overlap_ms: Option<u64>,
     /// The new secret's lifetime in ms, at most 365 days. Default: 90 days.
     pub(crate) valid_for_ms: Option<u64>,
 }
 
-/// An API token: a program's credential, with one role.
+/// An API token: a credential for a program, with a single role.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ApiTokenView {
-    /// The token's id, which is no secret.
+    /// The token ID, which is not secret.
     pub(crate) api_token_id: String,
     /// The token's name in the audit log.
     pub(crate) name: String,
@@ -55,8 +55,8 @@ pub(crate) struct ApiTokenView {
     pub(crate) previous_valid_until: Option<u64>,
     #[serde(flatten)]
     pub(crate) stamp: StampView,
-    /// The secret to send as `Authorization: Bearer`. Present only in the answer to a creation or
-    /// rotation, and not in the answer to a retry.
+    /// The secret to send as `Authorization: Bearer`. Returned only when the token is created or
+    /// rotated, and omitted from the response to a retry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) secret: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! The JSON of a device's enrolment request.
+//! API type for a device's enrollment request.
 
 use peat_gateway_control::Error;
 use peat_gateway_control::enrollment::Evidence;
@@ -9,33 +9,33 @@ use utoipa::ToSchema;
 
 use super::certificates::TierName;
 
-/// A device's enrolment request, with at most one of `token`, `assertion`, `certificate` and
+/// A device's enrollment request, with at most one of `token`, `assertion`, `certificate` and
 /// `device_code`.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct EnrollBody {
-    /// An enrolment token, or a token of the organisation's provider. An enrolment token or a JWT may be sent as
-    /// `Authorization: Bearer` instead.
+    /// An enrollment token, or a token issued by the organization's identity provider. An enrollment token
+    /// or a JWT can be sent as `Authorization: Bearer` instead.
     pub(crate) token: Option<String>,
-    /// A SAML response or assertion from the organisation's identity provider, in base64.
+    /// A SAML response or assertion from the organization's identity provider, in base64.
     pub(crate) assertion: Option<String>,
-    /// A client certificate as PEM, followed by its intermediates. It may be shown in the TLS handshake instead.
+    /// A PEM client certificate, followed by its intermediates. It can be presented in the TLS handshake instead.
     pub(crate) certificate: Option<String>,
-    /// A signature by the key of `certificate`, in hexadecimal, over the line
+    /// A hexadecimal signature, made with the private key of `certificate`, over the line
     /// `peat-gateway vouch {org_id}/{app_id} {public_key} {node_id}`.
     pub(crate) certificate_signature: Option<String>,
-    /// A code from the route `device-code`. The answer is 202 until a person has approved the code.
+    /// A code from the `device-code` endpoint. The response is 202 until a user approves the code.
     pub(crate) device_code: Option<String>,
-    /// The id of the identity provider that issued the proof. Needed if several of the
-    /// organisation's providers could have.
+    /// The ID of the identity provider that issued the credential. Required if more than one of the
+    /// organization's providers could have issued it.
     pub(crate) idp_id: Option<String>,
     /// The device's Ed25519 public key: 64 hexadecimal digits.
     pub(crate) public_key: String,
-    /// The id that the device wants in the mesh, such as its host name: 1 to 255 bytes.
+    /// The node ID that the device requests in the mesh, such as its hostname: 1 to 255 bytes.
     pub(crate) node_id: String,
-    /// The tier that the device asks for; shown to the operator if the request needs approval.
+    /// The tier that the device requests; shown to the operator if the request needs approval.
     pub(crate) tier: Option<TierName>,
-    /// Unix time in ms at which the device signed.
+    /// Unix time in ms at which the device signed the request.
     pub(crate) timestamp_ms: u64,
     /// The device's Ed25519 signature, 128 hexadecimal digits, over the line
     /// `peat-gateway enroll {org_id}/{app_id} {timestamp_ms} {node_id}`.
@@ -46,7 +46,7 @@ impl EnrollBody {
     pub(crate) fn evidence(&self) -> Result<Option<Evidence>, Error> {
         let proofs = [&self.token, &self.assertion, &self.certificate, &self.device_code];
         if proofs.into_iter().flatten().count() > 1 {
-            let detail = "give only one of `token`, `assertion`, `certificate` and `device_code`";
+            let detail = "specify only one of `token`, `assertion`, `certificate` and `device_code`";
             return Err(Error::field("invalid_proof", "/token", detail));
         }
         match (&self.certificate, self.certificate_signature.as_ref().map(hex::decode)) {
@@ -59,7 +59,7 @@ impl EnrollBody {
             }
             _ => {
                 let detail =
-                    "`certificate` goes together with `certificate_signature`, in hexadecimal";
+                    "`certificate` and a hexadecimal `certificate_signature` must be sent together";
                 Err(Error::field("invalid_proof", "/certificate_signature", detail))
             }
         }
@@ -69,7 +69,7 @@ impl EnrollBody {
 pub(crate) fn signature(text: &str) -> Result<[u8; 64], Error> {
     let mut signature = [0; 64];
     hex::decode_to_slice(text, &mut signature).map_err(|_| {
-        let detail = "a signature is 128 hexadecimal digits";
+        let detail = "the signature must be 128 hexadecimal digits";
         Error::field("invalid_signature", "/signature", detail)
     })?;
     Ok(signature)

@@ -1,4 +1,4 @@
-//! The JSON of the two-person rule and its approvals.
+//! API types for the two-person rule and its approvals.
 
 use peat_gateway_control::Error;
 use peat_gateway_state::ids::{AppId, MeshNodeId};
@@ -8,25 +8,25 @@ use utoipa::ToSchema;
 
 use super::grants::invalid;
 
-/// An organisation's two-person rule: whether dangerous acts need a second person's approval.
+/// An organization's two-person rule: whether dangerous actions require a second person's approval.
 #[derive(Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct TwoPersonRule {
-    /// Whether deleting the organisation, showing mesh credentials and ejecting a mesh node take two people.
+    /// Whether deleting the organization, exporting mesh credentials and ejecting a device require approval.
     pub(crate) enabled: bool,
 }
 
-/// An act that takes two people.
+/// An action that requires a second person's approval.
 #[derive(Deserialize, Serialize, ToSchema)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum ApprovalAct {
-    /// Deleting the organisation.
+    /// Deleting the organization.
     DeleteOrganization,
-    /// Showing a formation's mesh credentials.
+    /// Exporting a formation's mesh credentials.
     ExportCredentials { app_id: String },
-    /// Revoking a mesh node's certificate and all certificates that the node has signed.
+    /// Revoking a device's certificate and all certificates that the device has signed.
     EjectNode { app_id: String, node_id: String },
-    /// Switching the two-person rule off.
+    /// Disabling the two-person rule.
     LiftRule,
 }
 
@@ -46,32 +46,32 @@ impl ApprovalAct {
     }
 }
 
-/// A request for a second person's approval of a dangerous act.
+/// A request for a second person's approval of a dangerous action.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ActApprovalBody {
     pub(crate) act: ApprovalAct,
-    /// Why the act is needed; shown to the approver and kept in the audit log.
+    /// Why the action is needed; shown to the approver and recorded in the audit log.
     pub(crate) reason: String,
 }
 
-/// A request for consent. Once approved, the requester may do the act one time.
+/// An approval request. Once it is approved, the requester can perform the action once.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ApprovalView {
-    /// The id by which the request is approved or denied.
+    /// The ID used to approve or deny the request.
     pub(crate) approval_id: String,
     pub(crate) act: ApprovalAct,
-    /// The act in words.
+    /// A human-readable description of the action.
     pub(crate) description: String,
-    /// Why the act is needed, in the requester's words.
+    /// The requester's reason for the action.
     pub(crate) reason: String,
-    /// The principal that may do the act.
+    /// The principal that made the request and can perform the action.
     pub(crate) requested_by: String,
     /// Unix time of the request, in ms.
     pub(crate) requested_at: u64,
-    /// The principal that consented; null while the request waits.
+    /// The principal that approved the request; null while it is pending.
     pub(crate) approved_by: Option<String>,
-    /// Unix time in ms at which the request ends unused.
+    /// Unix time in ms at which the request expires if unused.
     pub(crate) expires_at: u64,
 }
 

@@ -1,4 +1,4 @@
-//! The JSON of an audit chain's status, verification, counts and forwarding.
+//! API types for an audit chain's status, verification, counts and forwarding.
 
 use peat_gateway_api_types::audit::entry::{action_word, actions};
 use peat_gateway_cdc::sinks::SinkType;
@@ -17,43 +17,43 @@ use super::sinks::Credentials;
 /// The first and last entries of an audit chain, and how far the chain is signed.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ChainStatusView {
-    /// The audit chain's name: the organisation's id, or `cluster`.
+    /// The audit chain's name: the organization's ID, or `cluster`.
     pub(crate) chain: String,
-    /// The lowest entry number that the caller may read. Earlier entries belong to a deleted
-    /// organisation with the same id.
+    /// The lowest entry number that the caller can read. Earlier entries belong to a deleted
+    /// organization with the same ID.
     pub(crate) first: u64,
     /// Number of the newest entry.
     pub(crate) last: u64,
-    /// Hash of the newest entry, hexadecimal.
+    /// Hash of the newest entry, in hexadecimal.
     pub(crate) head: String,
     /// The number of the last entry that the newest checkpoint covers; null without a checkpoint.
     pub(crate) signed_through: Option<u64>,
     /// Unix time in ms of the newest checkpoint; null without a checkpoint.
     pub(crate) signed_at: Option<u64>,
-    /// The Ed25519 public key that verifies the newest checkpoint, hexadecimal; null without a
+    /// The Ed25519 public key that verifies the newest checkpoint, in hexadecimal; null without a
     /// checkpoint.
     pub(crate) public_key: Option<String>,
     /// The actions that can be searched for.
     pub(crate) actions: Vec<AuditActionView>,
 }
 
-/// An action that this build knows.
+/// An audit action supported by this build.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct AuditActionView {
     /// The action's name, as in an audit entry's `action`.
     pub(crate) action: String,
-    /// The number that stands for the action when an entry's hash is computed.
+    /// The number that represents the action when an entry's hash is computed.
     pub(crate) number: u8,
 }
 
 /// The result of verifying an audit chain.
 #[derive(Default, Serialize, ToSchema)]
 pub(crate) struct ReportView {
-    /// Whether every entry is there and untouched.
+    /// Whether every entry is present and unmodified.
     pub(crate) intact: bool,
-    /// How many entries, from the first on, passed verification.
+    /// The number of entries that passed verification, counting from the first.
     pub(crate) entries: u64,
-    /// Hash of the newest entry, hexadecimal; absent if the chain is broken. Keep a copy: rewriting
+    /// Hash of the newest entry, in hexadecimal; absent if the chain is broken. Keep a copy: rewriting
     /// the chain changes this hash.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) head: String,
@@ -65,7 +65,7 @@ pub(crate) struct ReportView {
     pub(crate) fault: Option<ChainFault>,
 }
 
-/// How a chain is broken.
+/// The reason that a chain failed verification.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum ChainFault {
@@ -75,12 +75,12 @@ pub(crate) enum ChainFault {
     WrongHead,
 }
 
-/// How many entries a search matches.
+/// The number of entries that match a search.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct AuditCountView {
     /// The number of matches; a lower bound unless `exact`.
     pub(crate) count: u64,
-    /// Whether all entries were considered.
+    /// Whether all entries were scanned.
     pub(crate) exact: bool,
     /// Repeat the request with this value as `before` to count the older entries. Absent if the
     /// count is exact.
@@ -98,44 +98,44 @@ impl From<AuditCount> for AuditCountView {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ForwardingBody {
-    /// The destination, as for a sink; any kind but Postgres.
+    /// The destination, in the same format as for a sink. All types except Postgres are supported.
     pub(crate) sink_type: SinkType,
-    /// The destination's credentials, which replace all former ones. If `signing_secret` is
-    /// omitted, a webhook keeps its secret or gets a generated one.
+    /// The credentials for the destination, which replace all existing ones. If `signing_secret` is
+    /// omitted, a webhook keeps its secret, or one is generated.
     pub(crate) credentials: Option<Credentials>,
     /// Whether only checkpoints are forwarded, and no other entries.
     #[serde(default)]
     pub(crate) checkpoints_only: bool,
-    /// For the cluster: forwards the chains of all organisations too.
+    /// For the cluster's chain: also forwards the chains of all organizations.
     #[serde(default)]
     pub(crate) all_chains: bool,
 }
 
-/// Whether and how a chain is forwarded.
+/// The forwarding status of an audit chain.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ForwardingAnswer {
-    /// The forwarding's settings and progress; null if the chain is not forwarded.
+    /// The forwarding settings and progress; null if the chain is not forwarded.
     pub(crate) forwarding: Option<ForwardingView>,
-    /// The webhook's secret, only in the answer to the request that made the secret.
+    /// The webhook signing secret. Returned only by the request that generated it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) signing_secret: Option<String>,
 }
 
-/// The settings and progress of an audit chain's forwarding, without credentials.
+/// The forwarding settings and progress of an audit chain, without credentials.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ForwardingView {
-    /// Where the entries go.
+    /// The destination of the entries.
     #[schema(value_type = SinkType)]
     pub(crate) sink_type: Value,
     /// Whether only checkpoints are forwarded, and no other entries.
     pub(crate) checkpoints_only: bool,
-    /// Whether the chains of all organisations are forwarded too.
+    /// Whether the chains of all organizations are forwarded too.
     pub(crate) all_chains: bool,
     /// The number of this chain's last entry that the destination has acknowledged.
     pub(crate) forwarded_through: u64,
     /// Why the last attempt failed; null after a success.
     pub(crate) failure: Option<String>,
-    /// The forwarding's revision, which `If-Match` can name.
+    /// The revision of the forwarding settings, for `If-Match`.
     pub(crate) revision: u64,
 }
 

@@ -1,4 +1,4 @@
-//! The JSON of certificates and revocations.
+//! API types for certificates and revocations.
 
 use peat_gateway_control::Error;
 use peat_gateway_state::ids::PublicKey;
@@ -6,7 +6,7 @@ use peat_gateway_state::record::{Certificate, Grounds, Revocation, Tier, Voucher
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Where in the hierarchy a mesh node stands.
+/// A device's tier in the mesh hierarchy.
 #[derive(Clone, Copy, Serialize, Deserialize, ToSchema)]
 pub(crate) enum TierName {
     /// The highest tier, called Enterprise in the mesh protocol.
@@ -41,18 +41,18 @@ impl From<Tier> for TierName {
     }
 }
 
-/// The API's bit for administering; the mesh has another one.
+/// The admin permission bit in the API. The mesh protocol uses a different bit.
 const ADMIN: u32 = 0x08;
 
-/// Permissions whose bits are the same on the mesh.
+/// Permissions that use the same bits in the API and the mesh protocol.
 const SAME_BITS: u32 = (permission::RELAY | permission::EMERGENCY | permission::ENROLL) as u32;
 
-/// What a mesh node may do.
+/// A device's tier and permissions.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Rights {
-    /// The node's level in the mesh's hierarchy.
+    /// The device's tier in the mesh hierarchy.
     pub(crate) tier: TierName,
-    /// The mesh node's permissions, as a sum of 1 (relay), 2 (emergency), 4 (enrol others) and 8
+    /// The device's permissions, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8
     /// (administer).
     pub(crate) permissions: u32,
 }
@@ -62,16 +62,16 @@ impl Rights {
         Self { tier: tier.into(), permissions: Self::shown(permissions) }
     }
 
-    /// Permissions on the mesh's wire, as the API shows them.
+    /// Converts permissions from the mesh wire format to the API format.
     pub(crate) fn shown(permissions: u8) -> u32 {
         let admin = if permissions & permission::ADMIN == 0 { 0 } else { ADMIN };
         u32::from(permissions) & SAME_BITS | admin
     }
 
-    /// The API's permissions, as they are on the mesh's wire.
+    /// Converts permissions from the API format to the mesh wire format.
     pub(crate) fn on_wire(permissions: u32) -> Result<u8, Error> {
         if permissions & !(SAME_BITS | ADMIN) != 0 {
-            let detail = "permissions are 1, 2, 4 and 8, added up";
+            let detail = "permissions must be a sum of 1, 2, 4 and 8";
             return Err(Error::field("invalid_permissions", "/permissions", detail));
         }
         let same = u8::try_from(permissions & SAME_BITS).unwrap_or_default();
@@ -81,34 +81,34 @@ impl Rights {
 
 pub(crate) fn public_key(text: &str) -> Result<PublicKey, Error> {
     parse_key(text).ok_or_else(|| {
-        let detail = "a public key is 64 hexadecimal digits";
+        let detail = "the public key must be 64 hexadecimal digits";
         Error::field("invalid_public_key", "/public_key", detail)
     })
 }
 
 pub(crate) fn encoded(text: &str) -> Result<Vec<u8>, Error> {
     hex::decode(text).map_err(|_| {
-        let detail = "a certificate is sent in hexadecimal";
+        let detail = "the certificate must be encoded in hexadecimal";
         Error::field("invalid_certificate", "/certificate", detail)
     })
 }
 
-/// The newest certificate of a mesh node.
+/// A device's latest certificate.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CertificateView {
-    /// The mesh node's id; unique in the formation.
+    /// The device's node ID; unique in the formation.
     pub(crate) node_id: String,
-    /// Equal to `node_id`. Prefer `node_id`, because `peer_id` is an endpoint id elsewhere.
+    /// Equal to `node_id`. Prefer `node_id`, because `peer_id` is an endpoint ID elsewhere.
     #[schema(deprecated)]
     pub(crate) peer_id: String,
     /// The first 8 bytes of `public_key`, in hexadecimal.
     pub(crate) fingerprint: String,
-    /// The mesh node's Ed25519 public key: 64 hexadecimal digits.
+    /// The device's Ed25519 public key: 64 hexadecimal digits.
     pub(crate) public_key: String,
     /// The certificate's serial number: unique in the cluster, never reused, and equal to the
     /// `index` of its audit entry.
     pub(crate) serial: u64,
-    /// 1 for the first certificate of the key, one more with each renewal.
+    /// 1 for the key's first certificate, incremented by each renewal.
     pub(crate) generation: u32,
     /// The tier and permissions that the certificate grants.
     #[serde(flatten)]
@@ -120,7 +120,7 @@ pub(crate) struct CertificateView {
     /// Like `valid_until`, but 0 means never. Prefer `valid_until`.
     #[schema(deprecated)]
     pub(crate) expires_at: u64,
-    /// Unix time in ms from which the certificate can be renewed. Present only in the answer to a
+    /// Unix time in ms from which the certificate can be renewed. Present only in the response to a
     /// renewal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) renew_after: Option<u64>,
@@ -128,20 +128,21 @@ pub(crate) struct CertificateView {
     pub(crate) revoked: bool,
     /// Unix time in ms of the revocation; null unless the certificate is revoked.
     pub(crate) revoked_at: Option<u64>,
-    /// The signer's key: the mesh's authority, or a mesh node that may enrol others.
+    /// The signer's key: the mesh's authority, or a device with permission to enroll others.
     pub(crate) issuer: String,
-    /// Why the key was certified first: `open`, `token/<id>`, `request`, `operator`, `provider/<id>`, or `delegate/<key>`.
+    /// How the key was first admitted: `open`, `token/<id>`, `request`, `operator`, `provider/<id>`, or
+    /// `delegate/<key>`.
     pub(crate) grounds: String,
-    /// The identity whose proof admitted the device; absent unless an identity provider vouched.
+    /// The identity whose credential admitted the device; present only if an identity provider attested it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) vouched_for: Option<VoucherView>,
-    /// The principal that asked for this certificate.
+    /// The principal that requested this certificate.
     pub(crate) issued_by: String,
     /// The certificate in the mesh's wire format, in hexadecimal.
     pub(crate) certificate: String,
 }
 
-/// Returns when a certificate ends; `None` where it never does, which certificates write as 0.
+/// Returns a certificate's expiration time, or `None` if it never expires, which certificates encode as 0.
 pub(crate) fn valid_until(expires_at: u64) -> Option<u64> {
     (expires_at != 0).then_some(expires_at)
 }
@@ -185,20 +186,20 @@ impl CertificateView {
     }
 }
 
-/// A key to certify.
+/// A request to issue a certificate for a key.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct CertificateBody {
-    /// The mesh node's id: 1 to 255 bytes.
+    /// The device's node ID: 1 to 255 bytes.
     pub(crate) node_id: String,
-    /// The mesh node's public Ed25519 key: 64 hexadecimal digits. Required unless `derive_key` is set.
+    /// The device's Ed25519 public key: 64 hexadecimal digits. Required unless `derive_key` is set.
     pub(crate) public_key: Option<String>,
     /// Certifies the key that peat-node derives from `node_id` and the formation's shared key.
     #[serde(default)]
     pub(crate) derive_key: bool,
     /// The tier that the certificate grants.
     pub(crate) tier: TierName,
-    /// The mesh node's permissions, as a sum of 1 (relay), 2 (emergency), 4 (enrol others) and 8
+    /// The device's permissions, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8
     /// (administer).
     #[serde(default)]
     pub(crate) permissions: u32,
@@ -207,7 +208,7 @@ pub(crate) struct CertificateBody {
     pub(crate) certificate_validity_ms: Option<u64>,
 }
 
-/// A certificate to register, signed by a mesh node that may enrol others.
+/// A certificate to register, signed by a device with permission to enroll others.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RegistrationBody {
@@ -222,40 +223,40 @@ pub(crate) struct RevocationBody {
     /// Why the certificate is revoked; at most 1024 bytes.
     #[serde(default)]
     pub(crate) reason: String,
-    /// Whether the certificates that the mesh node signed are revoked too, transitively.
+    /// Whether to also revoke the certificates that the device signed, transitively.
     #[serde(default)]
     pub(crate) eject: bool,
-    /// Selects the certificate by its public key (64 hexadecimal digits), if the node id has had
+    /// Selects the certificate by its public key (64 hexadecimal digits), if the node ID has had
     /// several keys. A key that is already revoked can still be ejected.
     pub(crate) public_key: Option<String>,
 }
 
-/// A certificate that was revoked.
+/// A revoked certificate.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RevokedView {
-    /// The certificate; left out where another key has the node id by now.
+    /// The certificate; omitted if the node ID has since been assigned to another key.
     #[serde(flatten)]
     pub(crate) certificate: Option<CertificateView>,
-    /// How many further certificates the ejection revoked.
+    /// The number of additional certificates revoked by the ejection.
     pub(crate) others: u32,
 }
 
-/// A key that must not be trusted in the formation any more.
+/// A key that must no longer be trusted in the formation.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RevocationView {
     /// The revoked public key, in hexadecimal.
     pub(crate) public_key: String,
-    /// The node id that the key was certified for.
+    /// The node ID that the key was certified for.
     pub(crate) node_id: String,
     /// The serial of the key's last certificate.
     pub(crate) serial: u64,
     /// Unix time in ms at which the key was revoked.
     pub(crate) revoked_at: u64,
-    /// The principal that ordered the revocation.
+    /// The principal that requested the revocation.
     pub(crate) revoked_by: String,
     /// The reason that was given for the revocation.
     pub(crate) reason: String,
-    /// The id of the mesh node whose ejection revoked this key; null for a direct revocation.
+    /// The node ID of the device whose ejection revoked this key; null for a direct revocation.
     pub(crate) ejected_with: Option<String>,
 }
 
@@ -273,18 +274,18 @@ impl From<Revocation> for RevocationView {
     }
 }
 
-/// The identity whose proof admitted a device, and the admission rule that matched.
+/// The identity whose credential admitted a device, and the admission rule that matched.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct VoucherView {
-    /// The person or machine that the proof named.
+    /// The user or machine that the credential identifies.
     pub(crate) name: String,
-    /// The kind of proof: `oidc`, `saml` or `certificate`.
+    /// The credential type: `oidc`, `saml` or `certificate`.
     pub(crate) method: String,
-    /// The provider that made the proof.
+    /// The identity provider that issued the credential.
     pub(crate) idp_id: String,
     /// The rule that admitted the device; it may have changed since.
     pub(crate) rule_id: String,
-    /// Identifies the proof without revealing it: 64 hexadecimal digits.
+    /// A hash that identifies the credential without revealing it: 64 hexadecimal digits.
     pub(crate) proof_hash: String,
 }
 
@@ -296,7 +297,7 @@ impl VoucherView {
     }
 }
 
-/// Reads a key that names something in a path or body.
+/// Parses a public key from a path or body.
 fn parse_key(text: &str) -> Option<PublicKey> {
     PublicKey::from_hex(&text.to_ascii_lowercase())
 }

@@ -1,4 +1,4 @@
-//! The JSON of the cluster, its nodes and settings.
+//! API types for the cluster, its nodes and its settings.
 
 use peat_gateway_cluster::{Alarm, NodeStatus, Role};
 use peat_gateway_control::restored::Restored;
@@ -13,23 +13,23 @@ use super::upgrade::{UpgradeView, Who};
 /// The cluster as this node sees it.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ClusterView {
-    /// The cluster's id: 32 hexadecimal digits; null until this node belongs to a cluster.
+    /// The cluster's ID: 32 hexadecimal digits; null until this node belongs to a cluster.
     pub(crate) cluster_id: Option<String>,
-    /// Id of the node that leads; null where none is known.
+    /// The leader's node ID; null if no leader is known.
     pub(crate) leader: Option<String>,
-    /// The cluster version, which decides the commands and features in use. Finishing an upgrade
+    /// The cluster version, which determines the commands and features in use. Finishing an upgrade
     /// raises the version.
     pub(crate) version: u16,
-    /// An upgrade that isn't finished; null where no member's build is newer than the cluster.
+    /// The pending upgrade; null if no member's build is newer than the cluster version.
     pub(crate) upgrade: Option<UpgradeView>,
-    /// Every member, including learners and nodes that don't answer.
+    /// All members, including learners and unreachable nodes.
     pub(crate) nodes: Vec<NodeView>,
-    /// The membership's revision as this node knows it, also sent as `ETag`. A membership change
-    /// may name the revision in `If-Match`.
+    /// The membership revision known to this node, also sent as `ETag`. A membership change can
+    /// specify it in `If-Match`.
     pub(crate) membership: u64,
-    /// Whether a change of members is under way: two sets of voters must agree.
+    /// Whether a membership change is in progress (joint consensus), so that two sets of voters must agree.
     pub(crate) joint: bool,
-    /// Nodes that were removed and never come back under their ids.
+    /// Nodes that were removed. They can never rejoin with the same IDs.
     pub(crate) removed: Vec<RemovedView>,
     /// The origin of a restored cluster; null for any other cluster.
     pub(crate) restored: Option<RestoredView>,
@@ -59,19 +59,19 @@ impl ClusterView {
 /// The backup from which a cluster was restored.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RestoredView {
-    /// The old cluster's id.
+    /// The old cluster's ID.
     pub(crate) cluster_id: String,
     /// The old cluster's last log index that the backup contains.
     pub(crate) index: u64,
     /// Unix time in ms up to which the backup contains the old cluster's state; null if an older
-    /// build did the restore.
+    /// build performed the restore.
     pub(crate) as_of: Option<u64>,
     /// Unix time in ms at which the cluster was restored.
     pub(crate) restored_at: u64,
-    /// Whether nothing is delivered and no mesh observed until `POST /cluster/release`.
+    /// Whether delivery and mesh observation are on hold until `POST /cluster/release`.
     pub(crate) held: bool,
-    /// Warnings about changes that the backup may lack, a sentence each; empty once the cluster is
-    /// released.
+    /// Warnings about changes that may be missing from the backup, one sentence each; empty once the
+    /// cluster is released.
     pub(crate) unknown: Vec<String>,
 }
 
@@ -91,11 +91,11 @@ impl From<Restored> for RestoredView {
 /// A node that was removed.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RemovedView {
-    /// The node's id: 16 hexadecimal digits.
+    /// The node's ID: 16 hexadecimal digits.
     pub(crate) node_id: String,
     /// The name that the node had as a member.
     pub(crate) name: String,
-    /// The `host:port` of the node's listener for other cluster nodes.
+    /// The `host:port` of the node's peer listener, used by other cluster nodes.
     pub(crate) peer_address: String,
     /// Unix time in ms at which the node was removed.
     pub(crate) removed_at: u64,
@@ -112,38 +112,38 @@ impl From<RemovedNode> for RemovedView {
     }
 }
 
-/// What a node does in the cluster.
+/// A node's role in the cluster.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum RoleView {
-    /// Decides the order of all writes, delivers, and observes the meshes.
+    /// Orders all writes, delivers events, and observes the meshes.
     Leader,
     /// Follows a leader and votes.
     Follower,
-    /// Asks the others for their votes, to become the leader.
+    /// Requests votes from the other nodes to become the leader.
     Candidate,
-    /// Follows without a vote.
+    /// Follows a leader but does not vote.
     Learner,
-    /// Doesn't answer, or has ended.
+    /// Is not responding, or has stopped.
     Down,
 }
 
 /// A member of the cluster, with its role, progress and alarms.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct NodeView {
-    /// The node's id: 16 hexadecimal digits.
+    /// The node's ID: 16 hexadecimal digits.
     pub(crate) node_id: String,
-    /// The node's name for people, from `PEAT_NODE_NAME`.
+    /// The node's human-readable name, from `PEAT_NODE_NAME`.
     pub(crate) name: String,
     /// The URL of the node's HTTP API.
     pub(crate) address: String,
-    /// The `host:port` of the node's listener for other cluster nodes.
+    /// The `host:port` of the node's peer listener, used by other cluster nodes.
     pub(crate) peer_address: String,
-    /// The node's part in consensus at the moment.
+    /// The node's current Raft role.
     pub(crate) role: RoleView,
     /// True for a voter, false for a learner.
     pub(crate) voter: bool,
-    /// Whether the member answered this node in time.
+    /// Whether the member responded to this node before the timeout.
     pub(crate) reachable: bool,
     /// The node's current Raft term.
     pub(crate) term: u64,
@@ -151,12 +151,12 @@ pub(crate) struct NodeView {
     pub(crate) applied_index: u64,
     /// The index of the last entry in the node's Raft log.
     pub(crate) last_log_index: u64,
-    /// The index up to which the node's log matches the leader's; null if no leader answers.
+    /// The index up to which the node's log matches the leader's; null if no leader responds.
     pub(crate) matched_index: Option<u64>,
-    /// How many entries of the leader's log the node lacks; null if no leader answers.
+    /// The number of log entries by which the node is behind the leader; null if no leader responds.
     pub(crate) lag: Option<u64>,
-    /// Milliseconds since the node answered the leader's heartbeat; null on the leader, and where
-    /// it never did.
+    /// Milliseconds since the node last responded to the leader's heartbeat; null for the leader, and
+    /// if the node has never responded.
     pub(crate) last_contact_ms: Option<u64>,
     /// Hash of the node's state at `applied_index`, hexadecimal; null while it is down.
     pub(crate) state_hash: Option<String>,
@@ -165,15 +165,15 @@ pub(crate) struct NodeView {
     /// The oldest and the newest cluster version that the node's build supports; null while the
     /// node is down.
     pub(crate) supports: Option<[u16; 2]>,
-    /// Why the node didn't answer, and what to do; null where it did.
+    /// Why the node did not respond, and what to do; null if it responded.
     pub(crate) problem: Option<String>,
-    /// The node's raised alarms; empty while the node is healthy or down.
+    /// The node's active alarms; empty while the node is healthy or down.
     pub(crate) alarms: Vec<AlarmView>,
-    /// Whether the node may be stopped now.
+    /// Whether the node can be stopped now.
     pub(crate) stop: StopAdvice,
 }
 
-/// Something that is wrong with a node.
+/// An alarm that reports a problem with a node.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct AlarmView {
     /// The alarm's stable code: `disk_stalled`, `no_space`, `quorum_no_space`, `state_differs`,
@@ -222,18 +222,18 @@ impl NodeView {
     }
 }
 
-/// Settings that all nodes share.
+/// Cluster-wide settings.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SettingsView {
-    /// The cluster version, which decides the commands and features in use. Finishing an upgrade
+    /// The cluster version, which determines the commands and features in use. Finishing an upgrade
     /// raises the version.
     pub(crate) version: u16,
-    /// How long answers are kept for retries with the same `Idempotency-Key`, in ms.
+    /// How long responses are retained for retries with the same `Idempotency-Key`, in ms.
     pub(crate) idempotency_retention_ms: u64,
-    /// How long delivered journal rows are kept, ms.
+    /// How long delivered journal rows are retained, in ms.
     pub(crate) journal_retention_ms: u64,
-    /// How an upgrade is finished: `auto` (the leader, when every member has run the newer build
-    /// for a while) or `manual` (`POST /cluster/upgrade`).
+    /// How an upgrade is finished: `auto` (by the leader, once every member has run the newer build
+    /// for some time) or `manual` (with `POST /cluster/upgrade`).
     pub(crate) upgrade: Who,
 }
 
@@ -252,13 +252,13 @@ impl From<ClusterSettings> for SettingsView {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SettingsPatch {
-    /// How long answers are kept for retries with the same `Idempotency-Key`, in ms: 60 000 to
-    /// 86 400 000.
+    /// How long responses are retained for retries with the same `Idempotency-Key`, in ms: 60,000 to
+    /// 86,400,000.
     pub(crate) idempotency_retention_ms: Option<u64>,
-    /// How long delivered journal rows are kept, in ms; 0 drops rows as soon as all enabled sinks
+    /// How long delivered journal rows are retained, in ms; 0 drops rows as soon as all enabled sinks
     /// have acknowledged them.
     pub(crate) journal_retention_ms: Option<u64>,
-    /// Whether the leader (`auto`) or an operator (`manual`) finishes an upgrade. Needs cluster
+    /// Whether the leader (`auto`) or an operator (`manual`) finishes an upgrade. Requires cluster
     /// version 2.
     pub(crate) upgrade: Option<Who>,
 }

@@ -1,4 +1,4 @@
-//! The JSON of a sink's cursor, attempts and seeks.
+//! API types for a sink's cursor, delivery attempts and seeks.
 
 use peat_gateway_control::sinks::Seek;
 use peat_gateway_control::sinks::status::Progress;
@@ -7,14 +7,14 @@ use peat_gateway_state::record::{Attempt, SinkStart};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// A sink's position in its organisation's journal.
+/// A sink's position in its organization's journal.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CursorView {
     /// Every event up to and including this sequence is acknowledged.
     pub(crate) acknowledged: u64,
-    /// Ranges of sequences above `acknowledged` that are acknowledged too; both ends included.
+    /// Inclusive ranges of sequence numbers above `acknowledged` that are also acknowledged.
     pub(crate) ahead: Vec<(u64, u64)>,
-    /// Sequence of the newest event in the journal.
+    /// The sequence number of the newest event in the journal.
     pub(crate) head: u64,
     /// The number of events up to `head` that aren't acknowledged.
     pub(crate) lag: u64,
@@ -22,33 +22,33 @@ pub(crate) struct CursorView {
     pub(crate) epoch: u64,
     /// Unix time in ms at which the cursor was last written.
     pub(crate) updated_at: u64,
-    /// The number of dead letters: events that the sink refused, and events that wait behind them.
+    /// The number of dead letters: events that the sink rejected, and events that are blocked by them.
     pub(crate) dead_letters: u64,
-    /// The first and last sequence of the events that the journal dropped during the sink's last
-    /// stop; null if there were none. The sink got the current documents instead.
+    /// The first and last sequence numbers of the events that the journal dropped while the sink was last
+    /// stopped; null if there were none. The sink received the current documents instead.
     pub(crate) missed: Option<(u64, u64)>,
 }
 
 /// One attempt to deliver one or more events.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct AttemptView {
-    /// Unix time in ms at which the attempt ended.
+    /// Unix time in ms at which the attempt finished.
     pub(crate) ended_at: u64,
     /// How long the attempt took, in ms.
     pub(crate) duration_ms: u64,
-    /// Sequence of the first event; 0 for a test.
+    /// The sequence number of the first event; 0 for a test.
     pub(crate) sequence: u64,
-    /// How many events were sent.
+    /// The number of events sent.
     pub(crate) events: u64,
     /// The total size of the sent events, in bytes.
     pub(crate) bytes: u64,
     /// A summary of the request to the destination, without credentials.
     pub(crate) request: String,
-    /// Whether the destination took the events.
+    /// Whether the destination accepted the events.
     pub(crate) delivered: bool,
-    /// The HTTP status of the destination's answer; null without an HTTP answer.
+    /// The HTTP status of the destination's response; null if there was no HTTP response.
     pub(crate) status: Option<u16>,
-    /// The answer or the failure in words, without credentials.
+    /// A description of the response or the error, without credentials.
     pub(crate) answer: String,
 }
 
@@ -88,19 +88,19 @@ pub(crate) struct SeekBody {
     pub(crate) to: SeekPosition,
 }
 
-/// A place in the journal.
+/// A position in the journal.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SeekPosition {
-    /// The oldest event that the journal holds.
+    /// The oldest event in the journal.
     Beginning,
-    /// The next event to come.
+    /// The next new event.
     End,
     /// The current state of each document, followed by new changes.
     Snapshot,
-    /// The event of this sequence.
+    /// The event with this sequence number.
     Sequence(u64),
-    /// The journal's first event that was observed at this Unix time in ms or later.
+    /// The first event in the journal that was observed at or after this Unix time in ms.
     TimeMs(u64),
 }
 

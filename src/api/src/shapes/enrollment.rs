@@ -1,4 +1,4 @@
-//! The JSON of enrolments, renewals and requests that wait for approval.
+//! API types for enrollments, renewals and requests that are pending approval.
 
 use peat_gateway_api_types::audit::entry::audit_id;
 use peat_gateway_control::Error;
@@ -10,29 +10,30 @@ use utoipa::ToSchema;
 
 use super::certificates::{Rights, TierName, valid_until};
 
-/// Whether the device is enrolled or has to ask again.
+/// Whether the device is enrolled or must retry.
 #[derive(Serialize, ToSchema)]
 pub(crate) enum Decision {
-    /// The device is enrolled, with these rights.
+    /// The device is enrolled, with this tier and these permissions.
     Approved(Rights),
-    /// An operator has to decide, or a person to approve the device code: ask again later, with the same key.
+    /// Waiting for an operator's decision, or for a user to approve the device code. Retry later with the
+    /// same key.
     Pending,
-    /// As `Pending`, and a device that asks with a device code must pause five seconds longer from now on.
+    /// Like `Pending`, but a device that polls with a device code must add five seconds to its interval.
     SlowDown,
 }
 
-/// The answer to a device's enrolment request.
+/// The response to a device's enrollment request.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct EnrolledView {
-    /// Whether the device is enrolled or has to ask again.
+    /// Whether the device is enrolled or must retry.
     pub(crate) decision: Decision,
-    /// The `audit_id` of this decision's entry in the organisation's audit log: 16 hexadecimal
+    /// The `audit_id` of this decision's entry in the organization's audit log: 16 hexadecimal
     /// digits, all zero while a device code is pending.
     pub(crate) audit_id: String,
     /// The certificate in the mesh's wire format, in hexadecimal; null while the request is
     /// pending.
     pub(crate) certificate: Option<String>,
-    /// The id of the mesh that the device was admitted to; null while the request is pending.
+    /// The ID of the mesh that the device was admitted to; null while the request is pending.
     pub(crate) mesh_id: Option<String>,
     /// The public key of the authority that signs the mesh's certificates, in hexadecimal; null
     /// while the request is pending.
@@ -47,7 +48,7 @@ pub(crate) struct EnrolledView {
     /// Like `valid_until`, but 0 means never. Prefer `valid_until`.
     #[schema(deprecated)]
     pub(crate) expires_at: Option<u64>,
-    /// Unix time in ms from which the route `renew`, or a repeated enrolment, renews the
+    /// Unix time in ms from which the `renew` endpoint, or a repeated enrollment request, renews the
     /// certificate.
     pub(crate) renew_after: Option<u64>,
 }
@@ -87,31 +88,31 @@ impl EnrolledView {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RenewBody {
-    /// The certificate that the device has, in hexadecimal.
+    /// The device's current certificate, in hexadecimal.
     pub(crate) certificate: String,
-    /// Unix time in ms at which the device signed.
+    /// Unix time in ms at which the device signed the request.
     pub(crate) timestamp_ms: u64,
     /// The device's Ed25519 signature, 128 hexadecimal digits, over the line
     /// `peat-gateway renew {org_id}/{app_id} {timestamp_ms} {node_id}`.
     pub(crate) signature: String,
 }
 
-/// A device that waits for an operator, or was denied.
+/// An enrollment request that is pending approval or was denied.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct EnrollmentRequestView {
-    /// The device's public key in hexadecimal, which identifies its enrolment request.
+    /// The device's public key in hexadecimal, which identifies its enrollment request.
     pub(crate) public_key: String,
-    /// The id that the device wants.
+    /// The node ID that the device requested.
     pub(crate) node_id: String,
-    /// The tier that the device wants.
+    /// The tier that the device requested.
     pub(crate) tier: TierName,
-    /// The address from which the device asked.
+    /// The source address of the request.
     pub(crate) source: String,
-    /// Unix time in ms when the device asked.
+    /// Unix time in ms at which the device made the request.
     pub(crate) requested_at: u64,
-    /// Unix time in ms when the request is forgotten.
+    /// Unix time in ms at which the request expires.
     pub(crate) forgotten_at: u64,
-    /// Why the request was denied; null while it waits.
+    /// Why the request was denied; null while it is pending.
     pub(crate) denied: Option<String>,
 }
 
@@ -129,16 +130,16 @@ impl From<EnrollmentRequest> for EnrollmentRequestView {
     }
 }
 
-/// An operator's approval of a waiting device, with the rights to certify.
+/// An operator's approval of a pending device, with the tier and permissions to grant.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ApprovalBody {
-    /// The node id that the operator saw in the request. If the request has another node id by now,
-    /// the approval is refused with 412.
+    /// The node ID that the operator saw in the request. If the request's node ID has since changed,
+    /// the approval fails with 412.
     pub(crate) node_id: String,
-    /// The tier to certify, whatever the device asked for; `Endpoint` if left out.
+    /// The tier to grant, regardless of the tier that the device requested. Default: `Endpoint`.
     pub(crate) tier: Option<TierName>,
-    /// The permissions to certify: 1 relay, 2 emergency, 4 enrol others, 8 administer, added up.
+    /// The permissions to grant, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8 (administer).
     #[serde(default)]
     pub(crate) permissions: u32,
     /// The certificate's lifetime in ms; 0 means no expiry. Default: the formation's setting.
@@ -156,11 +157,11 @@ impl ApprovalBody {
     }
 }
 
-/// Why a device is denied.
+/// An operator's denial of a pending device.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct DenialBody {
-    /// The reason for the denial, which the device gets to see.
+    /// The reason for the denial, which is returned to the device.
     #[serde(default)]
     pub(crate) reason: String,
 }

@@ -1,4 +1,4 @@
-//! The JSON of formations and their credentials.
+//! API types for formations and their credentials.
 
 use peat_gateway_cdc::sinks::credentials::SecretText;
 use peat_gateway_control::formations::{EnrollmentChanges, MeshCredentials};
@@ -9,12 +9,12 @@ use peat_gateway_state::record::{
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// What a device needs in order to be enrolled.
+/// The enrollment policy, which determines what a device needs to enroll.
 #[derive(Clone, Copy, Default, Serialize, Deserialize, ToSchema)]
 pub(crate) enum Policy {
     /// Anyone, without a credential.
     Open,
-    /// Holders of a token or of an identity that a rule admits.
+    /// Devices with a token, or with an identity that an admission rule allows.
     #[default]
     Controlled,
     /// Only devices that an operator approves.
@@ -47,20 +47,20 @@ impl From<EnrollmentPolicy> for Policy {
 pub(crate) enum Status {
     /// The leader syncs with the mesh and journals its changes.
     Active,
-    /// The gateway stays out of the mesh, and keeps the formation's data.
+    /// The gateway does not connect to the mesh, but keeps the formation's data.
     Suspended,
 }
 
-/// A formation: one mesh of an organisation, with its own root of trust.
+/// A formation: one mesh of an organization, with its own root of trust.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct FormationView {
-    /// The organisation that owns the formation.
+    /// The organization that owns the formation.
     pub(crate) org_id: String,
-    /// The formation's id, which is also the mesh's name. Chosen at creation and never changed.
+    /// The formation's ID, which is also the mesh's name. Chosen at creation and never changed.
     pub(crate) app_id: String,
-    /// The mesh's id: 8 upper-case hexadecimal digits, unique in the cluster.
+    /// The mesh's ID: 8 uppercase hexadecimal digits, unique in the cluster.
     pub(crate) mesh_id: String,
-    /// What a device needs in order to be enrolled.
+    /// Determines what a device needs to enroll.
     pub(crate) enrollment_policy: Policy,
     /// Whether the gateway observes the mesh.
     pub(crate) status: Status,
@@ -68,19 +68,19 @@ pub(crate) struct FormationView {
     pub(crate) static_peers: Vec<String>,
     /// The settings for certificates and mesh access.
     pub(crate) enrollment: EnrollmentView,
-    /// The UDP port at which the gateway's leader listens for this mesh, the same for the formation's whole life; null
-    /// where `PEAT_MESH_BIND` has port 0.
+    /// The UDP port on which the leader listens for this mesh, fixed for the lifetime of the formation; null
+    /// if `PEAT_MESH_BIND` has port 0.
     pub(crate) mesh_port: Option<u16>,
-    /// Where devices reach the gateway in this mesh, as `host:port`; empty where the gateway
-    /// doesn't know. See `PEAT_MESH_ADVERTISE`.
+    /// The addresses at which devices reach the gateway in this mesh, as `host:port`; empty if unknown.
+    /// See `PEAT_MESH_ADVERTISE`.
     pub(crate) mesh_addresses: Vec<String>,
-    /// The number of documents in the formation, deleted ones included.
+    /// The number of documents in the formation, including deleted ones.
     pub(crate) documents: u32,
     /// Unix time in ms at which the formation was created.
     pub(crate) created_at: u64,
     /// The formation's revision, also sent as `ETag`, for `If-Match`.
     pub(crate) revision: u64,
-    /// The principal that wrote this revision; null for one from before cluster version 7.
+    /// The principal that wrote this revision; null for a revision from before cluster version 7.
     pub(crate) changed_by: Option<String>,
     /// Unix time in ms at which this revision was written; null for a revision from before cluster
     /// version 7.
@@ -112,16 +112,16 @@ impl FormationView {
     }
 }
 
-/// Which mesh nodes the gateway takes changes from. A key whose certificate was revoked is always refused.
+/// The devices from which the gateway accepts changes. A key with a revoked certificate is always rejected.
 #[derive(Clone, Copy, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Access {
-    /// Any node with the formation secret, until the formation has certified a node. After that,
-    /// certified nodes and those that were already admitted without a certificate.
+    /// Any device with the formation secret, until the formation issues its first certificate. After that,
+    /// only devices with a certificate and those that were already admitted without one.
     Automatic,
-    /// Nodes with a valid certificate.
+    /// Devices with a valid certificate.
     Certified,
-    /// Any node with the formation secret: for meshes with nodes that have no certificates.
+    /// Any device with the formation secret. Use this for meshes with devices that have no certificates.
     Secret,
 }
 
@@ -150,9 +150,9 @@ impl From<MeshAccess> for Access {
 pub(crate) struct EnrollmentView {
     /// The lifetime of new certificates in ms; 0 means no expiry.
     pub(crate) certificate_validity_ms: u64,
-    /// Whether an enrolled device gets the formation secret, without which the mesh admits nobody.
+    /// Whether an enrolled device receives the formation secret, which is required to join the mesh.
     pub(crate) shares_secret: bool,
-    /// Which mesh nodes the gateway takes changes from.
+    /// The devices from which the gateway accepts changes.
     pub(crate) mesh_access: Access,
 }
 
@@ -171,9 +171,9 @@ impl From<EnrollmentSettings> for EnrollmentView {
 pub(crate) struct EnrollmentBody {
     /// The lifetime of new certificates in ms; 0 means no expiry.
     pub(crate) certificate_validity_ms: Option<u64>,
-    /// Whether an enrolled device gets the formation secret, without which the mesh admits nobody.
+    /// Whether an enrolled device receives the formation secret, which is required to join the mesh.
     pub(crate) shares_secret: Option<bool>,
-    /// Which mesh nodes the gateway takes changes from. Needs cluster version 6.
+    /// The devices from which the gateway accepts changes. Requires cluster version 6.
     pub(crate) mesh_access: Option<Access>,
 }
 
@@ -188,29 +188,29 @@ impl From<EnrollmentBody> for EnrollmentChanges {
     }
 }
 
-/// A new formation. The gateway makes its root of trust, unless one is given.
+/// A new formation. The gateway generates its root of trust unless one is provided.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct FormationBody {
-    /// The formation's id: 1 to 128 letters, digits, `_` and `-`, beginning with a letter or digit.
+    /// The formation's ID: 1 to 128 letters, digits, `_` and `-`, beginning with a letter or digit.
     pub(crate) app_id: String,
-    /// What a device needs in order to be enrolled.
+    /// Determines what a device needs to enroll.
     #[serde(default)]
     pub(crate) enrollment_policy: Policy,
-    /// Mesh nodes to dial: `host:port`, or `name@host:port` where the endpoint id is derived from the
+    /// Mesh nodes to dial: `host:port`, or `name@host:port` if the endpoint ID is derived from the
     /// node's name. At most 64.
     #[serde(default)]
     pub(crate) static_peers: Vec<String>,
     /// The settings for certificates. By default a certificate is valid for 30 days and comes with
     /// the formation secret.
     pub(crate) enrollment: Option<EnrollmentBody>,
-    /// The genesis of an existing mesh, in base64: plain, or sealed as the single-node gateway
-    /// stored it (`PENV` version 1) with a key that this node has. The mesh's name must be
+    /// The genesis of an existing mesh, in base64: either plaintext, or encrypted in the single-node
+    /// gateway's storage format (`PENV` version 1) with a key that this node has. The mesh name must equal
     /// `app_id`.
     #[schema(value_type = Option<String>, write_only)]
     pub(crate) genesis: Option<SecretText>,
     /// The base64 key of an existing peat-node mesh (`PEAT_NODE_SHARED_KEY`), instead of `genesis`.
-    /// `mesh_access` then defaults to `secret`. Needs cluster version 8.
+    /// `mesh_access` then defaults to `secret`. Requires cluster version 8.
     #[schema(value_type = Option<String>, write_only)]
     pub(crate) shared_key: Option<SecretText>,
     /// With `shared_key`: the devices' app ID (`PEAT_NODE_APP_ID`), if it differs from `app_id`.
@@ -221,11 +221,11 @@ pub(crate) struct FormationBody {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct FormationPatch {
-    /// What a device needs in order to be enrolled.
+    /// Determines what a device needs to enroll.
     pub(crate) enrollment_policy: Option<Policy>,
     /// Replaces the list of mesh nodes that the gateway dials: `host:port` or `name@host:port`.
     pub(crate) static_peers: Option<Vec<String>>,
-    /// How certificates are made from now on.
+    /// The settings for certificates issued after this change.
     pub(crate) enrollment: Option<EnrollmentBody>,
     /// Confirms that a new `mesh_access` may disconnect devices. Without it, such a change fails with
     /// `confirmation_required`.
@@ -233,20 +233,20 @@ pub(crate) struct FormationPatch {
     pub(crate) disconnect_devices: bool,
 }
 
-/// The secret credentials with which a node joins a formation's mesh.
+/// The secret credentials that a device uses to join a formation's mesh.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CredentialsView {
-    /// The id of the mesh that these credentials admit to.
+    /// The ID of the mesh that these credentials grant access to.
     pub(crate) mesh_id: String,
-    /// The gateway's endpoint id in the mesh, for devices that enrol there: 64 hexadecimal digits. Not secret.
+    /// The gateway's endpoint ID, for devices that enroll over the mesh: 64 hexadecimal digits. Not secret.
     pub(crate) gateway_id: String,
-    /// Mesh credentials in base64, in the form that mesh nodes read.
+    /// The mesh credentials in base64, in the format that devices read.
     pub(crate) credentials: String,
     /// The app ID with which devices authenticate: `PEAT_NODE_APP_ID`.
     pub(crate) device_app_id: String,
     /// The formation's secret in base64: `PEAT_NODE_SHARED_KEY`.
     pub(crate) shared_key: String,
-    /// Where devices reach the gateway, as `host:port`; empty if the gateway doesn't know.
+    /// The addresses at which devices reach the gateway, as `host:port`; empty if unknown.
     pub(crate) mesh_addresses: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! The JSON of grants, and of a record's last change.
+//! API types for grants and for a record's last change.
 
 use peat_gateway_control::Error;
 use peat_gateway_control::access::{HeldGrant, Operation};
@@ -10,13 +10,13 @@ use utoipa::ToSchema;
 /// A role, and the scope in which the role applies.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct GrantView {
-    /// The role's name, as `GET /access/roles` lists it.
+    /// The role name, as listed by `GET /access/roles`.
     pub(crate) role: &'static str,
-    /// The organisation in which the role applies; null for the whole platform.
+    /// The organization in which the role applies; null for the whole platform.
     pub(crate) org_id: Option<String>,
-    /// The only formation in which the role applies; null for the whole organisation.
+    /// The formation that the role is restricted to; null for the whole organization.
     pub(crate) app_id: Option<String>,
-    /// What the role allows, each as `resource:verb`.
+    /// The role's permissions, each as `resource:verb`.
     pub(crate) permissions: Vec<&'static str>,
 }
 
@@ -31,17 +31,17 @@ impl From<Grant> for GrantView {
     }
 }
 
-/// A role that a principal holds, with the binding that gives the role.
+/// A role that a principal holds, with the binding that grants it.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct HeldGrantView {
     #[serde(flatten)]
     pub(crate) grant: GrantView,
-    /// The binding that gives the role; null for a token's own role.
+    /// The binding that grants the role; null for a token's own role.
     pub(crate) binding_id: Option<String>,
 }
 
 impl HeldGrantView {
-    /// Shows the rights of a caller that the configuration lets in.
+    /// Describes the permissions of a caller that is authorized by the node's configuration.
     pub(crate) fn configured(role: &'static str, may: impl Fn(Operation) -> bool) -> Self {
         let allowed = Operation::ALL.iter().copied().filter(|operation| may(*operation));
         let permissions = allowed.map(Operation::permission).collect();
@@ -58,12 +58,12 @@ impl From<HeldGrant> for HeldGrantView {
     }
 }
 
-/// The last change of a record.
+/// The last change to a record.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct StampView {
     /// The log index of the change, for `If-Match`.
     pub(crate) revision: u64,
-    /// The principal that asked for the change.
+    /// The principal that requested the change.
     pub(crate) changed_by: String,
     /// Unix time of the change, in ms.
     pub(crate) changed_at: u64,
@@ -75,7 +75,7 @@ impl From<Stamp> for StampView {
     }
 }
 
-/// Reads the fields `role`, `org_id` and `app_id` of a body.
+/// Parses the `role`, `org_id` and `app_id` fields of a request body.
 pub(crate) fn grant(role: &str, org: Option<&str>, app: Option<&str>) -> Result<Grant, Error> {
     let name = role.trim().to_ascii_lowercase().replace('_', "-");
     let role = Role::ALL.iter().copied().find(|role| role.name() == name).ok_or_else(|| {
@@ -83,14 +83,14 @@ pub(crate) fn grant(role: &str, org: Option<&str>, app: Option<&str>) -> Result<
         Error::field(
             "unknown_role",
             "/role",
-            format!("there is no such role; the roles are {}", known.join(", ")),
+            format!("there is no such role; valid roles are {}", known.join(", ")),
         )
     })?;
     let (org_id, app_id) = place(org, app)?;
     Ok(Grant { role, org_id, app_id })
 }
 
-/// Reads the fields `org_id` and `app_id` of a body.
+/// Parses the `org_id` and `app_id` fields of a request body.
 pub(crate) fn place(
     org: Option<&str>,
     app: Option<&str>,
@@ -99,7 +99,7 @@ pub(crate) fn place(
         return Err(Error::field(
             "invalid_org_id",
             "/org_id",
-            "name the formation's organization too",
+            "also specify the formation's organization",
         ));
     }
     let org = org.map(OrgId::parse).transpose().map_err(invalid("invalid_org_id", "/org_id"))?;
@@ -107,7 +107,7 @@ pub(crate) fn place(
     Ok((org, app))
 }
 
-/// Blames a malformed id on a field of the body.
+/// Converts an invalid ID into an error that points to a field of the request body.
 pub(crate) fn invalid(code: &'static str, pointer: &'static str) -> impl Fn(InvalidId) -> Error {
     move |invalid| Error::field(code, pointer, invalid.to_string())
 }

@@ -1,4 +1,4 @@
-//! The JSON of a node's health.
+//! API types for node health.
 
 use peat_gateway_cluster::Alarm;
 use peat_gateway_control::completeness::CompletenessStatus;
@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 
 use super::cluster::AlarmView;
 
-/// The health of the node that answers.
+/// The health of the responding node.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct HealthView {
     /// Whether the node is healthy or degraded.
@@ -20,7 +20,7 @@ pub(crate) struct HealthView {
     /// The node's active alarms. A node with alarms may still be ready.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) alarms: Vec<AlarmView>,
-    /// Problems that don't keep the node from serving.
+    /// Problems that don't prevent the node from serving requests.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) problems: Vec<String>,
     /// The worst completeness status of any active formation. Only in `/health`, and absent if
@@ -33,9 +33,9 @@ pub(crate) struct HealthView {
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum HealthStatus {
-    /// Nothing is wrong.
+    /// The node is healthy.
     Ok,
-    /// The node waits for something or has a problem.
+    /// The node is not ready or has a problem.
     Degraded,
 }
 

@@ -1,4 +1,4 @@
-//! The JSON of waiting devices over all formations.
+//! API types for pending devices across all formations.
 
 use peat_gateway_control::enrollment::inbox::PlacedRequest;
 use serde::{Deserialize, Serialize};
@@ -6,22 +6,22 @@ use utoipa::ToSchema;
 
 use super::enrollment::{ApprovalBody, DenialBody, EnrollmentRequestView};
 
-/// A device's request, with its formation.
+/// A device's enrollment request, with its formation.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct InboxEntry {
-    /// The organisation's id.
+    /// The organization's ID.
     pub(crate) org_id: String,
-    /// The formation's id.
+    /// The formation's ID.
     pub(crate) app_id: String,
     #[serde(flatten)]
     pub(crate) request: EnrollmentRequestView,
 }
 
-/// Decisions on several devices.
+/// A batch of enrollment decisions.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct DecisionsBody {
-    /// The approvals and denials to carry out; at most 100.
+    /// The approvals and denials to apply; at most 100.
     pub(crate) decisions: Vec<DeviceDecision>,
 }
 
@@ -29,17 +29,17 @@ pub(crate) struct DecisionsBody {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct DeviceDecision {
-    /// The organisation's id.
+    /// The organization's ID.
     pub(crate) org_id: String,
-    /// The formation's id.
+    /// The formation's ID.
     pub(crate) app_id: String,
-    /// The device's public key in hexadecimal, which identifies its enrolment request.
+    /// The device's public key in hexadecimal, which identifies its enrollment request.
     pub(crate) public_key: String,
-    /// Whether the device is approved or denied, and on which terms.
+    /// Whether to approve or deny the device, with the options for that decision.
     pub(crate) decision: ApprovalOrDenial,
 }
 
-/// The body of the route `approve` or `deny`, under that name.
+/// The request body of the `approve` or `deny` endpoint, keyed by the endpoint name.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum ApprovalOrDenial {
@@ -50,17 +50,17 @@ pub(crate) enum ApprovalOrDenial {
 /// The outcome of one approval or denial in a batch.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct DecisionResult {
-    /// The organisation's id.
+    /// The organization's ID.
     pub(crate) org_id: String,
-    /// The formation's id.
+    /// The formation's ID.
     pub(crate) app_id: String,
-    /// The device's public key in hexadecimal, which identifies its enrolment request.
+    /// The device's public key in hexadecimal, which identifies its enrollment request.
     pub(crate) public_key: String,
-    /// The HTTP status that the decision alone would have got.
+    /// The HTTP status that the decision would have returned as a separate request.
     pub(crate) status: u16,
-    /// The problem's code; null where the decision was carried out.
+    /// The error code; null if the decision was applied.
     pub(crate) code: Option<String>,
-    /// Why the decision failed, in words; null if it was carried out.
+    /// Why the decision failed; null if it was applied.
     pub(crate) detail: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! The JSON of requests for jobs.
+//! API type for job requests.
 
 use peat_gateway_control::jobs::JobKind;
 use serde::Deserialize;
@@ -10,6 +10,6 @@ use utoipa::ToSchema;
 pub(crate) struct JobBody {
     /// The kind of job to start: `verify` or `backup`.
     pub(crate) kind: JobKind,
-    /// The organisation whose audit chain is verified; without it, the cluster's chain.
+    /// The organization whose audit chain to verify. Default: the cluster's chain.
     pub(crate) org_id: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! The JSON of journal events.
+//! API types for journal events.
 
 use peat_gateway_control::documents::versions::DocumentVersion;
 use peat_gateway_control::journal::Event;
@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 pub(crate) enum EventKindView {
     /// A single Automerge change was added.
     Change,
-    /// The whole document was written anew.
+    /// The whole document was rewritten.
     Snapshot,
     /// The document was deleted.
     Tombstone,
@@ -39,24 +39,24 @@ impl From<EventKindView> for EventKind {
     }
 }
 
-/// An event: one change of one document.
+/// An event: a single change to a document.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct EventView {
-    /// The event's id, hexadecimal: the same in every delivery.
+    /// The event ID, in hexadecimal. It is the same in every delivery of the event.
     pub(crate) event_id: String,
-    /// Position in the organisation's journal.
+    /// Position in the organization's journal.
     pub(crate) sequence: u64,
-    /// Position in the document's own order.
+    /// Position among the document's events.
     pub(crate) document_sequence: u64,
-    /// The organisation whose journal holds the event.
+    /// The organization whose journal holds the event.
     pub(crate) org_id: String,
-    /// The formation in whose mesh the document lives.
+    /// The formation that the document belongs to.
     pub(crate) app_id: String,
     /// The document's key.
     pub(crate) document_id: String,
     /// What happened to the document.
     pub(crate) kind: EventKindView,
-    /// The Automerge change hash, hexadecimal.
+    /// The Automerge change hash, in hexadecimal.
     pub(crate) change_hash: String,
     /// The change's author: an Automerge actor in hexadecimal.
     pub(crate) actor_id: String,
@@ -67,8 +67,8 @@ pub(crate) struct EventView {
     /// For a `tombstone`: an empty list.
     #[schema(value_type = Value)]
     pub(crate) patches: Box<RawValue>,
-    /// The device that sent the change to the gateway, as its writer or as a relay: the node ID of
-    /// its certificate, or else its key. Absent if unknown, as before cluster version 8.
+    /// The device that sent the change to the gateway, as its author or as a relay: the node ID in its
+    /// certificate, or otherwise its key. Absent if unknown, such as before cluster version 8.
     #[serde(skip_serializing_if = "Option::is_none")]
     received_from: Option<String>,
     /// Whether the document is diverged after this event. Absent before cluster version 8.
@@ -102,7 +102,7 @@ impl From<Event> for EventView {
             diverged,
             versions: versions.and_then(|text| RawValue::from_string(text).ok()),
             patches: RawValue::from_string(event.patches_text)
-                .expect("the text was parsed when the event was read"),
+                .expect("the text was validated as JSON when the event was read"),
         }
     }
 }

@@ -1,73 +1,73 @@
-//! The JSON of sealing keys and re-wraps.
+//! API types for encryption keys and rewraps.
 
 use peat_gateway_control::keys::{KeysStatus, REWRAP_ROWS_PER_SECOND_DEFAULT};
 use peat_gateway_state::record::KeyRewrap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The keys that seal secrets. A key's name consists of its provider and its id at that provider,
+/// The keys that encrypt secrets. A key name consists of the provider and the key's ID at that provider,
 /// and reveals no key material.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct KeysView {
-    /// The name of the key with which the cluster seals new secrets.
+    /// The name of the key that the cluster uses to encrypt new secrets.
     pub(crate) sealing: String,
-    /// The name of the sealing key in the answering node's configuration.
+    /// The name of the encryption key in the responding node's configuration.
     pub(crate) configured: String,
     /// The keys that each member has reported.
     pub(crate) nodes: Vec<NodeKeysView>,
-    /// The newest re-wrap of all secrets; null before the first.
+    /// The most recent rewrap of all secrets; null if there has been none.
     pub(crate) rewrap: Option<RewrapView>,
-    /// What is wrong with the key providers of the node that answers.
+    /// Problems with the responding node's key providers.
     pub(crate) problems: Vec<String>,
 }
 
-/// Which keys a member can use.
+/// The keys that a member can use.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct NodeKeysView {
-    /// The member's node id.
+    /// The member's node ID.
     pub(crate) node_id: String,
     /// The member's configured name.
     pub(crate) name: String,
-    /// The member's keys; the first is the key that its configuration would seal with. Empty until
-    /// the member has reported.
+    /// The member's keys; the first is its configured encryption key. Empty until the member has
+    /// reported its keys.
     pub(crate) keys: Vec<String>,
 }
 
-/// The phase that a re-wrap is in.
+/// The phase of a rewrap.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum RewrapState {
-    /// The leader goes through all secrets.
+    /// The leader is rewrapping all secrets.
     Rewrapping,
-    /// The leader waits for late writes, and looks through everything once more.
+    /// The leader waits for late writes, then scans all secrets again.
     Checking,
-    /// The re-wrap has ended. Only the secrets counted in `failed` still need an old key.
+    /// The rewrap has finished. Only the secrets counted in `failed` still need an old key.
     Finished,
 }
 
-/// The progress of a re-wrap, which moves all sealed secrets to one key.
+/// The progress of a rewrap, which migrates all encrypted secrets to one key.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RewrapView {
-    /// The name of the key that the secrets move to.
+    /// The name of the target key.
     pub(crate) key: String,
-    /// The phase that a re-wrap is in.
+    /// The current phase of the rewrap.
     pub(crate) state: RewrapState,
-    /// The number of sealed secrets when the move began.
+    /// The number of encrypted secrets when the rewrap started.
     pub(crate) total: u64,
     /// The number of secrets that the current pass has examined.
     pub(crate) looked_at: u64,
-    /// The number of secrets that were re-wrapped, in all passes.
+    /// The number of secrets that were rewrapped, in all passes.
     pub(crate) rewrapped: u64,
-    /// The number of secrets that the current pass couldn't re-wrap so far. These secrets still
+    /// The number of secrets that the current pass has failed to rewrap so far. These secrets still
     /// need their old key.
     pub(crate) failed: u64,
-    /// Why the first failed secret can't be re-wrapped; null if none failed.
+    /// Why the first failed secret can't be rewrapped; null if none failed.
     pub(crate) failure: Option<String>,
     /// The maximum number of secrets examined per second.
     pub(crate) rows_per_second: u32,
-    /// Unix time in ms at which the re-wrap began.
+    /// Unix time in ms at which the rewrap started.
     pub(crate) began_at: u64,
-    /// Unix time in ms at which the re-wrap finished; null while it runs.
+    /// Unix time in ms at which the rewrap finished; null while it runs.
     pub(crate) finished_at: Option<u64>,
 }
 
@@ -110,7 +110,7 @@ impl From<KeysStatus> for KeysView {
     }
 }
 
-/// The rate limit of a re-wrap or a key rotation.
+/// The rate limit of a rewrap or a key rotation.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct RewrapOrder {

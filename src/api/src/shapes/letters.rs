@@ -1,4 +1,4 @@
-//! The JSON of dead letters.
+//! API types for dead letters.
 
 use peat_gateway_control::Error;
 use peat_gateway_control::sinks::letters::OpenedLetter;
@@ -9,37 +9,37 @@ use utoipa::ToSchema;
 
 use super::journal::EventView;
 
-/// Whether a dead letter waits for an operator or is due for delivery.
+/// Whether a dead letter is waiting for an operator or is due for delivery.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum StateView {
-    /// The sink refused the event, which stays until an operator redrives or discards it.
+    /// The sink rejected the event. It is retained until an operator redrives or discards it.
     Refused,
-    /// The letter is delivered as soon as its document has no earlier refused letter.
+    /// The dead letter is delivered as soon as its document has no earlier rejected dead letter.
     Due,
 }
 
-/// An event that was taken out of its sink's queue: a refused event, or a later event of the same
-/// document.
+/// A dead letter: an event that was removed from its sink's queue, either because the sink rejected it
+/// or because it follows a rejected event of the same document.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LetterView {
-    /// The event's position in the organisation's journal, which also identifies the letter.
+    /// The event's position in the organization's journal, which also identifies the dead letter.
     pub(crate) sequence: u64,
-    /// The event's identity, hexadecimal.
+    /// The event ID, in hexadecimal.
     pub(crate) event_id: String,
-    /// The formation in whose mesh the document lives.
+    /// The formation that the document belongs to.
     pub(crate) app_id: String,
     /// The document's key.
     pub(crate) document_id: String,
-    /// Whether the letter waits for an operator or is due for delivery.
+    /// Whether the dead letter is waiting for an operator or is due for delivery.
     pub(crate) state: StateView,
-    /// Delivery attempts so far; 0 where the event only waits behind another.
+    /// The number of delivery attempts so far; 0 if the event is only blocked by an earlier one.
     pub(crate) attempts: u32,
-    /// The destination's last answer to this event.
+    /// The destination's last response to this event.
     pub(crate) answer: String,
-    /// Unix time in ms at which the event left the queue.
+    /// Unix time in ms at which the event was dead-lettered.
     pub(crate) set_aside_at: u64,
-    /// Unix time in ms at which the event was last refused; null if it never was.
+    /// Unix time in ms at which the event was last rejected; null if it was never rejected.
     pub(crate) refused_at: Option<u64>,
 }
 
@@ -69,16 +69,16 @@ pub(crate) struct OpenedLetterView {
     pub(crate) letter: LetterView,
     /// The event that wasn't delivered.
     pub(crate) event: EventView,
-    /// The headers of a webhook's last answer: at most 24, and 1 KiB together.
+    /// The headers of a webhook's last response: at most 24, and 1 KiB in total.
     pub(crate) answer_headers: Vec<AnswerHeaderView>,
 }
 
-/// A header of the response with which a webhook refused an event.
+/// A header of the response with which a webhook rejected an event.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct AnswerHeaderView {
-    /// The header's name, in lower case.
+    /// The header's name, in lowercase.
     pub(crate) name: String,
-    /// The header's value; null if it wasn't kept because it may be a secret, such as a cookie.
+    /// The header value; null if it was not stored because it may be a secret, such as a cookie.
     pub(crate) value: Option<String>,
 }
 
@@ -91,23 +91,23 @@ impl From<OpenedLetter> for OpenedLetterView {
     }
 }
 
-/// Selects the dead letters that match every field that is given.
+/// Selects the dead letters that match all specified fields.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Choice {
-    /// Only letters with these sequences.
+    /// Only dead letters with these sequence numbers.
     pub(crate) sequences: Vec<u64>,
-    /// Only letters of this formation.
+    /// Only dead letters of this formation.
     pub(crate) app_id: Option<String>,
-    /// Only letters of the document with this key.
+    /// Only dead letters of the document with this key.
     pub(crate) document_id: Option<String>,
-    /// Only letters whose last answer from the sink contains this text, in any letter case.
+    /// Only dead letters whose last response from the sink contains this text (case-insensitive).
     pub(crate) answer: Option<String>,
-    /// Only letters that left the queue at this Unix time in ms or later.
+    /// Only events that were dead-lettered at or after this Unix time in ms.
     pub(crate) from: Option<u64>,
-    /// Only letters that left the queue before this Unix time in ms.
+    /// Only events that were dead-lettered before this Unix time in ms.
     pub(crate) until: Option<u64>,
-    /// Selects all letters; needed where nothing else is given.
+    /// Selects all dead letters; required if no other field is set.
     pub(crate) all: bool,
 }
 
@@ -125,40 +125,40 @@ impl Choice {
             return Err(Error::field(
                 "invalid_choice",
                 "/which",
-                "say which dead letters are meant, or {\"all\": true}, not both",
+                "specify either criteria for the dead letters or {\"all\": true}, not both",
             ));
         }
         Ok(choice)
     }
 }
 
-/// Which dead letters to deliver again.
+/// A request to redeliver dead letters.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RedriveBody {
-    /// Selects the letters that match all given criteria; `{"all": true}` selects every letter.
+    /// Selects the dead letters that match all specified criteria; `{"all": true}` selects all of them.
     pub(crate) which: Choice,
-    /// Only counts the selected letters, and changes nothing.
+    /// Counts the selected dead letters without changing anything.
     #[serde(default)]
     pub(crate) dry_run: bool,
 }
 
-/// Which dead letters to give up.
+/// A request to discard dead letters.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct DiscardBody {
-    /// Selects the letters that match all given criteria; `{"all": true}` selects every letter.
+    /// Selects the dead letters that match all specified criteria; `{"all": true}` selects all of them.
     pub(crate) which: Choice,
     /// The reason for discarding, for the audit log.
     pub(crate) reason: String,
-    /// Only counts the selected letters, and changes nothing.
+    /// Counts the selected dead letters without changing anything.
     #[serde(default)]
     pub(crate) dry_run: bool,
 }
 
-/// How many dead letters a redrive or a discard selected.
+/// The number of dead letters selected by a redrive or a discard.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CountView {
-    /// The number of letters that the selection matched.
+    /// The number of dead letters that matched.
     pub(crate) letters: u64,
 }

@@ -1,15 +1,15 @@
-//! The JSON of membership changes.
+//! API types for membership changes.
 
 use peat_gateway_cluster::MembershipChanged;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The result of a membership change or a transfer of leadership.
+/// The result of a membership change or a leadership transfer.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct MembershipChangedView {
-    /// The id of the node that was added, promoted or removed; after a transfer, the leader's id.
+    /// The ID of the node that was added, promoted or removed; after a transfer, the leader's ID.
     pub(crate) node_id: String,
-    /// The membership's revision after the change, for the next change's `If-Match`.
+    /// The membership revision after the change, for use in the next change's `If-Match`.
     pub(crate) membership: u64,
 }
 
@@ -23,39 +23,39 @@ impl From<MembershipChanged> for MembershipChangedView {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewMember {
-    /// `host:port` of the new node's peer listener; the node runs there with `PEAT_BOOTSTRAP=wait`.
+    /// The `host:port` of the new node's peer listener. The node must be running with `PEAT_BOOTSTRAP=wait`.
     pub(crate) peer_address: String,
-    /// The node stays a learner until it is promoted by hand.
+    /// Keeps the node as a learner until it is promoted manually.
     #[serde(default)]
     pub(crate) learner_only: bool,
 }
 
-/// Options of a learner's promotion.
+/// Options for promoting a learner.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Promotion {
-    /// Id of a member that the promoted node replaces. That member is removed in the same change.
+    /// ID of a member that the promoted node replaces. That member is removed in the same change.
     #[serde(default)]
     pub(crate) replaces: Option<String>,
 }
 
-/// Options of a member's removal.
+/// Options for removing a member.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Removal {
-    /// Removes the member even if too few reachable voters remain. Needs `reason`.
+    /// Removes the member even if too few reachable voters would remain. Requires `reason`.
     #[serde(default)]
     pub(crate) force: bool,
-    /// Why the removal is forced, 1 to 256 bytes; stands in the audit log.
+    /// Why the removal is forced, 1 to 256 bytes; recorded in the audit log.
     #[serde(default)]
     pub(crate) reason: Option<String>,
 }
 
-/// The target of a transfer of leadership.
+/// The target of a leadership transfer.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Transfer {
-    /// The id of the voter that is to lead. Default: the voter whose log is closest to the
+    /// The ID of the voter to transfer leadership to. Default: the voter whose log is closest to the
     /// leader's.
     #[serde(default)]
     pub(crate) to: Option<String>,
@@ -65,6 +65,6 @@ pub(crate) struct Transfer {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct JoinRequest {
-    /// `host:port` of members' peer listeners, 1 to 16.
+    /// The peer listener addresses of 1 to 16 members, as `host:port`.
     pub(crate) addresses: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! The JSON of requests and answers, and its conversion from and to the service's types.
+//! API types: the JSON of requests and responses, and conversions to and from the service's types.
 //!
 //! Every face of the gateway speaks these shapes, so nothing here knows a transport. A type's name
 //! and doc comments are its schema in the OpenAPI document. Where a use case's own result is

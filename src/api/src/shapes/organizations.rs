@@ -1,45 +1,45 @@
-//! The JSON of organisations and their quotas.
+//! API types for organizations and their quotas.
 
 use peat_gateway_state::command::QuotaChanges;
 use peat_gateway_state::record::{Organization, OrganizationQuotas};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// An organisation: a tenant whose data no other organisation sees.
+/// An organization: a tenant whose data is not visible to other organizations.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct OrganizationView {
-    /// The organisation's id, chosen at creation and never changed.
+    /// The organization's ID, chosen at creation and never changed.
     pub(crate) org_id: String,
-    /// The organisation's name as people see it.
+    /// The organization's display name.
     pub(crate) display_name: String,
-    /// Limits on what the organisation may hold.
+    /// The organization's resource quotas.
     pub(crate) quotas: QuotasView,
-    /// Unix time in ms at which the organisation was created.
+    /// Unix time in ms at which the organization was created.
     pub(crate) created_at: u64,
-    /// The organisation's revision, also sent as `ETag`, for `If-Match`.
+    /// The organization's revision, also sent as `ETag`, for `If-Match`.
     pub(crate) revision: u64,
-    /// The principal that wrote this revision; null for one from before cluster version 7.
+    /// The principal that wrote this revision; null for a revision from before cluster version 7.
     pub(crate) changed_by: Option<String>,
     /// Unix time in ms at which this revision was written; null for a revision from before cluster
     /// version 7.
     pub(crate) changed_at: Option<u64>,
 }
 
-/// The quotas that limit an organisation's resources.
+/// The quotas that limit an organization's resources.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct QuotasView {
     /// The maximum number of formations.
     pub(crate) max_formations: u32,
     /// The maximum number of valid certificates in one formation.
     pub(crate) max_peers_per_formation: u32,
-    /// The maximum number of documents in one formation, deleted ones included.
+    /// The maximum number of documents in one formation, including deleted ones.
     pub(crate) max_documents_per_formation: u32,
     /// The maximum number of sinks.
     pub(crate) max_cdc_sinks: u32,
-    /// The maximum number of enrolments in one hour.
+    /// The maximum number of enrollments in one hour.
     pub(crate) max_enrollments_per_hour: u32,
-    /// The maximum size of the undelivered journal in bytes. At the limit, mesh nodes wait for
-    /// their confirmations.
+    /// The maximum size of the undelivered journal in bytes. At the limit, acknowledgments to devices
+    /// are delayed.
     pub(crate) max_journal_bytes: u64,
 }
 
@@ -72,7 +72,7 @@ impl From<Organization> for OrganizationView {
     }
 }
 
-/// Quotas to set. An omitted quota keeps its value, or gets its default in a new organisation.
+/// Quotas to set. An omitted quota keeps its value, or gets its default in a new organization.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct QuotasPatch {
@@ -80,11 +80,11 @@ pub(crate) struct QuotasPatch {
     pub(crate) max_formations: Option<u32>,
     /// The maximum number of valid certificates in one formation; default 100.
     pub(crate) max_peers_per_formation: Option<u32>,
-    /// The maximum number of documents in one formation; default 10 000.
+    /// The maximum number of documents in one formation; default 10,000.
     pub(crate) max_documents_per_formation: Option<u32>,
     /// The maximum number of sinks; default 5.
     pub(crate) max_cdc_sinks: Option<u32>,
-    /// The maximum number of enrolments in one hour; default 1000.
+    /// The maximum number of enrollments in one hour; default 1000.
     pub(crate) max_enrollments_per_hour: Option<u32>,
     /// The maximum size of the undelivered journal in bytes; default 4 GiB.
     pub(crate) max_journal_bytes: Option<u64>,
@@ -103,25 +103,25 @@ impl From<QuotasPatch> for QuotaChanges {
     }
 }
 
-/// A new organisation.
+/// A new organization.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewOrganization {
-    /// The organisation's id: 1 to 128 letters, digits, `_` and `-`, beginning with a letter or
+    /// The organization's ID: 1 to 128 letters, digits, `_` and `-`, beginning with a letter or
     /// digit.
     pub(crate) org_id: String,
-    /// The organisation's name as people see it: 1 to 1024 bytes.
+    /// The organization's display name: 1 to 1024 bytes.
     pub(crate) display_name: String,
-    /// Limits on what the organisation may hold.
+    /// The organization's resource quotas.
     pub(crate) quotas: Option<QuotasPatch>,
 }
 
-/// Changes to an organisation. Omitted fields keep their values.
+/// Changes to an organization. Omitted fields keep their values.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct OrganizationPatch {
-    /// The organisation's name as people see it: 1 to 1024 bytes.
+    /// The organization's display name: 1 to 1024 bytes.
     pub(crate) display_name: Option<String>,
-    /// Limits on what the organisation may hold.
+    /// The organization's resource quotas.
     pub(crate) quotas: Option<QuotasPatch>,
 }

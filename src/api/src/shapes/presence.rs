@@ -1,4 +1,4 @@
-//! The JSON of peers and devices.
+//! API types for peers and devices.
 
 use peat_gateway_control::presence::{Device, MetPeer};
 use serde::Serialize;
@@ -9,43 +9,43 @@ use super::certificates::CertificateView;
 /// A mesh node that is or was connected to the gateway.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PeerView {
-    /// The node's endpoint id: 64 hexadecimal digits.
+    /// The node's endpoint ID: 64 hexadecimal digits.
     pub(crate) endpoint_id: String,
-    /// Equal to `endpoint_id`. Prefer `endpoint_id`, because `peer_id` is a node id elsewhere.
+    /// Equal to `endpoint_id`. Prefer `endpoint_id`, because `peer_id` is a node ID elsewhere.
     #[schema(deprecated)]
     pub(crate) peer_id: String,
-    /// The formation's id.
+    /// The formation's ID.
     pub(crate) app_id: String,
-    /// The node id in the peer's certificate; null without a certificate, or if the caller may not
-    /// read certificates.
+    /// The node ID in the peer's certificate; null if it has no certificate, or if the caller lacks
+    /// permission to read certificates.
     pub(crate) node_id: Option<String>,
-    /// Where the node was last reached.
+    /// The addresses at which the node was last reached.
     pub(crate) addresses: Vec<String>,
-    /// Whether the node is connected to the gateway. Always false below cluster version 7.
+    /// Whether the node is connected to the gateway. Always false before cluster version 7.
     pub(crate) connected: bool,
     /// Unix time in ms at which the current connection to the gateway began; null while
     /// disconnected.
     pub(crate) connected_since: Option<u64>,
     /// Unix time in ms at which the node was last connected, to within a minute.
     pub(crate) last_seen: u64,
-    /// The number of the node's documents that the gateway still lacked at `last_seen`; null if
+    /// The number of the node's documents that the gateway had not yet received at `last_seen`; null if
     /// unknown.
     pub(crate) documents_behind: Option<u64>,
 }
 
-/// A certified device.
+/// A device with a certificate.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct DeviceView {
-    /// The organisation's id.
+    /// The organization's ID.
     pub(crate) org_id: String,
-    /// The formation's id.
+    /// The formation's ID.
     pub(crate) app_id: String,
-    /// Whether the device is connected to the gateway itself; it may reach the mesh through other nodes.
+    /// Whether the device is connected directly to the gateway. It may also reach the mesh through other nodes.
     pub(crate) connected: bool,
     /// Unix time in ms at which the current connection to the gateway began; null while
     /// disconnected.
     pub(crate) connected_since: Option<u64>,
-    /// Unix time in ms at which the device was last connected; null where the gateway remembers no connection.
+    /// Unix time in ms at which the device was last connected; null if no connection is recorded.
     pub(crate) last_seen: Option<u64>,
     #[serde(flatten)]
     pub(crate) certificate: CertificateView,

@@ -1,33 +1,33 @@
-//! The JSON of failures (RFC 9457).
+//! API types for errors (RFC 9457).
 
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// A problem document (RFC 9457), which says why a request failed.
+/// A problem document (RFC 9457), which describes why a request failed.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct Problem {
-    /// Names the kind of problem: `urn:peat-gateway:problem:<code>`.
+    /// Identifies the problem type: `urn:peat-gateway:problem:<code>`.
     pub(crate) r#type: String,
-    /// The HTTP status in words.
+    /// The reason phrase of the HTTP status.
     pub(crate) title: &'static str,
     /// The HTTP status.
     pub(crate) status: u16,
-    /// What was attempted, what is wrong, what to do.
+    /// A human-readable description of what was attempted, what went wrong and what to do.
     pub(crate) detail: String,
-    /// The stable error code in snake_case, for programs to compare.
+    /// The stable, machine-readable error code, in snake_case.
     pub(crate) code: String,
-    /// The request's id, as in the header `x-request-id`.
+    /// The request ID, as in the `x-request-id` header.
     pub(crate) request_id: String,
-    /// The wrong fields, where the problem is in the request's body.
+    /// The invalid fields, if the problem is in the request body.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) errors: Vec<FieldProblem>,
 }
 
-/// What is wrong with a field.
+/// A validation error for one field.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct FieldProblem {
     /// JSON pointer of the field.
     pub(crate) pointer: String,
-    /// What is wrong with the field's value, in words.
+    /// Why the field's value is invalid.
     pub(crate) detail: String,
 }

@@ -1,4 +1,4 @@
-//! The JSON of identity providers.
+//! API types for identity providers.
 
 use std::collections::BTreeMap;
 
@@ -11,28 +11,28 @@ use serde_json::Value;
 use utoipa::ToSchema;
 use zeroize::Zeroizing;
 
-/// A new identity provider, or changes to one. The same object takes the fields of `OidcSettings`,
+/// A new identity provider, or changes to one. The object also accepts the fields of `OidcSettings`,
 /// `SamlSettings` or `CertificateSettings`; `null` resets such a field.
 #[derive(Deserialize, ToSchema)]
 pub(crate) struct ProviderBody {
-    /// The id of a new provider, which ends the provider's URLs. Generated if omitted.
+    /// The ID of a new provider, used at the end of the provider's URLs. Generated if omitted.
     pub(crate) idp_id: Option<String>,
     /// The kind of a new provider. Default: `oidc`.
     pub(crate) kind: Option<ProviderKind>,
-    /// What the sign-in page calls the provider. Default: the id.
+    /// The provider's name on the sign-in page. Default: the ID.
     pub(crate) display_name: Option<String>,
-    /// Whether the provider's proofs are accepted. Disabling a provider ends its people's sessions.
+    /// Whether the provider's credentials are accepted. Disabling a provider revokes its users' sessions.
     pub(crate) enabled: Option<bool>,
-    /// Whom the provider vouches for. Default: people and devices.
+    /// Whom the provider authenticates. Default: people and devices.
     pub(crate) used_for: Option<Vec<UsedFor>>,
-    /// The OpenID client's secret: stored sealed, and never shown.
+    /// The OpenID Connect client secret. It is stored encrypted and never returned.
     pub(crate) client_secret: Option<String>,
     #[serde(flatten)]
     pub(crate) settings: BTreeMap<String, Value>,
 }
 
 impl ProviderBody {
-    /// Returns the changes; the caller has taken `idp_id` and `kind` where they may be given.
+    /// Returns the changes. If `idp_id` and `kind` are allowed, the caller must take them out first.
     pub(crate) fn changes(self) -> Result<Changes, Error> {
         let Self { idp_id, kind, display_name, enabled, used_for, client_secret, settings } = self;
         if idp_id.is_some() || kind.is_some() {
@@ -52,26 +52,26 @@ impl ProviderBody {
     }
 }
 
-/// An identity provider. The same object holds the settings of the provider's kind.
+/// An identity provider. The object also contains the settings for the provider's kind.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ProviderView {
-    /// The provider's id, unique within its organisation or among the platform's providers.
+    /// The provider's ID, unique within its organization or among the platform's providers.
     pub(crate) idp_id: String,
-    /// The organisation that owns the provider; absent for a provider of the platform.
+    /// The organization that owns the provider; absent for a platform provider.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) org_id: Option<String>,
-    /// The name in role bindings and sign-in routes: `ORG:ID`, or `ID` for the platform's.
+    /// The name in role bindings and sign-in routes: `ORG:ID`, or `ID` for a platform provider.
     pub(crate) provider: String,
     pub(crate) kind: ProviderKind,
-    /// What the sign-in page calls the provider.
+    /// The provider's name on the sign-in page.
     pub(crate) display_name: String,
-    /// Whether the provider's proofs are accepted.
+    /// Whether the provider's credentials are accepted.
     pub(crate) enabled: bool,
     pub(crate) used_for: Vec<UsedFor>,
     /// Whether a client secret is stored.
     pub(crate) has_secret: bool,
-    /// Whether the provider is defined in the nodes' configuration, so that the API can't change
-    /// it.
+    /// Whether the provider is defined in the node configuration, in which case it can't be changed
+    /// through the API.
     pub(crate) from_configuration: bool,
     pub(crate) urls: ProviderUrls,
     /// Unix time of the creation, in ms.
@@ -89,7 +89,7 @@ pub(crate) struct ProviderView {
 /// The gateway's URLs for one provider.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ProviderUrls {
-    /// Where a person begins to sign in.
+    /// The URL at which a user starts signing in.
     pub(crate) login: String,
     /// The URL to register at the provider as redirect URI (OpenID Connect) or assertion consumer
     /// service (SAML); absent for client certificates.
@@ -133,7 +133,7 @@ impl ProviderView {
     }
 }
 
-/// What the check of a provider found.
+/// The results of checking a provider.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ProviderCheckView {
     /// Whether the provider passed every check.

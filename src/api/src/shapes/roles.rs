@@ -1,4 +1,4 @@
-//! The JSON of roles, bindings and access checks.
+//! API types for roles, role bindings and access checks.
 
 use peat_gateway_control::Error;
 use peat_gateway_control::access::roles::{Question, Verdict};
@@ -14,16 +14,16 @@ use super::grants::{self, GrantView, HeldGrantView, StampView, invalid};
 #[derive(Serialize, ToSchema)]
 #[schema(as = AccessRoleView)]
 pub(crate) struct RoleView {
-    /// The name by which the role is given.
+    /// The name used to grant the role.
     pub(crate) role: &'static str,
     pub(crate) scope: RoleScope,
-    /// What the role is for.
+    /// The purpose of the role.
     pub(crate) description: &'static str,
-    /// What the role allows, each as `resource:verb`.
+    /// The role's permissions, each as `resource:verb`.
     pub(crate) permissions: Vec<&'static str>,
 }
 
-/// Whether a role is given for the whole platform or within one organisation.
+/// Whether a role applies to the whole platform or to one organization.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RoleScope {
@@ -31,18 +31,18 @@ pub(crate) enum RoleScope {
     Organization,
 }
 
-/// A person or a group, as one identity provider names them.
+/// A user or a group at an identity provider.
 #[derive(Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct BindingSubject {
     pub(crate) kind: SubjectKind,
-    /// The identity provider: `ORG:ID`, or `ID` for one of the platform.
+    /// The identity provider: `ORG:ID`, or `ID` for a platform provider.
     pub(crate) provider: String,
-    /// The name of the person or group at that provider.
+    /// The name of the user or group at that provider.
     pub(crate) name: String,
 }
 
-/// Whether a name is a person's or a group's.
+/// Whether the subject is a user or a group.
 #[derive(Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SubjectKind {
@@ -50,25 +50,25 @@ pub(crate) enum SubjectKind {
     Group,
 }
 
-/// A role to give to a person or a group.
+/// A request to grant a role to a user or a group.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct BindingBody {
     pub(crate) subject: BindingSubject,
-    /// The role's name, as `GET /access/roles` lists it.
+    /// The role name, as listed by `GET /access/roles`.
     pub(crate) role: String,
-    /// The organisation in which the role applies; omit it for a platform role.
+    /// The organization in which the role applies; omit it for a platform role.
     pub(crate) org_id: Option<String>,
-    /// The only formation in which the role applies; omit it for the whole organisation.
+    /// Restricts the role to this formation; omit it for the whole organization.
     pub(crate) app_id: Option<String>,
-    /// Stores nothing, and only shows the permissions that the subject would get.
+    /// Returns the permissions that the subject would get, without creating the binding.
     pub(crate) dry_run: Option<bool>,
 }
 
-/// A role that a person or a group has.
+/// A role binding: a role granted to a user or a group.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct BindingView {
-    /// The id by which the role is withdrawn.
+    /// The ID used to revoke the role.
     pub(crate) binding_id: String,
     pub(crate) subject: BindingSubject,
     #[serde(flatten)]
@@ -87,32 +87,32 @@ impl From<RoleBinding> for BindingView {
     }
 }
 
-/// A query whether a person has a permission in a given scope.
+/// A request to check whether a user has a permission in a given scope.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AccessQuestion {
-    /// The identity provider: `ORG:ID`, or `ID` for one of the platform.
+    /// The identity provider: `ORG:ID`, or `ID` for a platform provider.
     pub(crate) provider: String,
-    /// The person's name at that provider.
+    /// The user's name at that provider.
     pub(crate) name: String,
-    /// The person's groups. Default: the groups of the person's newest session.
+    /// The user's groups. Default: the groups in the user's most recent session.
     pub(crate) groups: Option<Vec<String>>,
-    /// What the person would do, as `resource:verb`.
+    /// The permission to check, as `resource:verb`.
     pub(crate) permission: String,
-    /// The organisation in which the person would act; left out for the platform.
+    /// The organization in which to check the permission; omit it for the platform.
     pub(crate) org_id: Option<String>,
-    /// The formation in which the person would act.
+    /// The formation in which to check the permission.
     pub(crate) app_id: Option<String>,
 }
 
-/// Whether a person may do something, and why.
+/// The result of an access check.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct AccessVerdict {
-    /// Whether such a request would be let through.
+    /// Whether such a request would be allowed.
     pub(crate) allowed: bool,
     /// Why the request would be allowed or denied, in a sentence.
     pub(crate) reason: String,
-    /// The person's roles that allow the request.
+    /// The user's roles that allow the request.
     pub(crate) grants: Vec<HeldGrantView>,
     /// All roles that have the permission.
     pub(crate) roles: Vec<&'static str>,
@@ -142,7 +142,7 @@ impl AccessQuestion {
             Error::field(
                 "unknown_permission",
                 "/permission",
-                "there is no such permission; the list of roles has all",
+                "there is no such permission; list the roles to see all permissions",
             )
         })?;
         let provider = ScopedId::parse(self.provider.trim())

@@ -1,4 +1,4 @@
-//! The JSON of admission rules.
+//! API types for admission rules.
 
 use peat_gateway_control::Error;
 use peat_gateway_control::enrollment::rules::Rule;
@@ -13,14 +13,14 @@ use super::grants::StampView;
 
 const PRIORITY_DEFAULT: u32 = 100;
 
-/// What a rule does with a device whose proof matches.
+/// The effect of a rule on a device whose credential matches.
 #[derive(Clone, Copy, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RuleEffect {
-    /// The device gets a certificate.
+    /// The device is issued a certificate.
     #[default]
     Allow,
-    /// The device is refused, whatever later rules say.
+    /// The device is denied, regardless of later rules.
     Deny,
 }
 
@@ -28,30 +28,31 @@ pub(crate) enum RuleEffect {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RuleBody {
-    /// The condition on the proof's claims.
+    /// The condition on the credential's claims.
     pub(crate) when: Option<Written>,
     /// The claim that must equal, or contain, `claim_value`.
     pub(crate) claim_key: Option<String>,
     /// The value that `claim_key` must have.
     pub(crate) claim_value: Option<String>,
-    /// Whether a matching device is admitted or refused.
+    /// Whether a matching device is allowed or denied.
     #[serde(default)]
     pub(crate) effect: RuleEffect,
-    /// The tier of admitted devices. A rule that allows needs one.
+    /// The tier of admitted devices. Required for an allow rule.
     pub(crate) tier: Option<TierName>,
-    /// The permissions of admitted devices: 1 relay, 2 emergency, 4 enrol others, 8 administer, added up.
+    /// The permissions of admitted devices, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8
+    /// (administer).
     #[serde(default)]
     pub(crate) permissions: u32,
     /// The lifetime of admitted devices' certificates in ms. Default: the formation's setting.
     pub(crate) certificate_validity_ms: Option<u64>,
-    /// The rule's rank: lower numbers are tried first, and at equal numbers denying rules. Default:
-    /// 100.
+    /// The rule's priority. Lower numbers are evaluated first; at equal priority, deny rules come first.
+    /// Default: 100.
     pub(crate) priority: Option<u32>,
     /// Limits the rule to one formation.
     pub(crate) app_id: Option<String>,
-    /// Limits the rule to the proofs of one provider.
+    /// Limits the rule to credentials from one provider.
     pub(crate) idp_id: Option<String>,
-    /// What the rule is for; at most 256 bytes.
+    /// The purpose of the rule; at most 256 bytes.
     #[serde(default)]
     pub(crate) label: String,
 }
@@ -64,7 +65,7 @@ impl RuleBody {
             _ => {
                 return Err(invalid(
                     "/when",
-                    "give either `when`, or `claim_key` with `claim_value`",
+                    "specify either `when`, or `claim_key` with `claim_value`",
                 ));
             }
         };
@@ -79,13 +80,13 @@ impl RuleBody {
                 Some(Allowance { tier: tier.into(), permissions, certificate_validity_ms })
             }
             (RuleEffect::Allow, None, ..) => {
-                return Err(invalid("/tier", "a rule that allows needs a tier"));
+                return Err(invalid("/tier", "an allow rule needs a tier"));
             }
             (RuleEffect::Deny, None, 0, None) => None,
             (RuleEffect::Deny, ..) => {
                 return Err(invalid(
                     "/effect",
-                    "a rule that denies has no tier, permissions or validity",
+                    "a deny rule can't have a tier, permissions or validity",
                 ));
             }
         };
@@ -104,38 +105,38 @@ impl RuleBody {
 }
 
 fn invalid(pointer: &str, why: impl std::fmt::Display) -> Error {
-    Error::field("invalid_rule", pointer, format!("the rule can't be stored: {why}"))
+    Error::field("invalid_rule", pointer, format!("invalid rule: {why}"))
 }
 
 /// A stored admission rule.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct RuleView {
-    /// Names the rule in paths and in the audit log.
+    /// Identifies the rule in paths and in the audit log.
     pub(crate) rule_id: String,
-    /// The organisation that owns the rule.
+    /// The organization that owns the rule.
     pub(crate) org_id: String,
-    /// What the rule is for.
+    /// The purpose of the rule.
     pub(crate) label: String,
-    /// The only formation that the rule applies to; null is all.
+    /// The formation that the rule is limited to; null means all formations.
     pub(crate) app_id: Option<String>,
-    /// The only provider that the rule applies to; null is all.
+    /// The provider that the rule is limited to; null means all providers.
     pub(crate) idp_id: Option<String>,
-    /// The rule's rank: lower numbers are tried first.
+    /// The rule's priority. Lower numbers are evaluated first.
     pub(crate) priority: u32,
-    /// Whether a matching device is admitted or refused.
+    /// Whether a matching device is allowed or denied.
     pub(crate) effect: RuleEffect,
-    /// The condition on the proof's claims.
+    /// The condition on the credential's claims.
     pub(crate) when: Written,
-    /// The condition in words.
+    /// A human-readable form of the condition.
     pub(crate) summary: String,
     /// The tested claim; null unless the condition is a single equality.
     pub(crate) claim_key: Option<String>,
     /// The value that `claim_key` must have; null unless the condition is a single equality.
     pub(crate) claim_value: Option<String>,
-    /// The tier of admitted devices; null where the rule denies.
+    /// The tier of admitted devices; null for a deny rule.
     pub(crate) tier: Option<TierName>,
-    /// The permissions of admitted devices: 1 relay, 2 emergency, 4 enrol others, 8 administer,
-    /// added up.
+    /// The permissions of admitted devices, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8
+    /// (administer).
     pub(crate) permissions: u32,
     /// The lifetime of admitted devices' certificates in ms; null means the formation's setting.
     pub(crate) certificate_validity_ms: Option<u64>,

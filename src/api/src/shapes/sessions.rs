@@ -1,4 +1,4 @@
-//! The JSON of sessions.
+//! API types for sessions.
 
 use peat_gateway_control::access::{SignedIn, use_is_due};
 use peat_gateway_control::{Caller, Resource};
@@ -19,9 +19,9 @@ pub(crate) struct HolderView {
     /// How the principal was authenticated: `admin_token`, `api_token`, `oidc`, `saml`,
     /// `certificate`, `loopback` or `open`.
     pub(crate) method: String,
-    /// The identity provider of a person: `ORG:ID`, or `ID` for one of the platform.
+    /// The user's identity provider: `ORG:ID`, or `ID` for a platform provider.
     pub(crate) provider: Option<String>,
-    /// The provider's groups that the person was in at sign-in.
+    /// The user's groups at the provider at the time of sign-in.
     pub(crate) groups: Vec<String>,
 }
 
@@ -48,20 +48,20 @@ impl HolderView {
 pub(crate) struct SessionView {
     #[serde(flatten)]
     pub(crate) holder: HolderView,
-    /// The caller's roles. A role without an organisation counts everywhere.
+    /// The caller's roles. A role without an organization applies to all organizations.
     pub(crate) grants: Vec<HeldGrantView>,
-    /// The id of the caller's session; null if the request used no session.
+    /// The ID of the caller's session; null if the request used no session.
     pub(crate) session_id: Option<String>,
-    /// Unix time in ms at which the credential ends, however much it is used.
+    /// Unix time in ms at which the credential expires, regardless of activity.
     pub(crate) expires_at: Option<u64>,
-    /// Unix time in ms at which the session ends unless it is used before; null without a session.
+    /// Unix time in ms at which the session expires if it stays idle; null without a session.
     pub(crate) idle_until: Option<u64>,
     /// The current Unix time in ms, by this node's clock.
     pub(crate) now: u64,
 }
 
 impl SessionView {
-    /// `is_use` says whether this very request prolongs the session, which is being written meanwhile.
+    /// `is_use` is true if this request extends the session. That update is written concurrently.
     pub(crate) fn of(caller: &Caller, is_use: bool) -> Self {
         let (named, now) = (caller.named(), unix_ms());
         let holder = match (caller, named.map(|named| &named.signed_in)) {
@@ -97,10 +97,10 @@ impl SessionView {
     }
 }
 
-/// A session that has not ended.
+/// An active session.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct OpenSessionView {
-    /// The id by which the session is ended; not the cookie.
+    /// The ID used to revoke the session. This is not the cookie value.
     pub(crate) session_id: String,
     #[serde(flatten)]
     pub(crate) holder: HolderView,
@@ -110,7 +110,7 @@ pub(crate) struct OpenSessionView {
     pub(crate) created_at: u64,
     /// Unix time in ms of the session's last use, to within five minutes.
     pub(crate) last_used_at: u64,
-    /// Unix time in ms at which the session ends at the latest.
+    /// Unix time in ms at which the session expires, regardless of activity.
     pub(crate) expires_at: u64,
 }
 
@@ -135,10 +135,10 @@ impl From<Session> for OpenSessionView {
     }
 }
 
-/// Which sessions a sign-out ends.
+/// Options for signing out.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SignOutBody {
-    /// Ends all of the caller's sessions, not only the one that this request shows.
+    /// Revokes all of the caller's sessions, not only the one used for this request.
     pub(crate) everywhere: Option<bool>,
 }

@@ -1,4 +1,4 @@
-//! The JSON of signing in.
+//! API types for signing in.
 
 use peat_gateway_control::providers::ProviderKind;
 use serde::{Deserialize, Serialize};
@@ -8,29 +8,29 @@ use utoipa::ToSchema;
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct TerminalBody {
-    /// The port of 127.0.0.1 to which the browser is to bring the provider's answer.
+    /// The port on 127.0.0.1 to which the browser is redirected with the provider's response.
     pub(crate) port: u16,
 }
 
-/// A sign-in that a program has begun, and that the person continues in a browser.
+/// A sign-in that a program has started and that the user continues in a browser.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct TerminalSignIn {
-    /// The provider's page to open.
+    /// The provider URL to open in the browser.
     pub(crate) url: String,
-    /// The provider's answer has this value in `state` or `RelayState`.
+    /// The value that the provider's response carries in `state` or `RelayState`.
     pub(crate) state: String,
-    /// A secret that redeems the answer within ten minutes.
+    /// A secret for redeeming the provider's response. Valid for ten minutes.
     pub(crate) ticket: String,
 }
 
-/// The proof that finishes a program's sign-in: `ticket` with `answer`, or `device_code`. With no
-/// field, the connection's client certificate is used.
+/// The credential that completes a program's sign-in: `ticket` with `answer`, or `device_code`. If no
+/// field is set, the connection's client certificate is used.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RedeemBody {
     /// The ticket that `POST /session/login/{provider}` returned.
     pub(crate) ticket: Option<String>,
-    /// The query or form that the browser brought, still URL-encoded.
+    /// The query string or form data received from the browser, still URL-encoded.
     pub(crate) answer: Option<String>,
     /// The device code that `POST /session/device/{provider}` returned.
     pub(crate) device_code: Option<String>,
@@ -40,17 +40,17 @@ pub(crate) struct RedeemBody {
 #[derive(Serialize, ToSchema)]
 #[serde(tag = "status", rename_all = "snake_case")]
 pub(crate) enum Redeemed {
-    /// The person has not approved the code yet.
+    /// The user has not approved the code yet.
     Pending,
-    /// As `pending`; add five seconds to the interval.
+    /// Like `pending`, but add five seconds to the polling interval.
     SlowDown,
-    /// The person has a new session.
+    /// The user has a new session.
     SignedIn {
         /// The session's secret, for `Authorization: Bearer`.
         token: String,
-        /// The person's name.
+        /// The user's name.
         name: String,
-        /// Unix time in ms at which the session ends at the latest.
+        /// Unix time in ms at which the session expires, regardless of activity.
         expires_at: u64,
     },
 }
@@ -64,11 +64,11 @@ pub(crate) struct SignInMethods {
 /// One provider on the sign-in page.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SignInMethod {
-    /// The provider's name in sign-in routes: `ORG:ID`, or `ID` for a provider of the platform.
+    /// The provider's name in sign-in routes: `ORG:ID`, or `ID` for a platform provider.
     pub(crate) provider: String,
     pub(crate) kind: ProviderKind,
     /// The provider's name on the sign-in page.
     pub(crate) display_name: String,
-    /// The URL at which a browser begins to sign in with this provider.
+    /// The URL at which a browser starts signing in with this provider.
     pub(crate) login_url: String,
 }

@@ -1,4 +1,4 @@
-//! The JSON of a trial of the admission rules.
+//! API types for simulating admission rules.
 
 use peat_gateway_control::enrollment::rules::{Simulation, Verdict};
 use peat_gateway_identity::Claims;
@@ -12,14 +12,14 @@ use super::rules::RuleView;
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SimulationBody {
-    /// The formation that the device would enrol in.
+    /// The formation that the device would enroll in.
     pub(crate) app_id: String,
-    /// The provider of the proof. With plain claims and no provider, the rules of all providers apply.
+    /// The provider that issued the credential. With `claims` and no provider, the rules of all providers apply.
     pub(crate) idp_id: Option<String>,
-    /// Claims to evaluate directly, without verifying a proof.
+    /// Claims to evaluate directly, without verifying a credential.
     #[schema(value_type = Option<HashMap<String, Value>>)]
     pub(crate) claims: Option<Claims>,
-    /// A token of an OpenID provider.
+    /// A token issued by an OpenID provider.
     pub(crate) token: Option<String>,
     /// A SAML response or assertion in base64.
     pub(crate) assertion: Option<String>,
@@ -30,27 +30,28 @@ pub(crate) struct SimulationBody {
 /// The decision that the admission rules would make.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SimulationView {
-    /// Whether the rules admit the device. Policy, quotas and an earlier use of the proof aren't considered.
+    /// Whether the rules admit the device. The enrollment policy, quotas and earlier uses of the credential
+    /// are not considered.
     pub(crate) admitted: bool,
-    /// The decision in words.
+    /// A human-readable explanation of the decision.
     pub(crate) reason: String,
-    /// The rule that decides; null where none matches.
+    /// The deciding rule; null if no rule matches.
     pub(crate) rule_id: Option<String>,
-    /// The person or machine that the proof names.
+    /// The user or machine that the credential identifies.
     pub(crate) name: Option<String>,
-    /// The provider whose rules were tried.
+    /// The provider whose rules were evaluated.
     pub(crate) idp_id: Option<String>,
-    /// The claims that the rules saw.
+    /// The claims that the rules were evaluated against.
     #[schema(value_type = HashMap<String, Value>)]
     pub(crate) claims: Claims,
-    /// Every rule in the order of evaluation; none where the proof itself is refused.
+    /// All rules in evaluation order; empty if the credential itself is rejected.
     pub(crate) rules: Vec<TriedRule>,
 }
 
-/// One rule's part in a simulation.
+/// The result of one rule in a simulation.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct TriedRule {
-    /// The rule as it is stored.
+    /// The stored rule.
     pub(crate) rule: RuleView,
     /// Whether the rule matches the claims, or why it doesn't.
     pub(crate) verdict: Verdict,

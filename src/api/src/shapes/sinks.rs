@@ -1,4 +1,4 @@
-//! The JSON of sinks, their filters and credentials.
+//! API types for sinks, their filters and their credentials.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use utoipa::ToSchema;
 
 use super::journal::EventKindView;
 
-/// Which events a sink gets; empty lists match everything.
+/// Selects the events that a sink receives. An empty list matches everything.
 #[derive(Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Filter {
@@ -51,7 +51,7 @@ impl Filter {
 
 /// A sink's credentials for its destination, which the API never returns. Webhook:
 /// `signing_secret`, `bearer_token`, `headers`. NATS: `user` and `password`, or `token`, or
-/// `creds`. Kafka, Redis, Postgres: `user`, `password`. All of these, over TLS: `ca`,
+/// `creds`. Kafka, Redis, Postgres: `user`, `password`. For TLS with any of these: `ca`,
 /// `client_certificate`, `client_key`.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -59,11 +59,11 @@ pub(crate) struct Credentials {
     /// The secret that signs a webhook's requests: `whsec_` and 24 to 64 bytes in base64. If
     /// omitted, a new webhook gets a generated secret, and an existing webhook keeps its secret.
     pub(crate) signing_secret: Option<String>,
-    /// A second secret that signs too, while receivers move from it to `signing_secret`.
+    /// A second secret that also signs requests while receivers migrate from it to `signing_secret`.
     pub(crate) previous_signing_secret: Option<String>,
-    /// A token that a webhook's requests carry as `Authorization: Bearer`.
+    /// A token sent as `Authorization: Bearer` in webhook requests.
     pub(crate) bearer_token: Option<String>,
-    /// Extra HTTP headers for each request of a webhook; at most 16.
+    /// Additional HTTP headers for each webhook request; at most 16.
     #[serde(default)]
     pub(crate) headers: BTreeMap<String, String>,
     /// The user name for NATS, Kafka, Redis or Postgres.
@@ -72,12 +72,12 @@ pub(crate) struct Credentials {
     pub(crate) password: Option<String>,
     /// The authentication token for a NATS server.
     pub(crate) token: Option<String>,
-    /// Text of a NATS `.creds` file.
+    /// The contents of a NATS `.creds` file.
     pub(crate) creds: Option<String>,
-    /// The only authorities that may have signed the server's certificate, PEM; by default the
-    /// authorities that the node's machine trusts.
+    /// The CA bundle, as PEM, for verifying the server certificate. If set, no other CAs are trusted.
+    /// Default: the system trust store of the node.
     pub(crate) ca: Option<String>,
-    /// The certificate that the gateway shows to the server, with its chain, PEM.
+    /// The client certificate that the gateway presents to the server, with its chain, as PEM.
     pub(crate) client_certificate: Option<String>,
     /// The private key of `client_certificate`, as PEM.
     pub(crate) client_key: Option<String>,
@@ -108,13 +108,13 @@ impl From<Credentials> for SinkCredentials {
     }
 }
 
-/// Whether a document's later events wait behind an event that the sink refused.
+/// Whether an event that the sink rejected blocks later events of the same document.
 #[derive(Clone, Copy, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum OrderView {
-    /// Later events wait behind the refused event.
+    /// The rejected event blocks later events.
     Strict,
-    /// Later events are delivered, and so overtake the refused event.
+    /// Later events are delivered ahead of the rejected event.
     Relaxed,
 }
 
@@ -127,16 +127,16 @@ impl From<OrderView> for DeliveryOrder {
     }
 }
 
-/// Where a new sink begins.
+/// The position at which a new sink starts.
 #[derive(Clone, Copy, Default, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Start {
-    /// With the first event after its creation.
+    /// Starts with the first event after the sink is created.
     #[default]
     Now,
-    /// With the oldest event that the journal still holds.
+    /// Starts with the oldest event that is still in the journal.
     Earliest,
-    /// With one `snapshot` event for each document's current state, followed by new changes.
+    /// Starts with one `snapshot` event for each document's current state, followed by new changes.
     Snapshot,
 }
 
@@ -144,25 +144,25 @@ pub(crate) enum Start {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SinkBody {
-    /// What people call the sink: at most 128 bytes, unique in the organisation. Needs cluster version 7.
+    /// A human-readable name: at most 128 bytes, unique in the organization. Requires cluster version 7.
     pub(crate) name: Option<String>,
     /// The kind of destination, with its settings.
     pub(crate) sink_type: SinkType,
-    /// Selects the events that the sink gets.
+    /// Selects the events that the sink receives.
     #[serde(default)]
     pub(crate) filter: Filter,
-    /// Decides which event the sink gets first.
+    /// The position at which delivery starts.
     #[serde(default)]
     pub(crate) start: Start,
-    /// What the sink needs to authenticate at its destination.
+    /// The credentials that the sink uses to authenticate to its destination.
     pub(crate) credentials: Option<Credentials>,
-    /// Whether a document's later events wait behind an event that the sink refused. Default:
+    /// Whether an event that the sink rejected blocks later events of the same document. Default:
     /// `strict`.
     pub(crate) order: Option<OrderView>,
-    /// An event becomes a dead letter after this many failed attempts. Default: after 16, provided
-    /// that other events got through.
+    /// The number of failed attempts after which an event is dead-lettered. Default: 16, provided that
+    /// other events were delivered.
     pub(crate) attempts_max: Option<u32>,
-    /// Whether events show the JSON inside peat-node's `{"value": "<JSON text>"}`. Default: true,
+    /// Whether events contain the JSON inside peat-node's `{"value": "<JSON text>"}` wrapper. Default: true
     /// since cluster version 8.
     pub(crate) unwrap_value: Option<bool>,
 }
@@ -190,22 +190,23 @@ impl SinkBody {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SinkPatch {
-    /// A new name; an empty one removes the name.
+    /// A new name; an empty string removes the name.
     pub(crate) name: Option<String>,
     /// Whether events are delivered.
     pub(crate) enabled: Option<bool>,
-    /// New settings for the destination, whose kind can't change. A change of server needs
-    /// `credentials` again.
+    /// New settings for the destination. Its kind can't be changed. Changing the server requires
+    /// sending `credentials` again.
     pub(crate) sink_type: Option<SinkType>,
-    /// A new filter, which selects the sink's events from now on.
+    /// A new filter, which applies to subsequent deliveries.
     pub(crate) filter: Option<Filter>,
     /// Replaces all of the sink's credentials, except that an omitted `signing_secret` is kept.
     pub(crate) credentials: Option<Credentials>,
-    /// Whether a document's later events wait behind an event that the sink refused.
+    /// Whether an event that the sink rejected blocks later events of the same document.
     pub(crate) order: Option<OrderView>,
-    /// An event becomes a dead letter after this many failed tries; 0 goes back to the default.
+    /// The number of failed attempts after which an event is dead-lettered; 0 restores the default.
     pub(crate) attempts_max: Option<u32>,
-    /// Whether events show the JSON inside peat-node's `{"value": "<JSON text>"}`. Needs cluster version 8.
+    /// Whether events contain the JSON inside peat-node's `{"value": "<JSON text>"}` wrapper. Requires
+    /// cluster version 8.
     pub(crate) unwrap_value: Option<bool>,
 }
 
@@ -224,27 +225,27 @@ impl SinkPatch {
     }
 }
 
-/// A destination of an organisation's events. Credentials are never shown.
+/// A sink: a destination for an organization's events. Credentials are never returned.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SinkView {
-    /// The sink's name for people; null if it has none.
+    /// The sink's human-readable name; null if it has none.
     pub(crate) name: Option<String>,
-    /// The sink's id, generated by the gateway.
+    /// The sink's ID, generated by the gateway.
     pub(crate) sink_id: String,
-    /// The organisation whose events the sink gets.
+    /// The organization whose events the sink receives.
     pub(crate) org_id: String,
     /// The kind of destination, with its settings.
     #[schema(value_type = SinkType)]
     pub(crate) sink_type: Value,
-    /// Selects the events that the sink gets.
+    /// Selects the events that the sink receives.
     pub(crate) filter: Filter,
-    /// Whether a document's later events wait behind an event that the sink refused.
+    /// Whether an event that the sink rejected blocks later events of the same document.
     pub(crate) order: OrderView,
-    /// An event becomes a dead letter after this many failed attempts; absent if the default
+    /// The number of failed attempts after which an event is dead-lettered; absent if the default
     /// applies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) attempts_max: Option<u32>,
-    /// Whether events show the JSON inside peat-node's `{"value": "<JSON text>"}`.
+    /// Whether events contain the JSON inside peat-node's `{"value": "<JSON text>"}` wrapper.
     pub(crate) unwrap_value: bool,
     /// Whether events are delivered. The journal doesn't retain events for a disabled sink.
     pub(crate) enabled: bool,
@@ -252,12 +253,12 @@ pub(crate) struct SinkView {
     pub(crate) created_at: u64,
     /// The sink's revision, also sent as `ETag`, for `If-Match`.
     pub(crate) revision: u64,
-    /// The principal that wrote this revision; null for one from before cluster version 7.
+    /// The principal that wrote this revision; null for a revision from before cluster version 7.
     pub(crate) changed_by: Option<String>,
     /// Unix time in ms at which this revision was written; null for a revision from before cluster
     /// version 7.
     pub(crate) changed_at: Option<u64>,
-    /// The signing secret that the gateway made: in the answer to the creation only.
+    /// The signing secret that the gateway generated. Returned only when the sink is created.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) signing_secret: Option<String>,
 }
@@ -292,7 +293,7 @@ impl From<Sink> for SinkView {
     }
 }
 
-/// Which credentials a sink has. Their values are never shown.
+/// The names of the credentials that are set for a sink. Their values are never returned.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CredentialNames {
     /// The fields of `credentials` that are set.

@@ -1,4 +1,4 @@
-//! The JSON of OAuth's token exchange and device code.
+//! API types for the OAuth token exchange and device code grants.
 
 use peat_gateway_control::enrollment::proof::Proof;
 use peat_gateway_control::enrollment::{Applicant, Enrolled, Evidence, Vouching};
@@ -19,7 +19,7 @@ const TOKEN_TYPES: &str = "urn:ietf:params:oauth:token-type:";
 
 const MESH_CERTIFICATE: &str = "urn:peat:params:token-type:mesh-certificate";
 
-/// A token request, with the device's proof of its key as in the route `enroll`.
+/// A token request, with the device's proof of possession as in the `enroll` endpoint.
 #[derive(Deserialize, ToSchema)]
 pub(crate) struct ExchangeForm {
     /// The OAuth grant: `urn:ietf:params:oauth:grant-type:token-exchange` or
@@ -36,24 +36,24 @@ pub(crate) struct ExchangeForm {
     /// `urn:peat:params:token-type:mesh-certificate`.
     #[serde(default)]
     pub(crate) requested_token_type: String,
-    /// The formation to enrol in; if given, it must be the path's `{org_id}/{app_id}`.
+    /// The formation to enroll in; if given, it must be the path's `{org_id}/{app_id}`.
     #[serde(default)]
     pub(crate) audience: String,
-    /// Refused if given: a mesh certificate can't express delegation.
+    /// Rejected if set, because a mesh certificate can't express delegation.
     #[serde(default)]
     pub(crate) actor_token: String,
-    /// The code from the route `device-code`.
+    /// The code from the `device-code` endpoint.
     #[serde(default)]
     pub(crate) device_code: String,
-    /// The id of the identity provider that issued the proof. Needed if several of the
-    /// organisation's providers could have.
+    /// The ID of the identity provider that issued the credential. Required if more than one of the
+    /// organization's providers could have issued it.
     #[serde(default)]
     pub(crate) idp_id: String,
     /// The device's Ed25519 public key: 64 hexadecimal digits.
     pub(crate) public_key: String,
-    /// The id that the device wants in the mesh.
+    /// The node ID that the device requests in the mesh.
     pub(crate) node_id: String,
-    /// Unix time in ms at which the device signed.
+    /// Unix time in ms at which the device signed the request.
     pub(crate) timestamp_ms: String,
     /// The device's signature over `peat-gateway enroll {org_id}/{app_id} {timestamp_ms} {node_id}`, in hexadecimal.
     pub(crate) signature: String,
@@ -66,7 +66,7 @@ impl ExchangeForm {
             return malformed(format!("requested_token_type must be {MESH_CERTIFICATE}"));
         }
         if !self.actor_token.is_empty() {
-            return malformed("delegation isn't supported: leave actor_token out".to_owned());
+            return malformed("delegation isn't supported: omit actor_token".to_owned());
         }
         let kind = self.subject_token_type.strip_prefix(TOKEN_TYPES);
         match (
@@ -79,7 +79,7 @@ impl ExchangeForm {
             }
             (EXCHANGE_GRANT, Some(("saml2", assertion)), _) => Ok(Evidence::Assertion(assertion)),
             (EXCHANGE_GRANT, ..) => malformed(format!(
-                "give subject_token, and as subject_token_type {TOKEN_TYPES}access_token, id_token, jwt or saml2"
+                "subject_token is required, and subject_token_type must be {TOKEN_TYPES}access_token, id_token, jwt or saml2"
             )),
             (DEVICE_GRANT, _, Some(code)) => Ok(Evidence::DeviceCode(code)),
             (DEVICE_GRANT, ..) => malformed("device_code is missing".to_owned()),
@@ -126,16 +126,16 @@ pub(crate) fn invalid(code: &'static str, detail: impl Into<String>) -> Error {
     Error::new(Kind::Invalid, code, detail)
 }
 
-/// A mesh certificate as RFC 8693 §2.2.1 issues it, with all that the route `enroll` answers.
+/// A mesh certificate as an RFC 8693 §2.2.1 token response, with all fields of the `enroll` response.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ExchangedView {
-    /// The certificate as mesh nodes read it, in hexadecimal.
+    /// The certificate in the mesh's wire format, in hexadecimal.
     pub(crate) access_token: String,
     /// The type of the issued token: always `urn:peat:params:token-type:mesh-certificate`.
     pub(crate) issued_token_type: &'static str,
-    /// Always `N_A`: a certificate is no bearer token.
+    /// Always `N_A`, because a certificate is not a bearer token.
     pub(crate) token_type: &'static str,
-    /// Seconds until the certificate expires; left out where it never does.
+    /// Seconds until the certificate expires; omitted if it never expires.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) expires_in: Option<u64>,
     #[serde(flatten)]
@@ -155,22 +155,22 @@ impl From<Enrolled> for ExchangedView {
     }
 }
 
-/// An error as OAuth clients read it (RFC 6749 §5.2).
+/// An OAuth error response (RFC 6749 §5.2).
 #[derive(Serialize, ToSchema)]
 pub(crate) struct OauthError {
-    /// OAuth's word for the error, such as `invalid_request` or `authorization_pending`.
+    /// The OAuth error code, such as `invalid_request` or `authorization_pending`.
     pub(crate) error: String,
     /// What is wrong, and what to do.
     pub(crate) error_description: String,
-    /// The gateway's own code, as in problem documents.
+    /// The gateway's own error code, as in problem documents.
     pub(crate) code: String,
 }
 
-/// Which provider is to make a device code.
+/// A request for a device code.
 #[derive(Deserialize, ToSchema)]
 pub(crate) struct DeviceEnrollmentForm {
-    /// The id of the provider that issues the code; needed if the organisation has several OpenID
-    /// providers.
+    /// The ID of the provider that issues the code. Required if the organization has more than one OpenID
+    /// provider.
     #[serde(default)]
     pub(crate) idp_id: String,
 }

@@ -1,4 +1,4 @@
-//! The JSON of enrolment tokens.
+//! API types for enrollment tokens.
 
 use peat_gateway_control::Error;
 use peat_gateway_control::enrollment::tokens::{MadeToken, NewToken};
@@ -8,27 +8,26 @@ use utoipa::ToSchema;
 
 use super::certificates::{Rights, TierName};
 
-/// A new enrolment token.
+/// A new enrollment token.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct TokenBody {
-    /// The formation that the token lets devices into.
+    /// The formation that the token admits devices to.
     pub(crate) app_id: String,
-    /// A text by which operators recognise the token; 1 to 256 bytes.
+    /// A label that helps operators recognize the token; 1 to 256 bytes.
     pub(crate) label: String,
-    /// How many devices the token may enrol; any number if left out.
+    /// The maximum number of devices that can enroll with the token. Default: unlimited.
     pub(crate) max_uses: Option<u32>,
-    /// Unix time in ms at which the token expires. Left out, null or 0 means never.
+    /// Unix time in ms at which the token expires. If omitted, null or 0, the token never expires.
     pub(crate) expires_at: Option<u64>,
-    /// The tier of the certificates that the token gives.
+    /// The tier of the certificates issued with the token.
     #[serde(default = "endpoint")]
     pub(crate) tier: TierName,
-    /// The permissions of the certificates that the token gives: 1 relay, 2 emergency, 4 enrol
-    /// others, 8 administer, added up.
+    /// The permissions of the certificates issued with the token, as a sum of 1 (relay), 2 (emergency),
+    /// 4 (enroll others) and 8 (administer).
     #[serde(default)]
     pub(crate) permissions: u32,
-    /// The lifetime in ms of the certificates that the token gives. Default: the formation's
-    /// setting.
+    /// The lifetime in ms of the certificates issued with the token. Default: the formation's setting.
     pub(crate) certificate_validity_ms: Option<u64>,
 }
 
@@ -36,37 +35,36 @@ fn endpoint() -> TierName {
     TierName::Endpoint
 }
 
-/// An enrolment token.
+/// An enrollment token.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct TokenView {
-    /// The token's public id, which admits nobody.
+    /// The token's public ID, which can't be used to enroll.
     pub(crate) token_id: String,
-    /// The organisation that owns the token.
+    /// The organization that owns the token.
     pub(crate) org_id: String,
     /// The formation that the token admits devices to.
     pub(crate) app_id: String,
-    /// A text by which operators recognise the token.
+    /// A label that helps operators recognize the token.
     pub(crate) label: String,
-    /// How many devices the token may enrol; null means any number.
+    /// The maximum number of devices that can enroll with the token; null means unlimited.
     pub(crate) max_uses: Option<u32>,
-    /// How many devices the token has enrolled.
+    /// The number of devices that have enrolled with the token.
     pub(crate) uses: u32,
-    /// Unix time in ms from which the token isn't honoured any more; null is never.
+    /// Unix time in ms at which the token expires; null if it never does.
     pub(crate) expires_at: Option<u64>,
-    /// The tier and permissions of the certificates that the token gives.
+    /// The tier and permissions of the certificates issued with the token.
     #[serde(flatten)]
     pub(crate) rights: Rights,
-    /// The lifetime in ms of the certificates that the token gives; null means the formation's
-    /// setting.
+    /// The lifetime in ms of the certificates issued with the token; null means the formation's setting.
     pub(crate) certificate_validity_ms: Option<u64>,
     /// Unix time in ms at which the token was created.
     pub(crate) created_at: u64,
-    /// The principal that made the token.
+    /// The principal that created the token.
     pub(crate) created_by: String,
     /// Whether the token was revoked.
     pub(crate) revoked: bool,
-    /// The secret with which a device enrols. Present only in the answer to the creation, and not
-    /// in the answer to a retry.
+    /// The secret that a device uses to enroll. Returned only when the token is created, and omitted
+    /// from the response to a retry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) token: Option<String>,
 }

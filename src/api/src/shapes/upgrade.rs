@@ -1,20 +1,20 @@
-//! The JSON of upgrades.
+//! API types for upgrades.
 
 use peat_gateway_cluster::{Raised, Upgrade};
 use peat_gateway_state::record;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// An upgrade that isn't finished: a member's build supports a newer version than the cluster has.
+/// A pending upgrade: a member's build supports a newer version than the current cluster version.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct UpgradeView {
-    /// The cluster version that the upgrade leads to.
+    /// The target cluster version.
     pub(crate) to: u16,
-    /// A sentence for each member that blocks the upgrade, with what to do; empty where the upgrade
+    /// One sentence for each member that blocks the upgrade, with what to do; empty if the upgrade
     /// can be finished now.
     pub(crate) held_back_by: Vec<String>,
-    /// Milliseconds until the leader finishes the upgrade by itself, if nothing gets in the way;
-    /// null where it won't.
+    /// Milliseconds until the leader finishes the upgrade automatically, provided that nothing blocks it;
+    /// null if the leader won't finish it.
     pub(crate) automatic_in_ms: Option<u64>,
 }
 
@@ -56,11 +56,11 @@ impl From<Who> for record::Upgrade {
     }
 }
 
-/// An order to finish an upgrade, with the lost members that needn't answer.
+/// A request to finish an upgrade, with the members that are not required to respond.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct UpgradeOrder {
-    /// Ids of members that are down: lost for good, or sure to come back with a newer build.
+    /// IDs of members that are down and are either permanently lost or certain to return with a newer build.
     pub(crate) without: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! The JSON of a watch's first message.
+//! API type for the first message of a watch.
 
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -6,9 +6,9 @@ use utoipa::ToSchema;
 /// The first message of a watch.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct WatchHello {
-    /// The cluster's id; null until the node belongs to one.
+    /// The cluster's ID; null until the node belongs to one.
     pub(crate) cluster: Option<String>,
-    /// The name of the node that answers.
+    /// The name of the responding node.
     pub(crate) node: String,
     /// The build that the node runs.
     pub(crate) build: String,

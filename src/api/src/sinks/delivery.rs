@@ -21,7 +21,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(seek_sink))
 }
 
-/// Shows a sink's position in the journal, and its lag.
+/// Returns a sink's position in the journal, and its lag.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/sinks/{sink_id}/cursor",
@@ -37,7 +37,7 @@ async fn get_cursor(
     Ok(Shown::of(reply, CursorView::from))
 }
 
-/// Shows a sink's state: since when, why, and how far behind.
+/// Returns a sink's state, when and why it entered that state, and its lag.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/sinks/{sink_id}/status",
@@ -52,7 +52,7 @@ async fn get_sink_status(
     Ok(Shown::of(api.service.sink_status(&ask.call, (&org, &sink)).await?, |status| status))
 }
 
-/// Lists a sink's last 100 attempts, the newest first.
+/// Lists a sink's last 100 delivery attempts, newest first.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/sinks/{sink_id}/attempts",
@@ -68,7 +68,7 @@ async fn list_attempts(
     Ok(Shown::of(reply, |attempts| attempts.into_iter().rev().map(AttemptView::from).collect()))
 }
 
-/// Sends an event of the kind `test` through the sink's real client, from this node, and shows what came back.
+/// Sends a `test` event from this node through the sink's real client, and returns the result.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/sinks/{sink_id}/test",
@@ -83,8 +83,8 @@ async fn test_sink(
     Ok(Shown::of(api.service.test_sink(&order.call, (&org, &sink)).await?, AttemptView::from))
 }
 
-/// Tries a sink out without saving it: makes the checks of a creation, and sends an event of the
-/// kind `test`.
+/// Tests a sink without saving it. Runs the same validation as creating the sink, and sends a `test`
+/// event.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/sinks/test",
@@ -104,8 +104,8 @@ async fn test_new_sink(
     ))
 }
 
-/// Sets a sink's cursor: events from there on are delivered, again if need be, and earlier events
-/// are not. Dead letters stay.
+/// Moves a sink's cursor. Events from that position onward are delivered, even if they were delivered
+/// before, and earlier events are skipped. Dead letters are retained.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/sinks/{sink_id}/seek",

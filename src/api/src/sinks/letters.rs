@@ -1,4 +1,4 @@
-//! Dead letters of a sink.
+//! Routes for a sink's dead letters.
 
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -21,24 +21,24 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(discard_letters))
 }
 
-/// Which dead letters are listed.
+/// Filters and pagination for dead letters.
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct LettersQuery {
-    /// Only letters with a larger sequence.
+    /// Only dead letters after this sequence number.
     after: Option<u64>,
     /// The maximum number of items on a page: 1 to 1000.
     #[param(default = 100, minimum = 1, maximum = 1000)]
     limit: usize,
-    /// Only letters of this formation.
+    /// Only dead letters of this formation.
     app_id: Option<String>,
-    /// Only letters of the document with this key.
+    /// Only dead letters of the document with this key.
     document_id: Option<String>,
-    /// Only letters whose last answer from the sink contains this text, in any letter case.
+    /// Only dead letters whose last response from the sink contains this text (case-insensitive).
     answer: Option<String>,
-    /// Only letters that left the queue at this Unix time in ms or later.
+    /// Only events that were dead-lettered at or after this Unix time in ms.
     from: Option<u64>,
-    /// Only letters that left the queue before this Unix time in ms.
+    /// Only events that were dead-lettered before this Unix time in ms.
     until: Option<u64>,
 }
 
@@ -61,7 +61,7 @@ impl Parameters for LettersQuery {
 }
 
 impl LettersQuery {
-    /// The parameters of the next page, apart from where it begins.
+    /// Returns the query parameters for the next page, except its start position.
     fn repeated(&self) -> String {
         let mut query = form_urlencoded::Serializer::new(String::new());
         query.append_pair("limit", &self.limit.to_string());
@@ -82,10 +82,11 @@ impl LettersQuery {
     }
 }
 
-/// Lists a sink's dead letters by sequence.
+/// Lists a sink's dead letters by sequence number.
 ///
-/// An event that the sink refuses for good leaves the queue, so that everything else goes on. With `order: strict` later
-/// events of its document wait behind it. A sink has at most 10,000 dead letters; then it is suspended.
+/// An event that the sink permanently rejects is removed from the queue, so that other deliveries can continue.
+/// With `order: strict`, it blocks later events of the same document. A sink is suspended when it reaches the
+/// limit of 10,000 dead letters.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/sinks/{sink_id}/dead-letters",
@@ -118,7 +119,7 @@ async fn list_letters(
         .followed_by(next))
 }
 
-/// Shows a dead letter with its event.
+/// Returns a dead letter with its event.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/sinks/{sink_id}/dead-letters/{sequence}",
@@ -134,10 +135,10 @@ async fn get_letter(
     Ok(Shown::of(reply, OpenedLetterView::from))
 }
 
-/// Delivers refused dead letters again, in order per document. Events that wait behind these
-/// letters follow.
+/// Redelivers rejected dead letters, in order per document. Events that they were blocking are delivered
+/// afterward.
 ///
-/// Where letters were redriven, the header `Location` names the job that shows their progress.
+/// If any dead letters were redriven, the `Location` header points to the job that tracks their progress.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/sinks/{sink_id}/dead-letters/redrive",
@@ -157,7 +158,7 @@ async fn redrive_letters(
     Ok(Shown::of(reply, |letters| CountView { letters }).with_job(job))
 }
 
-/// Discards dead letters for good. Events that wait behind these letters are delivered.
+/// Discards dead letters permanently. Events that they were blocking are then delivered.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/sinks/{sink_id}/dead-letters/discard",

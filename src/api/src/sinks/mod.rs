@@ -1,4 +1,4 @@
-//! Sinks: destinations of an organisation's events.
+//! Routes for sinks, the destinations for an organization's events.
 
 mod delivery;
 mod letters;
@@ -39,7 +39,7 @@ fn shown(reply: Reply<WrittenSink>) -> Shown<SinkView> {
     if shows_secret { shown.secret() } else { shown }
 }
 
-/// Lists an organisation's sinks by id.
+/// Lists an organization's sinks by ID.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/sinks",
@@ -63,7 +63,7 @@ async fn list_sinks(
         .followed_by(next))
 }
 
-/// Creates a sink. A webhook without a signing secret gets one; only this answer shows it.
+/// Creates a sink. If a webhook has no signing secret, one is generated and returned only in this response.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/sinks",
@@ -82,7 +82,7 @@ async fn create_sink(
     Ok(shown(reply).created(&location))
 }
 
-/// Shows a sink, without its credentials.
+/// Returns a sink, without its credentials.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/sinks/{sink_id}",
@@ -99,7 +99,7 @@ async fn get_sink(
     Ok(Shown::of(reply, SinkView::from).tagged(revision))
 }
 
-/// Changes a sink.
+/// Updates a sink.
 #[utoipa::path(
     patch,
     path = "/orgs/{org_id}/sinks/{sink_id}",
@@ -149,8 +149,8 @@ async fn pause_sink(
     set_enabled(&api, &ids, order, false).await
 }
 
-/// Delivers to a sink again, from where it stopped. Where the journal no longer has those events, the sink gets the
-/// documents that changed since, as they are now.
+/// Resumes delivery to a sink from where it stopped. If those events are no longer in the journal, the sink
+/// receives the current state of the documents that have changed since.
 #[utoipa::path(
     post,
     path = "/orgs/{org_id}/sinks/{sink_id}/resume",
@@ -176,7 +176,7 @@ async fn set_enabled(
     Ok(shown(api.service.update_sink(&call, org, sink, expected_revision, changes).await?))
 }
 
-/// Shows which credentials a sink has, and since when.
+/// Returns the names of a sink's credentials, and when they were set.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/sinks/{sink_id}/credentials",

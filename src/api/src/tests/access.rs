@@ -8,7 +8,8 @@ pub(super) fn request(method: &str, path: &str, headers: &[(&str, &str)]) -> Req
     request.body(Body::empty()).unwrap()
 }
 
-/// Returns method and path of every route that isn't public. `tests/it/access/routes.txt` says what each role may ask.
+/// Returns the method and path of every non-public route. `tests/it/access/routes.txt` lists the routes that
+/// each role may call.
 pub(super) fn protected() -> Vec<(String, String)> {
     let (_, document) = routes().split_for_parts();
     let document: Value = serde_json::from_str(&openapi::render(&document)).unwrap();
@@ -42,7 +43,7 @@ async fn every_protected_route_needs_the_token() {
             vec![("authorization", "Basic YTpi")],
             vec![("authorization", TOKEN)],
         ] {
-            // Loopback is no substitute for a token once there is one.
+            // Once a token is configured, loopback requests need it too.
             let request = request(method, &path, &[headers, vec![("host", "localhost")]].concat());
             let answer = gateway.send(request, "127.0.0.1:1000").await;
             answer.problem(401, "unauthenticated");
@@ -53,13 +54,13 @@ async fn every_protected_route_needs_the_token() {
         let answer = gateway.send(request("GET", path, &[]), "192.0.2.1:1000").await;
         assert_eq!(answer.status, StatusCode::OK, "{path}");
     }
-    // A token unlocks more metrics, so a wrong token is refused and counted.
+    // A token grants access to more metrics, so an invalid token is rejected and counted.
     let guess = request("GET", "/metrics", &[("authorization", "Bearer wrong")]);
     gateway.send(guess, "192.0.2.1:1000").await.problem(401, "unauthenticated");
 }
 
 #[tokio::test]
-async fn any_of_several_tokens_lets_in_and_an_empty_one_never() {
+async fn any_configured_token_is_accepted_except_an_empty_one() {
     let gateway = Gateway::new(Access::Tokens(Tokens::new(["", "one", "two"])));
     for (token, status) in [("one", 200), ("two", 200), ("", 401), ("three", 401)] {
         let header = format!("Bearer {token}");
@@ -101,13 +102,13 @@ async fn without_a_token_only_this_machine_is_served() {
 }
 
 #[tokio::test]
-async fn an_open_gateway_serves_everybody_but_no_mesh_credentials_and_no_snapshot() {
+async fn an_open_gateway_serves_everyone_but_denies_mesh_credentials_and_snapshots() {
     let gateway = Gateway::new(Access::Open);
     let from = "192.0.2.1:1000";
     assert_eq!(gateway.send(request("GET", "/orgs", &[]), from).await.status, StatusCode::OK);
     let path = "/orgs/acme/formations/alpha/credentials";
     gateway.send(request("GET", path, &[]), from).await.problem(403, "forbidden");
-    // A caller who could open the formation would get the credentials by enrolling.
+    // A caller who could set the policy to `Open` could get the credentials by enrolling.
     let mut admit =
         request("PATCH", "/orgs/acme/formations/alpha", &[("content-type", "application/json")]);
     *admit.body_mut() = Body::from(r#"{"enrollment_policy":"Open"}"#);

@@ -3,7 +3,7 @@ use super::*;
 const JSON: (&str, &str) = ("content-type", "application/json");
 
 #[tokio::test]
-async fn bodies_that_can_not_be_read_are_refused_with_their_reason() {
+async fn invalid_bodies_are_rejected_with_a_reason() {
     let gateway = Gateway::with_acme().await;
     let body = r#"{"org_id":"beta","display_name":"B"}"#;
     let post = |headers: &'static [(&'static str, &'static str)], body: &str| {
@@ -36,14 +36,14 @@ async fn bodies_that_can_not_be_read_are_refused_with_their_reason() {
     assert_eq!(problem["errors"][0]["pointer"], "/display_name");
     let path = "/orgs/acme/formations/alpha/suspend";
     gateway.post(path, r#"{"a":1}"#).await.problem(400, "unexpected_body");
-    // None of the refused requests had an effect.
+    // None of the rejected requests had an effect.
     assert_eq!(gateway.get("/orgs").await.json().as_array().unwrap().len(), 1);
     let charset = &[("content-type", "application/merge-patch+json; charset=utf-8")];
     assert_eq!(post(charset, body).await.status, StatusCode::CREATED);
 }
 
 #[tokio::test]
-async fn paths_methods_and_queries_that_are_not_known_are_refused() {
+async fn unknown_paths_methods_and_query_parameters_are_rejected() {
     let gateway = Gateway::with_acme().await;
     gateway.get("/nothing").await.problem(404, "unknown_path");
     gateway.get("/orgs/").await.problem(404, "unknown_path");
@@ -73,7 +73,7 @@ async fn paths_methods_and_queries_that_are_not_known_are_refused() {
 }
 
 #[tokio::test]
-async fn conditions_decide_which_version_is_changed() {
+async fn if_match_determines_which_revision_is_updated() {
     let gateway = Gateway::with_acme().await;
     let read = gateway.get("/orgs/acme").await;
     let tag = read.header("etag").to_owned();
@@ -98,7 +98,7 @@ async fn conditions_decide_which_version_is_changed() {
 }
 
 #[tokio::test]
-async fn a_repeated_request_with_the_same_key_is_done_once() {
+async fn a_retry_with_the_same_idempotency_key_is_applied_once() {
     let gateway = Gateway::with_acme().await;
     let post = |key: String, body: &'static str| {
         let gateway = &gateway;

@@ -1,4 +1,4 @@
-//! The limits on connections, and the isolation of a connection's streams.
+//! Tests for connection limits and for the isolation of a connection's streams.
 
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -19,11 +19,11 @@ use crate::ServerCertificate;
 use crate::connections::{Limits, serve};
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
-/// A limit that a test waits for. A first request must fit into it on a busy machine.
+/// A timeout that tests wait for. It must be long enough for a first request on a busy machine.
 pub(super) const SHORT: Duration = Duration::from_secs(1);
 pub(super) const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
 
-/// No limit is reached within a test.
+/// Returns limits that no test reaches.
 pub(super) fn wide() -> Limits {
     Limits {
         connections_max: 100,
@@ -46,7 +46,7 @@ pub(super) async fn start_with(certificate: Option<ServerCertificate>, limits: L
     let breaks_off = || {
         let chunks = futures_util::stream::iter(0..2).map(|chunk| match chunk {
             0 => Ok::<_, Infallible>(Bytes::from_static(b"one")),
-            _ => panic!("on purpose: a live stream breaks off"),
+            _ => panic!("intentional panic in a live stream"),
         });
         std::future::ready(Body::from_stream(chunks))
     };
@@ -65,7 +65,7 @@ impl Server {
         TcpStream::connect(self.address).await.unwrap()
     }
 
-    /// Opens an HTTP/2 connection. The returned task ends when the connection does.
+    /// Opens an HTTP/2 connection. The returned task finishes when the connection closes.
     async fn connect_http2(
         &self,
     ) -> (http2::SendRequest<Body>, tokio::task::JoinHandle<hyper::Result<()>>) {
@@ -79,7 +79,7 @@ pub(super) fn request(path: &str) -> Request<Body> {
     Request::get(format!("http://x{path}")).body(Body::empty()).unwrap()
 }
 
-/// Asks on an HTTP/1.1 connection and reads until the answer is there.
+/// Sends a request on an HTTP/1.1 connection and reads the complete response.
 pub(super) async fn ask(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) {
     stream.write_all(REQUEST).await.unwrap();
     let mut answer = Vec::new();
@@ -94,16 +94,16 @@ pub(super) async fn closed(stream: &mut TcpStream) {
     let mut rest = Vec::new();
     // A connection reset counts as closed too.
     drop(
-        tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await.expect("it is closed"),
+        tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await.expect("never closed"),
     );
 }
 
 #[tokio::test]
-async fn a_connection_on_which_nothing_is_ever_asked_is_closed() {
+async fn a_connection_that_never_sends_a_request_is_closed() {
     let server = start(Limits { first_request_timeout: SHORT, ..wide() }).await;
     let mut served = server.connect().await;
     ask(&mut served).await;
-    // Silence, a word that may become either version of HTTP, and half a request.
+    // No data, a prefix that could be either HTTP version, and a partial request.
     for beginning in [&b""[..], b"PRI * HT", b"GET / HT"] {
         let begun = Instant::now();
         let mut silent = server.connect().await;
@@ -115,7 +115,7 @@ async fn a_connection_on_which_nothing_is_ever_asked_is_closed() {
 }
 
 #[tokio::test]
-async fn an_idle_connection_is_closed_and_one_with_a_request_under_way_is_not() {
+async fn an_idle_connection_is_closed_and_one_with_an_in_flight_request_is_not() {
     let server = start(Limits { idle_timeout: SHORT, ..wide() }).await;
     let (mut client, waiting) = server.connect_http2().await;
     let never = tokio::spawn(client.send_request(request("/never")));
@@ -124,23 +124,23 @@ async fn an_idle_connection_is_closed_and_one_with_a_request_under_way_is_not() 
     closed(&mut idle).await;
     let (mut client, idle) = server.connect_http2().await;
     assert_eq!(client.send_request(request("/")).await.unwrap().status(), 200);
-    // The server sends GOAWAY before closing, so the connection ends without an error.
+    // The server sends GOAWAY first, so the connection closes without an error.
     tokio::time::timeout(PATIENCE, idle).await.unwrap().unwrap().unwrap();
     assert!(!waiting.is_finished() && !never.is_finished());
     never.abort();
 }
 
 #[tokio::test]
-async fn an_http2_connection_without_a_sign_of_life_is_closed() {
+async fn an_http2_connection_that_ignores_pings_is_closed() {
     let server = start(Limits { keep_alive: SHORT, ..wide() }).await;
     let mut dead = server.connect().await;
-    // The preface and empty settings; then its pings stay unanswered.
+    // Send the preface and empty settings, then ignore the server's pings.
     dead.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
     closed(&mut dead).await;
 }
 
 #[tokio::test]
-async fn a_connection_above_the_most_is_served_when_another_one_ends() {
+async fn a_connection_over_the_limit_is_served_when_another_one_closes() {
     let server = start(Limits { connections_max: 1, ..wide() }).await;
     let mut first = server.connect().await;
     ask(&mut first).await;
@@ -153,7 +153,7 @@ async fn a_connection_above_the_most_is_served_when_another_one_ends() {
 }
 
 #[tokio::test]
-async fn a_live_stream_that_panics_ends_alone() {
+async fn a_panic_in_a_live_stream_resets_only_that_stream() {
     let server = start(wide()).await;
     let (mut client, connection) = server.connect_http2().await;
     let stream = client.send_request(request("/live")).await.unwrap();

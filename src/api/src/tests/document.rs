@@ -2,7 +2,7 @@ use std::path::Path;
 
 use super::*;
 
-/// Where the document is committed.
+/// The path of the committed document.
 const FILE: &str = "docs/reference/openapi.json";
 
 #[test]
@@ -46,7 +46,7 @@ async fn the_document_is_served_and_complete() {
 }
 
 #[test]
-fn every_role_and_action_field_lists_its_words() {
+fn every_role_and_action_field_lists_its_known_values() {
     let rendered = openapi::render(&routes().split_for_parts().1);
     let document: Value = serde_json::from_str(&rendered).unwrap();
     for (name, schema) in document["components"]["schemas"].as_object().unwrap() {

@@ -18,7 +18,7 @@ fn now_ms() -> u64 {
     now.as_millis().try_into().unwrap()
 }
 
-/// A device's body, as a device with nothing but an Ed25519 library makes it.
+/// Builds a device's request body using only an Ed25519 library, as a minimal device would.
 pub(super) fn device(number: u8, node: &str, more: &Value) -> Value {
     let now = now_ms();
     let text = format!("peat-gateway enroll acme/alpha {now} {node}");
@@ -35,7 +35,7 @@ pub(super) fn device(number: u8, node: &str, more: &Value) -> Value {
 }
 
 impl Gateway {
-    /// A request of a device, without any account.
+    /// Sends a request as a device, without an account.
     async fn device(&self, path: &str, headers: &[(&str, &str)], body: &Value) -> Answered {
         let mut request = Request::post(path).header("content-type", "application/json");
         for (name, value) in headers {
@@ -57,7 +57,7 @@ impl Gateway {
 }
 
 #[tokio::test]
-async fn a_device_enrols_with_a_token_that_is_shown_once() {
+async fn a_device_enrolls_with_a_token_that_is_returned_once() {
     let gateway = Gateway::with_formation("Controlled").await;
     let body = r#"{"app_id":"alpha","label":"drones","max_uses":2,"tier":"Infrastructure","permissions":9}"#;
     let made = gateway.post("/orgs/acme/tokens", body).await;
@@ -77,7 +77,7 @@ async fn a_device_enrols_with_a_token_that_is_shown_once() {
     let headers = [("authorization", bearer.as_str())];
     let in_header = gateway.device(&enroll, &headers, &device(2, "drone-2", &json!({}))).await;
     assert_eq!(in_header.status, StatusCode::OK, "{}", in_header.json());
-    // An operator's own token in the header doesn't stand in the way.
+    // An operator's own token in the header doesn't interfere with enrollment.
     let admin = [("authorization", "Bearer something-else")];
     let again =
         gateway.device(&enroll, &admin, &device(2, "drone-2", &json!({"token": token}))).await;
@@ -108,7 +108,7 @@ async fn a_device_enrols_with_a_token_that_is_shown_once() {
 }
 
 #[tokio::test]
-async fn malformed_and_unsigned_enrolments_are_refused_and_change_nothing() {
+async fn malformed_and_unsigned_enrollments_are_rejected_and_change_nothing() {
     let gateway = Gateway::with_formation("Open").await;
     let enroll = format!("{PATH}/enroll");
     for (body, status, code) in [
@@ -131,7 +131,7 @@ async fn malformed_and_unsigned_enrolments_are_refused_and_change_nothing() {
 }
 
 #[tokio::test]
-async fn who_sends_malformed_enrolments_is_soon_not_heard() {
+async fn a_source_of_malformed_enrollments_is_rate_limited() {
     let gateway = Gateway::with_formation("Open").await;
     let enroll = format!("{PATH}/enroll");
     let renew = format!("{PATH}/renew");
@@ -152,7 +152,7 @@ async fn who_sends_malformed_enrolments_is_soon_not_heard() {
 }
 
 #[tokio::test]
-async fn devices_behind_a_load_balancer_are_refused_for_what_they_did_themselves() {
+async fn devices_behind_a_load_balancer_are_rate_limited_individually() {
     let gateway = Gateway::with_acme_behind(&["198.51.100.7"]).await.and_formation("Open").await;
     let enroll = format!("{PATH}/enroll");
     let unsigned = device(1, "a", &json!({"signature": "00".repeat(64)}));
@@ -161,7 +161,7 @@ async fn devices_behind_a_load_balancer_are_refused_for_what_they_did_themselves
     while gateway.device(&enroll, &guesses, &unsigned).await.status != StatusCode::TOO_MANY_REQUESTS
     {
         refused += 1;
-        assert!(refused < 1000, "nobody stops it");
+        assert!(refused < 1000, "the source was never rate limited");
     }
     let other = [("x-forwarded-for", "203.0.113.2")];
     let enrolled = gateway.device(&enroll, &other, &device(2, "b", &json!({}))).await;
@@ -204,7 +204,7 @@ async fn a_strict_formations_devices_wait_for_an_operator() {
 #[tokio::test]
 async fn certificates_are_issued_renewed_and_revoked() {
     let gateway = Gateway::with_formation("Controlled").await;
-    // So short a certificate is due for renewal at once: it is valid from a minute ago.
+    // A certificate this short-lived is immediately due for renewal, because it is backdated by a minute.
     let body = json!({
         "node_id": "hq",
         "public_key": public(1),
@@ -243,7 +243,7 @@ async fn certificates_are_issued_renewed_and_revoked() {
     );
     gateway.device(&format!("{PATH}/renew"), &[], &renew).await.problem(409, "certificate_revoked");
 
-    // An ejection that is meant for the first key doesn't hit the node id's next key.
+    // An ejection intended for the first key doesn't affect the node ID's next key.
     let body = json!({"node_id": "hq", "public_key": public(2), "tier": "Endpoint"});
     gateway.post(&format!("{PATH}/certificates"), &body.to_string()).await;
     gateway.post(&revoke, r#"{"eject":true}"#).await.problem(409, "node_id_taken");

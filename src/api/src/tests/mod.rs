@@ -1,4 +1,4 @@
-//! The router over the real `apply`, without consensus. Only the tests of connections use sockets.
+//! Tests the router against the real `apply`, without consensus. Only the connection tests use sockets.
 
 mod access;
 mod bodies;
@@ -29,7 +29,7 @@ use super::*;
 
 const TOKEN: &str = "a-token-of-the-administrator";
 
-/// An answer, read to its end.
+/// A fully read response.
 struct Answered {
     status: StatusCode,
     headers: HeaderMap,
@@ -39,7 +39,7 @@ struct Answered {
 impl Answered {
     fn json(&self) -> Value {
         serde_json::from_slice(&self.body)
-            .unwrap_or_else(|_| panic!("no JSON: {}", String::from_utf8_lossy(&self.body)))
+            .unwrap_or_else(|_| panic!("invalid JSON: {}", String::from_utf8_lossy(&self.body)))
     }
 
     fn header(&self, name: &str) -> &str {
@@ -72,7 +72,7 @@ fn service() -> (Service, Arc<Memory>) {
     (Service::over(cluster.clone(), keyring, Settings::default()), cluster)
 }
 
-/// Returns settings that allow plain HTTP. Refusing plain HTTP is tested in [`transport`].
+/// Returns settings that allow plain HTTP. Rejecting plain HTTP is tested in [`transport`].
 fn settings(access: Access) -> ApiSettings {
     ApiSettings {
         access,
@@ -96,12 +96,12 @@ impl Gateway {
         Self { router: router(service, settings), cluster }
     }
 
-    /// Returns a gateway that knows the token, with the organisation `acme`.
+    /// Returns a gateway that accepts the token and has the organization `acme`.
     async fn with_acme() -> Self {
         Self::with_acme_behind(&[]).await
     }
 
-    /// Returns a gateway with the organisation `acme` that trusts these proxies.
+    /// Returns a gateway with the organization `acme` that trusts these proxies.
     async fn with_acme_behind(proxies: &[&str]) -> Self {
         let gateway = Self::with(ApiSettings {
             trusted_proxies: proxies.iter().map(|proxy| proxy.parse().unwrap()).collect(),
@@ -121,7 +121,7 @@ impl Gateway {
         Answered { status: parts.status, headers: parts.headers, body }
     }
 
-    /// Sends a request with the token and these further headers.
+    /// Sends a request with the token and these additional headers.
     async fn ask(
         &self,
         method: Method,

@@ -3,7 +3,7 @@ use std::sync::atomic::Ordering;
 use super::*;
 
 #[tokio::test]
-async fn an_organisation_lives_from_creation_to_deletion() {
+async fn an_organization_is_created_updated_and_deleted() {
     let gateway = Gateway::new(Access::Tokens(Tokens::new([TOKEN])));
     let body = r#"{"org_id":"acme","display_name":"Acme","quotas":{"max_cdc_sinks":1}}"#;
     let created = gateway.post("/orgs", body).await;
@@ -89,7 +89,7 @@ async fn a_sinks_secret_is_shown_once_and_never_again() {
 }
 
 #[tokio::test]
-async fn quotas_answer_429_without_asking_to_retry() {
+async fn an_exceeded_quota_returns_429_without_retry_after() {
     let gateway = Gateway::with_acme().await;
     gateway.patch("/orgs/acme", r#"{"quotas":{"max_cdc_sinks":0}}"#).await;
     let full = gateway.post("/orgs/acme/sinks", r#"{"sink_type":{"File":{"name":"a"}}}"#).await;
@@ -98,7 +98,7 @@ async fn quotas_answer_429_without_asking_to_retry() {
 }
 
 #[tokio::test]
-async fn listings_name_their_next_page() {
+async fn listings_link_to_their_next_page() {
     let gateway = Gateway::with_acme().await;
     for id in ["b", "c"] {
         gateway.post("/orgs", &format!(r#"{{"org_id":"{id}","display_name":"x"}}"#)).await;
@@ -136,7 +136,7 @@ async fn settings_and_cluster_are_shown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_is_streamed_with_its_index_and_a_failure_breaks_it_off() {
+async fn a_snapshot_is_streamed_with_its_index_and_a_failure_aborts_it() {
     let gateway = Gateway::with_acme().await;
     let path = "/cluster/snapshot";
     let answer = gateway.get(path).await;
@@ -170,7 +170,7 @@ async fn a_snapshot_is_streamed_with_its_index_and_a_failure_breaks_it_off() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_so_many_snapshots_are_read_at_once() {
+async fn concurrent_snapshot_streams_are_limited() {
     let gateway = Gateway::with_acme().await;
     let mut open = Vec::new();
     for _ in 0..SNAPSHOTS_MAX {
@@ -178,7 +178,7 @@ async fn only_so_many_snapshots_are_read_at_once() {
         let request = request.header("authorization", format!("Bearer {TOKEN}"));
         open.push(gateway.router.clone().oneshot(request.body(Body::empty()).unwrap()).await);
     }
-    // The bodies are not read, so their places stay taken.
+    // The bodies are not read, so their permits are still held.
     let refused = gateway.get("/cluster/snapshot").await;
     refused.problem(429, "overloaded");
     assert_eq!(refused.header("retry-after"), "1");
@@ -186,7 +186,7 @@ async fn only_so_many_snapshots_are_read_at_once() {
 }
 
 #[tokio::test]
-async fn every_answer_carries_its_index_and_a_demanded_one_is_kept() {
+async fn every_response_includes_its_index_and_honors_min_index() {
     let gateway = Gateway::with_acme().await;
     let written = gateway.patch("/orgs/acme", r#"{"display_name":"A"}"#).await;
     let index: u64 = written.header("x-peat-index").parse().unwrap();
@@ -201,7 +201,7 @@ async fn every_answer_carries_its_index_and_a_demanded_one_is_kept() {
 }
 
 #[tokio::test]
-async fn without_a_leader_writes_and_fresh_reads_wait_and_stale_reads_go_on() {
+async fn without_a_leader_writes_and_linearizable_reads_fail_and_stale_reads_succeed() {
     let gateway = Gateway::with_acme().await;
     gateway.cluster.has_no_leader.store(true, Ordering::Relaxed);
     let write = gateway.delete("/orgs/acme").await;
@@ -219,7 +219,7 @@ async fn without_a_leader_writes_and_fresh_reads_wait_and_stale_reads_go_on() {
 }
 
 #[tokio::test]
-async fn request_ids_are_kept_where_they_are_harmless() {
+async fn request_ids_are_kept_if_they_are_safe_to_log() {
     let gateway = Gateway::with_acme().await;
     let long = "x".repeat(129);
     for (given, kept) in

@@ -1,4 +1,4 @@
-//! Over real sockets on loopback.
+//! Tests that use real sockets on loopback.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ struct Served {
 }
 
 async fn start() -> Served {
-    // One provider for the process; another test may have been first.
+    // The provider is process-wide, so another test may have already installed it.
     drop(rustls::crypto::ring::default_provider().install_default());
     let (service, cluster) = service();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -29,7 +29,7 @@ async fn start() -> Served {
 }
 
 #[tokio::test]
-async fn a_live_stream_ends_and_refusals_are_written_when_the_node_drains() {
+async fn a_live_stream_closes_and_rejections_are_audited_when_the_node_drains() {
     let served = start().await;
     let client = Client::new();
     let orgs = format!("{}/orgs", served.url);
@@ -65,7 +65,7 @@ async fn a_live_stream_ends_and_refusals_are_written_when_the_node_drains() {
 }
 
 #[tokio::test]
-async fn a_device_that_shows_a_wrong_token_is_found_under_its_formation() {
+async fn a_device_with_an_invalid_token_is_audited_under_its_formation() {
     let served = start().await;
     let client = Client::new();
     let post = |path: &str, body: &Value| client.post(format!("{}{path}", served.url)).json(body);
@@ -98,12 +98,12 @@ async fn a_device_that_shows_a_wrong_token_is_found_under_its_formation() {
     assert_eq!(found[0]["actor"]["source"], "127.0.0.1");
     assert_eq!(gateway.get(refused).await.json(), found);
     assert_eq!(gateway.get(&format!("{refused}?app_id=beta")).await.json(), json!([]));
-    // A formation name that a device invents stays out of the audit log.
+    // A nonexistent formation name sent by a device is not recorded in the audit log.
     let whole = gateway.get("/cluster/audit").await.json().to_string();
     assert!(whole.contains("proof_refused") && !whole.contains("canary"), "{whole}");
 }
 
-/// One HTTP/2 connection; the task drives it.
+/// Opens an HTTP/2 connection, which the returned task drives.
 async fn connect(
     served: &Served,
 ) -> (hyper::client::conn::http2::SendRequest<Body>, tokio::task::JoinHandle<hyper::Result<()>>) {
@@ -120,7 +120,7 @@ fn get(served: &Served, path: &str) -> Request<Body> {
     request.header("authorization", format!("Bearer {TOKEN}")).body(Body::empty()).unwrap()
 }
 
-/// Creates an organisation, and opens the live stream of its journal.
+/// Creates an organization, and opens the live stream of its journal.
 async fn live_stream(
     served: &Served,
     client: &mut hyper::client::conn::http2::SendRequest<Body>,
@@ -138,12 +138,12 @@ async fn live_stream(
 }
 
 #[tokio::test]
-async fn a_live_stream_holds_up_no_other_request_of_its_connection_and_ends_with_it_when_the_node_drains()
+async fn a_live_stream_does_not_block_other_requests_and_closes_with_its_connection_on_drain()
  {
     let served = start().await;
     let (mut client, connection) = connect(&served).await;
     let stream = live_stream(&served, &mut client).await;
-    // More requests than the connection allows at once. They queue, but never behind the live stream.
+    // More requests than the connection allows concurrently. They queue, but never behind the live stream.
     let asked = (0..400).map(|_| {
         let mut client = client.clone();
         let request = get(&served, "/orgs/acme");
@@ -157,12 +157,12 @@ async fn a_live_stream_holds_up_no_other_request_of_its_connection_and_ends_with
     assert!(ended.await.unwrap().unwrap().is_empty());
     drop(client);
     tokio::time::timeout(PATIENCE, served.task).await.unwrap().unwrap();
-    // The server sends GOAWAY before closing, so the connection ends without an error.
+    // The server sends GOAWAY first, so the connection closes without an error.
     tokio::time::timeout(PATIENCE, connection).await.unwrap().unwrap().unwrap();
 }
 
 #[tokio::test]
-async fn what_a_client_that_went_away_had_asked_for_is_dropped() {
+async fn requests_of_a_disconnected_client_are_dropped() {
     let served = start().await;
     let (mut client, connection) = connect(&served).await;
     let stream = live_stream(&served, &mut client).await;

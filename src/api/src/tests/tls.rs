@@ -1,4 +1,4 @@
-//! The API's certificate: what is spoken under it, how long a handshake may take, and how it is replaced.
+//! Tests for the API's TLS: supported protocols, the handshake timeout, and certificate reloading.
 
 use std::io;
 use std::path::PathBuf;
@@ -22,7 +22,7 @@ use super::connections::{
 use crate::ServerCertificate;
 use crate::connections::Limits;
 
-/// The files of a certificate.
+/// A certificate file and its key file.
 pub(super) struct Files {
     _root: TempDir,
     cert: PathBuf,
@@ -53,7 +53,7 @@ impl Files {
     }
 }
 
-/// Connects as a client that believes this certificate only and speaks these protocols.
+/// Connects as a client that trusts only this certificate and offers these protocols.
 async fn connect(
     server: &Server,
     believed: &rcgen::Certificate,
@@ -77,7 +77,7 @@ fn protocol(stream: &TlsStream<TcpStream>) -> Option<&[u8]> {
 }
 
 #[tokio::test]
-async fn both_versions_of_http_are_spoken_inside_tls_and_none_outside() {
+async fn both_http_versions_are_served_over_tls_and_plaintext_is_rejected() {
     let files = Files::new();
     let certificate = files.write(2100);
     let server = start_with(Some(files.load()), wide()).await;
@@ -103,7 +103,7 @@ async fn both_versions_of_http_are_spoken_inside_tls_and_none_outside() {
 }
 
 #[tokio::test]
-async fn a_handshake_may_take_as_long_as_a_first_request() {
+async fn a_handshake_has_the_same_timeout_as_a_first_request() {
     let files = Files::new();
     files.write(2100);
     let limits = Limits { first_request_timeout: SHORT, ..wide() };
@@ -114,7 +114,7 @@ async fn a_handshake_may_take_as_long_as_a_first_request() {
 }
 
 #[tokio::test]
-async fn new_files_count_for_the_next_handshake_and_unusable_ones_for_none() {
+async fn reloaded_files_apply_to_the_next_handshake_and_invalid_ones_are_ignored() {
     let files = Files::new();
     let old = files.write(2100);
     let certificate = files.load();

@@ -3,7 +3,7 @@
 use super::access::{protected, request};
 use super::*;
 
-/// Refuses plain HTTP of other machines, and believes `10.0.0.0/8`.
+/// Returns settings that reject plain HTTP from remote clients and trust proxies in `10.0.0.0/8`.
 fn strict() -> ApiSettings {
     ApiSettings {
         trusted_proxies: ["10.0.0.0/8".parse().unwrap()].into_iter().collect(),
@@ -13,7 +13,7 @@ fn strict() -> ApiSettings {
 }
 
 #[tokio::test]
-async fn every_route_but_the_public_ones_refuses_plain_http_of_another_machine() {
+async fn every_non_public_route_rejects_plain_http_from_a_remote_client() {
     let gateway = Gateway::with(strict());
     let bearer = format!("Bearer {TOKEN}");
     let headers = [("authorization", bearer.as_str())];
@@ -36,7 +36,7 @@ async fn every_route_but_the_public_ones_refuses_plain_http_of_another_machine()
 }
 
 #[tokio::test]
-async fn a_request_is_heard_from_this_machine_and_behind_a_trusted_proxy_to_which_tls_was_spoken() {
+async fn a_request_is_accepted_from_loopback_or_a_trusted_proxy_that_terminated_tls() {
     let gateway = Gateway::with(strict());
     let bearer = format!("Bearer {TOKEN}");
     let client = ("x-forwarded-for", "198.51.100.7");
@@ -48,7 +48,7 @@ async fn a_request_is_heard_from_this_machine_and_behind_a_trusted_proxy_to_whic
         ("10.1.2.3:1000", vec![client], 403),
         ("10.1.2.3:1000", vec![], 403),
         ("192.0.2.1:1000", vec![client, https], 403),
-        // A proxy on this machine of which the configuration says nothing.
+        // A proxy on this machine that is not configured as trusted.
         ("127.0.0.1:1000", vec![client, https], 403),
     ] {
         let headers = [&[("authorization", bearer.as_str())][..], &forwarded].concat();
@@ -58,7 +58,7 @@ async fn a_request_is_heard_from_this_machine_and_behind_a_trusted_proxy_to_whic
 }
 
 #[tokio::test]
-async fn a_request_over_tls_is_heard_wherever_it_comes_from() {
+async fn a_request_over_tls_is_accepted_from_any_source() {
     drop(rustls::crypto::ring::default_provider().install_default());
     let files = tls::Files::new();
     let authority = reqwest::Certificate::from_pem(files.write(2100).pem().as_bytes()).unwrap();
