@@ -1,16 +1,16 @@
-//! The device code flow (RFC 8628): a person approves in a browser elsewhere, while the device polls.
+//! The device code flow (RFC 8628): a user approves in a browser on another machine while the device polls.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The codes of a device code flow (RFC 8628): one to show to a person, and one to poll with.
+/// The codes of a device code flow (RFC 8628): one to display to the user, and one to poll with.
 #[derive(Clone, Deserialize, Serialize, ToSchema)]
 pub struct DeviceCode {
     /// The secret with which the device polls.
     pub device_code: String,
-    /// The code that the person types at `verification_uri`.
+    /// The code that the user enters at `verification_uri`.
     pub user_code: String,
-    /// The provider's page on which the code is typed.
+    /// The provider's page on which the user enters the code.
     #[serde(alias = "verification_url")]
     pub verification_uri: String,
     /// `verification_uri` with the user code filled in, for a QR code; absent if the provider
@@ -24,19 +24,19 @@ pub struct DeviceCode {
     pub interval: u64,
 }
 
-/// The interval where the provider names none. (RFC 8628 §3.2)
+/// The polling interval if the provider doesn't specify one (RFC 8628 §3.2).
 fn default_interval_s() -> u64 {
     5
 }
 
-/// The answer to one poll.
+/// The result of one poll.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Polled<T> {
-    /// The person has not decided yet.
+    /// The user has not decided yet.
     Pending,
-    /// As `Pending`, and the device must add five seconds to its interval.
+    /// Like `Pending`, but the device must add five seconds to its polling interval.
     SlowDown,
-    /// The person has approved.
+    /// The user has approved.
     Done(T),
 }
 

@@ -1,15 +1,15 @@
-//! Why a proof was not taken.
+//! Credential verification errors.
 
-/// Why a proof was not taken. Messages never quote a secret, so they may be shown and logged.
+/// Why a credential was not accepted. Messages never contain secrets, so they are safe to display and log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The proof is forged, ended, revoked or meant for another service. Showing it again won't help.
+    /// The credential is forged, expired, revoked or intended for another service. Retrying won't help.
     #[error("{0}")]
     Refused(String),
-    /// A server that the check depends on gave no answer. The same proof may be taken later.
+    /// A server that verification depends on did not respond. The same credential may be accepted later.
     #[error("{0}")]
     Unavailable(String),
-    /// The provider's settings can't work. An administrator must change them.
+    /// The provider's settings are invalid. An administrator must change them.
     #[error("{0}")]
     Misconfigured(String),
 }

@@ -1,4 +1,4 @@
-//! Requests to a provider's servers: bounded in time and size, and only to addresses that are allowed.
+//! Requests to a provider's servers, with a timeout and a size limit, and only to allowed URLs.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use reqwest::{Client, RequestBuilder, StatusCode, Url};
 
 use crate::Error;
 
-/// How long a server may take for a whole answer; then it counts as unavailable.
+/// Timeout for a complete response, after which the server is treated as unavailable.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Says why a URL must not be asked.
+/// Checks whether a URL may be requested, and returns the reason if not.
 pub type Guard = fn(&Url) -> Result<(), String>;
 
 /// Sends requests to the servers of one provider. Cheap to clone.
@@ -20,49 +20,49 @@ pub struct Fetcher {
 }
 
 impl Fetcher {
-    /// Wraps a client that follows no redirects. The guard sees every URL, including URLs that a
-    /// provider's documents name.
+    /// Wraps a client that doesn't follow redirects. The guard checks every URL, including URLs from a
+    /// provider's documents.
     pub fn new(client: Client, guard: Guard) -> Self {
         Self { client, guard }
     }
 
-    /// Begins a GET request for [`Fetcher::send`].
+    /// Builds a GET request for [`Fetcher::send`].
     pub fn get(&self, url: &str) -> RequestBuilder {
         self.client.get(url)
     }
 
-    /// Begins a POST request for [`Fetcher::send`].
+    /// Builds a POST request for [`Fetcher::send`].
     pub fn post(&self, url: &str) -> RequestBuilder {
         self.client.post(url)
     }
 
-    /// Sends a request, and returns the status and body of the answer. The request may set a timeout of its own.
+    /// Sends a request, and returns the response status and body. The request may set its own timeout.
     ///
     /// # Errors
-    /// `Misconfigured` where the URL is malformed or forbidden, or the body has more than `bytes_max`; `Unavailable` where
-    /// no whole answer comes in time.
+    /// `Misconfigured` if the URL is malformed or forbidden, or the body exceeds `bytes_max`; `Unavailable` if no
+    /// complete response arrives before the timeout.
     pub async fn send(
         &self,
         request: RequestBuilder,
         bytes_max: usize,
     ) -> Result<(StatusCode, Vec<u8>), Error> {
         let mut request = request.build().map_err(|error| {
-            Error::Misconfigured(format!("a URL of the provider is unusable: {}", cause(&error)))
+            Error::Misconfigured(format!("a provider URL is invalid: {}", cause(&error)))
         })?;
         (self.guard)(request.url()).map_err(Error::Misconfigured)?;
         let timeout = *request.timeout_mut().get_or_insert(ANSWER_TIMEOUT);
         let url = request.url().clone();
         let failed = |error: reqwest::Error| {
             Error::Unavailable(match error.is_timeout() {
-                true => format!("{url} gave no answer within {} s", timeout.as_secs()),
-                false => format!("could not reach {url}: {}", cause(&error)),
+                true => format!("{url} did not respond within {} s", timeout.as_secs()),
+                false => format!("failed to reach {url}: {}", cause(&error)),
             })
         };
         let mut response = self.client.execute(request).await.map_err(failed)?;
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(failed)? {
             if body.len() + chunk.len() > bytes_max {
-                let why = format!("{url} answered with more than {bytes_max} bytes");
+                let why = format!("{url} returned more than {bytes_max} bytes");
                 return Err(Error::Misconfigured(why));
             }
             body.extend_from_slice(&chunk);
@@ -71,7 +71,7 @@ impl Fetcher {
     }
 }
 
-/// Returns the innermost cause, because reqwest's own text says only that a request failed.
+/// Returns the innermost cause, because reqwest's own message only states that a request failed.
 fn cause(error: &(dyn std::error::Error + 'static)) -> String {
     error.source().map_or_else(|| error.to_string(), cause)
 }

@@ -1,4 +1,4 @@
-//! What the check of a provider reports.
+//! The results of checking a provider.
 
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -9,17 +9,17 @@ use utoipa::ToSchema;
 pub struct Finding {
     /// Whether this check passed.
     pub ok: bool,
-    /// What was found, and what to do about a fault.
+    /// What the check found and, if it failed, what to do.
     pub text: String,
 }
 
 impl Finding {
-    /// Reports something that works.
+    /// Reports a passed check.
     pub fn good(text: impl Into<String>) -> Self {
         Self { ok: true, text: text.into() }
     }
 
-    /// Reports a fault.
+    /// Reports a failed check.
     pub fn bad(text: impl Into<String>) -> Self {
         Self { ok: false, text: text.into() }
     }

@@ -1,7 +1,8 @@
-//! Checks what identity providers say of people and machines.
+//! Verifies user and machine credentials issued by identity providers.
 //!
-//! Each kind of provider turns a proof (a token, an assertion, a certificate) into an [`Identity`], or into an [`Error`]
-//! that says in words what is wrong. This crate knows neither organisations nor roles nor the replicated state.
+//! Each kind of provider converts a credential (a token, an assertion or a certificate) into an [`Identity`], or
+//! into an [`Error`] that describes the problem. This crate is independent of organizations, roles and the
+//! replicated state.
 
 pub mod certificate;
 mod device_code;

@@ -1,21 +1,21 @@
-//! What a proof says, once it is checked.
+//! The contents of a verified credential.
 
-/// What a provider says of a subject: a token's claims, an assertion's attributes, or a certificate's fields.
+/// A provider's statements about a subject: a token's claims, an assertion's attributes, or a certificate's fields.
 pub type Claims = serde_json::Map<String, serde_json::Value>;
 
-/// A person or machine that a provider vouches for.
+/// A user or machine that a provider has authenticated.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Identity {
-    /// The provider's lasting id of the subject.
+    /// The provider's stable ID for the subject.
     pub subject: String,
-    /// The name that roles are bound to and that the audit log shows, such as a verified e-mail address.
+    /// The name used in role bindings and the audit log, such as a verified email address.
     pub name: String,
-    /// The provider's groups that the subject is in.
+    /// The subject's groups at the provider.
     pub groups: Vec<String>,
-    /// All that the proof says, for admission rules.
+    /// All claims in the credential, for admission rules.
     pub claims: Claims,
-    /// Is the same for every spelling of one proof, so that a second use can be refused.
+    /// A hash that is the same for every encoding of a credential, so that a replay can be rejected.
     pub proof_hash: [u8; 32],
-    /// Unix time in ms from which on the proof is refused, the allowance for wrong clocks included.
+    /// Unix time in ms at which the credential stops being accepted, including the clock skew tolerance.
     pub valid_until_ms: u64,
 }

@@ -1,18 +1,18 @@
-//! Keeps the newest answer of each source of revocation, also while the source can't be reached.
+//! Caches the latest response from each revocation source, and keeps it while the source is unreachable.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::OnceCell;
 
-/// A source isn't asked again sooner, so that a site that is cut off doesn't wait for a timeout at each request.
+/// Minimum delay before retrying a source, so that a disconnected site doesn't hit a timeout on every request.
 const RETRY_PAUSE_MS: u64 = 30_000;
-/// How far a source's clock may be from the gateway's.
+/// Maximum clock skew between a source and the gateway.
 const CLOCK_SKEW_MS: u64 = 5 * 60_000;
-/// How long an answer counts that names no `nextUpdate`.
+/// How long a response without `nextUpdate` is valid.
 const UNDATED_VALIDITY_MS: u64 = 3_600_000;
 
-/// What a source said, and for which time.
+/// A source's response and its validity period.
 #[derive(Clone)]
 pub(super) struct Dated<T> {
     pub(super) value: T,
@@ -36,9 +36,9 @@ impl<T> Dated<T> {
     }
 }
 
-/// What is known of one source.
+/// The cached state of one source.
 pub(super) struct Known<T> {
-    /// The newest answer that the source ever gave.
+    /// The newest response ever received from the source.
     pub(super) answer: Option<Dated<T>>,
     /// Why the last request failed, if it did.
     pub(super) trouble: Option<String>,
@@ -46,7 +46,7 @@ pub(super) struct Known<T> {
 
 pub(super) struct Cache<T> {
     slots: Mutex<HashMap<String, Slot<T>>>,
-    /// With more sources than this, the least recently asked source is forgotten.
+    /// Maximum number of cached sources. Beyond this, the least recently queried source is evicted.
     slots_max: usize,
     refresh_ms: u64,
 }
@@ -54,13 +54,13 @@ pub(super) struct Cache<T> {
 #[derive(Clone)]
 struct Slot<T> {
     asked_at_ms: u64,
-    /// Callers that come while a request is under way share its result.
+    /// Callers that arrive while a request is in flight share its result.
     request: Arc<OnceCell<Result<Dated<T>, String>>>,
     earlier: Option<Dated<T>>,
 }
 
 impl<T: Clone> Slot<T> {
-    /// An old answer that is replayed over plain HTTP must not replace a newer one.
+    /// An old response that is replayed over plain HTTP must not replace a newer one.
     fn newest(&self) -> Option<Dated<T>> {
         let last = self.request.get().and_then(|result| result.as_ref().ok());
         self.earlier.iter().chain(last).max_by_key(|answer| answer.this_update_ms).cloned()
@@ -81,7 +81,7 @@ impl<T: Clone> Cache<T> {
         Self { slots: Mutex::default(), slots_max, refresh_ms }
     }
 
-    /// Returns the cached answer under `key`. Runs `ask` first if the last request is too long ago.
+    /// Returns the cached response for `key`. Runs `ask` first if the entry is due for a refresh.
     pub(super) async fn get(
         &self,
         key: String,
@@ -92,7 +92,7 @@ impl<T: Clone> Cache<T> {
         let checked = async {
             let answer = ask.await?;
             if answer.is_ahead_of(now_ms) {
-                return Err("the answer is dated in the future: check the clocks".to_owned());
+                return Err("the response is dated in the future: check the clocks".to_owned());
             }
             Ok(answer)
         };

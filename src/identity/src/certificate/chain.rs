@@ -1,4 +1,4 @@
-//! The path from a holder's certificate to a trusted authority, with purpose and policy.
+//! Builds the path from a leaf certificate to a trusted CA, and checks key usage and policy.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use x509_cert::ext::pkix::KeyUsages;
 use super::Settings;
 use super::x509::{Parsed, algorithms, read_pem};
 
-/// A client that shows more certificates is refused.
+/// Maximum number of certificates that a client may present. A longer chain is rejected.
 const SHOWN_MAX: usize = 8;
 const ANY_POLICY: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.32.0");
 
 pub(super) struct Trust {
     authorities: Vec<Parsed>,
-    /// The authorities in the same order, as path building needs them.
+    /// The CAs as trust anchors for path building, in the same order.
     anchors: Vec<TrustAnchor<'static>>,
     intermediates: Vec<Parsed>,
     policies: Vec<ObjectIdentifier>,
@@ -28,7 +28,7 @@ impl Trust {
     pub(super) fn new(settings: &Settings) -> Result<Self, String> {
         let authorities = certificates("authorities_pem", &settings.authorities_pem)?;
         if authorities.is_empty() {
-            return Err("authorities_pem is empty: give the certificate of at least one authority"
+            return Err("authorities_pem is empty: provide at least one CA certificate"
                 .to_owned());
         }
         let anchors = authorities
@@ -38,7 +38,7 @@ impl Trust {
             })
             .collect::<Result<_, _>>()
             .map_err(|error| {
-                format!("authorities_pem has a certificate that can't be used: {error}")
+                format!("authorities_pem contains an invalid certificate: {error}")
             })?;
         let mut purposes = identifiers("purposes", &settings.purposes)?;
         purposes.push(ID_KP_CLIENT_AUTH);
@@ -51,12 +51,12 @@ impl Trust {
         })
     }
 
-    /// Returns every authority that the settings name.
+    /// Returns all root and intermediate CAs in the settings.
     pub(super) fn issuers(&self) -> Vec<Parsed> {
         [self.authorities.as_slice(), &self.intermediates].concat()
     }
 
-    /// Returns the holder's certificate, the intermediates and the trusted authority, each signed by the next.
+    /// Returns the leaf certificate, the intermediates and the trusted CA, each signed by the next.
     pub(super) fn path(
         &self,
         shown: &[CertificateDer<'static>],
@@ -90,7 +90,7 @@ impl Trust {
             .find(|(anchor, authority)| {
                 *anchor == verified.anchor() && authority.validity_ms().contains(&now_ms)
             })
-            .ok_or("its authority's certificate has expired or isn't valid yet")?;
+            .ok_or("its CA certificate has expired or isn't valid yet")?;
         path.push(authority.clone());
         Ok(path)
     }
@@ -98,12 +98,12 @@ impl Trust {
     fn check_use(&self, holder: &Parsed, intermediates: &[Parsed]) -> Result<(), String> {
         if !holder.permits(KeyUsages::DigitalSignature) {
             return Err(
-                "its key isn't meant for signatures: choose the certificate for authentication"
+                "its key usage doesn't allow signatures: use the authentication certificate"
                     .to_owned(),
             );
         }
         if !intermediates.iter().all(|issuer| issuer.permits(KeyUsages::KeyCertSign)) {
-            return Err("an issuer's key isn't meant for signing certificates".to_owned());
+            return Err("an issuer's key usage doesn't allow certificate signing".to_owned());
         }
         let purposes = holder.purposes();
         if let Some(missing) = self.purposes.iter().find(|purpose| !purposes.contains(purpose)) {
@@ -117,7 +117,7 @@ impl Trust {
         };
         if !self.policies.is_empty() && !self.policies.iter().any(holds) {
             return Err(
-                "it wasn't issued under a policy that the provider's settings name".to_owned()
+                "it wasn't issued under a policy listed in the provider's settings".to_owned()
             );
         }
         Ok(())
@@ -125,22 +125,22 @@ impl Trust {
 }
 
 fn certificates(setting: &str, pem: &str) -> Result<Vec<Parsed>, String> {
-    // Settings are stored unsealed and shown to readers.
+    // Settings are stored in plaintext and returned to callers with read access.
     if pem.contains("PRIVATE KEY") {
-        return Err(format!("{setting} holds a private key: give certificates only"));
+        return Err(format!("{setting} contains a private key: provide only certificates"));
     }
     read_pem::<CertificateDer<'static>>(pem, "CERTIFICATE")
         .and_then(|all| all.iter().map(|der| Parsed::new(der)).collect())
-        .map_err(|why| format!("{setting} can't be read: {why}"))
+        .map_err(|why| format!("{setting} can't be parsed: {why}"))
 }
 
 fn identifiers(setting: &str, texts: &[String]) -> Result<Vec<ObjectIdentifier>, String> {
     let read = |text: &String| {
-        // The parser overflows on a number that doesn't fit 32 bits.
+        // The parser overflows on a number that doesn't fit in 32 bits.
         let fits = text.trim().split('.').all(|arc| arc.parse::<u32>().is_ok());
         let identifier = fits.then(|| ObjectIdentifier::new(text.trim()).ok()).flatten();
         identifier.ok_or_else(|| {
-            format!("{setting} has {text:?}: expected dotted numbers such as 1.3.6.1.5.5.7.3.2")
+            format!("{setting} contains {text:?}: expected an OID such as 1.3.6.1.5.5.7.3.2")
         })
     };
     texts.iter().map(read).collect()
@@ -152,13 +152,13 @@ fn in_words(error: webpki::Error) -> String {
         RequiredEkuNotFoundContext, UnknownIssuer,
     };
     match error {
-        CertExpired { .. } => "it has expired, or an issuer's certificate has",
+        CertExpired { .. } => "it or an issuer's certificate has expired",
         CertNotValidYet { .. } => "it isn't valid yet: check the clocks",
         UnknownIssuer | InvalidSignatureForPublicKey => {
-            "no trusted authority issued it; if an intermediate did, send that too or add it to intermediates_pem"
+            "no trusted CA issued it; if an intermediate CA did, send that certificate too or add it to intermediates_pem"
         }
-        RequiredEkuNotFoundContext(_) => "it lacks the purpose of client authentication",
-        CaUsedAsEndEntity => "it is an authority's: put the holder's certificate first",
+        RequiredEkuNotFoundContext(_) => "it lacks the client authentication purpose (extended key usage)",
+        CaUsedAsEndEntity => "it is a CA certificate: put the leaf certificate first",
         other => return format!("its chain can't be verified ({other})"),
     }
     .to_owned()

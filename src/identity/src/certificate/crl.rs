@@ -20,21 +20,21 @@ use x509_cert::time::Time;
 use super::cache::Dated;
 use super::x509::{Parsed, http_url, millis};
 
-/// A list whose signature was checked.
+/// A CRL with a verified signature.
 pub(super) struct List {
     pub(super) issuer: Parsed,
-    /// The part of the issuer's certificates that the list is limited to.
+    /// The subset of the issuer's certificates that the CRL covers.
     scope: Option<IssuingDistributionPoint>,
     serials: HashSet<Box<[u8]>>,
 }
 
 impl List {
-    /// Reads a list in DER or PEM that one of `issuers` signed.
+    /// Parses a DER or PEM CRL and verifies that one of `issuers` signed it.
     pub(super) fn read(bytes: &[u8], issuers: &[Parsed]) -> Result<Dated<Arc<Self>>, String> {
         let from_pem = CertificateRevocationListDer::from_pem_slice(bytes);
         let der = from_pem.as_deref().unwrap_or(bytes);
         let list = CertificateList::from_der(der)
-            .map_err(|error| format!("it is no revocation list of version 2 ({error})"))?
+            .map_err(|error| format!("it isn't a version 2 CRL ({error})"))?
             .tbs_cert_list;
         let issuer = issuers
             .iter()
@@ -43,7 +43,7 @@ impl List {
             })
             .find(|issuer| issuer.has_signed(der))
             .ok_or(
-                "the list isn't signed by an authority in authorities_pem or intermediates_pem",
+                "the CRL isn't signed by a CA in authorities_pem or intermediates_pem",
             )?;
         let scope = scope(list.crl_extensions.as_deref().unwrap_or_default())?;
         let revoked = list.revoked_certificates.iter().flatten();
@@ -53,7 +53,7 @@ impl List {
         Ok(Dated::new(checked, time_ms(list.this_update), list.next_update.map(time_ms)))
     }
 
-    /// Whether the list revokes a certificate. `None` if the list is about other certificates.
+    /// Whether the CRL revokes a certificate. Returns `None` if the CRL doesn't cover the certificate.
     pub(super) fn revokes(&self, certificate: &Parsed, issuer: &Parsed) -> Option<bool> {
         if self.issuer.key() != issuer.key() || self.issuer.fields.subject != issuer.fields.subject
         {
@@ -66,7 +66,7 @@ impl List {
     }
 }
 
-/// Returns the addresses of lists that a certificate names.
+/// Returns the URLs of a certificate's CRL distribution points.
 pub(super) fn urls_of(certificate: &Parsed) -> Vec<String> {
     points_of(certificate).iter().filter_map(http_url).collect()
 }
@@ -87,17 +87,17 @@ fn scope(extensions: &[Extension]) -> Result<Option<IssuingDistributionPoint>, S
             let point = IssuingDistributionPoint::from_der(extn_value.as_bytes()).ok();
             let direct = point.filter(|point| !point.indirect_crl);
             scope =
-                Some(direct.ok_or("the list is indirect or damaged: use the issuer's own list")?);
+                Some(direct.ok_or("the CRL is indirect or malformed: use the issuer's own CRL")?);
         } else if *critical || *extn_id == ID_CE_DELTA_CRL_INDICATOR {
             return Err(format!(
-                "the list has the unsupported extension {extn_id}: use a complete list"
+                "the CRL has the unsupported extension {extn_id}: use a complete CRL"
             ));
         }
     }
     Ok(scope)
 }
 
-/// Whether a list of this scope would have the certificate if it were revoked.
+/// Whether a CRL with this scope would list the certificate if it were revoked.
 fn covers(scope: &IssuingDistributionPoint, certificate: &Parsed) -> bool {
     let is_authority = certificate.extension::<BasicConstraints>().is_some_and(|basic| basic.ca);
     let is_other_kind =

@@ -1,4 +1,4 @@
-//! Requests to OCSP responders and for revocation lists.
+//! HTTP requests for OCSP responses and CRLs.
 
 use std::time::Duration;
 
@@ -7,13 +7,13 @@ use reqwest::{RequestBuilder, Url};
 
 use crate::Fetcher;
 
-/// A responder that takes longer, or sends more, counts as unreachable.
+/// A responder that exceeds this timeout or the size limit is treated as unreachable.
 const OCSP_TIMEOUT: Duration = Duration::from_secs(3);
 const OCSP_BYTES_MAX: usize = 64 * 1024;
-/// A larger list counts as unreachable.
+/// Maximum size of a CRL. A source with a larger one is treated as unreachable.
 const LIST_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// Whether an address may stand in settings, which are stored unsealed.
+/// Whether a URL is allowed in the settings, which are stored in plaintext.
 pub(super) fn is_plain_url(url: &str) -> bool {
     Url::parse(url)
         .is_ok_and(|url| matches!(url.scheme(), "http" | "https") && url.password().is_none())
@@ -39,7 +39,7 @@ async fn body(
 ) -> Result<Vec<u8>, String> {
     match Box::pin(fetcher.send(request, bytes_max)).await {
         Ok((status, body)) if status.is_success() => Ok(body),
-        Ok((status, _)) => Err(format!("the server answered {status}")),
+        Ok((status, _)) => Err(format!("the server returned {status}")),
         Err(error) => Err(error.to_string()),
     }
 }

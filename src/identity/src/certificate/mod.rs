@@ -1,11 +1,11 @@
 //! Client certificates, such as those on smart cards.
 //!
 //! ```text
-//!   certificate ──► chain to an authority ──► purpose and policy ──► name ──► not revoked? (each link of the chain)
+//!   certificate ──► chain to a CA ──► purpose and policy ──► name ──► not revoked? (each link of the chain)
 //! ```
 //!
-//! A certificate is public, so showing one proves nothing. Its holder proves the key in a TLS handshake
-//! ([`any_client`]) or by a signature ([`check_possession`]).
+//! A certificate is public, so presenting one proves nothing. Its holder proves possession of the key in a TLS
+//! handshake ([`any_client`]) or with a signature ([`check_possession`]).
 
 mod cache;
 mod chain;
@@ -29,8 +29,8 @@ use self::chain::Trust;
 use self::revocation::Sources;
 use crate::{Error, Fetcher, Finding, Identity};
 
-/// Checks certificates against one provider's authorities. Keep the checker between requests, for
-/// its cache of revocation answers.
+/// Verifies certificates against one provider's CAs. Reuse the checker across requests, because it
+/// caches revocation responses.
 pub struct Checker {
     settings: Settings,
     trust: Arc<Trust>,
@@ -38,10 +38,10 @@ pub struct Checker {
 }
 
 impl Checker {
-    /// Reads the settings. Revocation is asked for through `fetcher`, mostly over plain HTTP.
+    /// Creates a checker from the settings. Revocation is checked through `fetcher`, usually over plain HTTP.
     ///
     /// # Errors
-    /// [`Error::Misconfigured`] names the setting that can't be used.
+    /// [`Error::Misconfigured`], which names the invalid setting.
     pub fn new(settings: &Settings, fetcher: Fetcher) -> Result<Self, Error> {
         let trust = Trust::new(settings).map_err(Error::Misconfigured)?;
         let sources =
@@ -49,10 +49,10 @@ impl Checker {
         Ok(Self { settings: settings.clone(), trust: trust.into(), sources })
     }
 
-    /// Returns the identity in a certificate. `chain` has the holder's certificate first.
+    /// Verifies a certificate and returns its identity. `chain` starts with the leaf certificate.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the reason, or [`Error::Unavailable`] if nobody can say whether the certificate is revoked.
+    /// [`Error::Refused`] with the reason, or [`Error::Unavailable`] if the revocation status can't be determined.
     pub async fn verify(
         &self,
         chain: &[CertificateDer<'static>],
@@ -62,14 +62,14 @@ impl Checker {
         let path = tokio::task::spawn_blocking(move || trust.path(&shown, now_ms))
             .await
             .map_err(|error| {
-                Error::Unavailable(format!("couldn't check the certificate: {error}"))
+                Error::Unavailable(format!("failed to verify the certificate: {error}"))
             })?
             .map_err(refused)?;
         let holder = &path[0];
         let claims = names::claims(holder);
         let (subject, name) = names::person(&claims, &self.settings).map_err(refused)?;
         self.sources.check_path(&path, now_ms).await?;
-        // Anybody can turn an ECDSA signature into a second valid one, so the signature stays out of the hash.
+        // ECDSA signatures are malleable, so the signature is excluded from the hash.
         let signed = x509::Signed::parse(&holder.der).map_err(refused)?;
         Ok(Identity {
             subject,
@@ -81,16 +81,16 @@ impl Checker {
         })
     }
 
-    /// Returns readable findings about the authorities and the sources of revocation.
+    /// Returns human-readable findings about the CAs and the revocation sources.
     pub async fn check(&self, now_ms: u64) -> Vec<Finding> {
         let mut findings = Vec::new();
         for issuer in self.trust.issuers() {
             let (name, validity) = (&issuer.fields.subject, issuer.fields.validity);
             let period = format!("from {} until {}", validity.not_before, validity.not_after);
             findings.push(if issuer.validity_ms().contains(&now_ms) {
-                Finding::good(format!("the authority {name} is valid {period}"))
+                Finding::good(format!("the CA {name} is valid {period}"))
             } else {
-                Finding::bad(format!("the authority {name} is only valid {period}: replace it"))
+                Finding::bad(format!("the CA {name} is only valid {period}: replace it"))
             });
         }
         findings.extend(self.sources.check(now_ms).await);
@@ -98,10 +98,10 @@ impl Checker {
     }
 }
 
-/// Reads the certificates of a PEM text in their order.
+/// Parses the certificates in a PEM string, preserving their order.
 ///
 /// # Errors
-/// [`Error::Refused`] if there is no certificate, or a damaged one.
+/// [`Error::Refused`] if there is no certificate, or a malformed one.
 pub fn read_chain(pem: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
     let chain = x509::read_pem(pem, "CERTIFICATE").map_err(refused)?;
     if chain.is_empty() {
@@ -111,5 +111,5 @@ pub fn read_chain(pem: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
 }
 
 fn refused(why: impl std::fmt::Display) -> Error {
-    Error::Refused(format!("the certificate is refused: {why}"))
+    Error::Refused(format!("the certificate was rejected: {why}"))
 }

@@ -1,4 +1,4 @@
-//! What a certificate says of its holder.
+//! Extracts the holder's name and claims from a certificate.
 
 use serde_json::{Value, json};
 use x509_cert::der::oid::ObjectIdentifier;
@@ -15,7 +15,7 @@ const USER_PRINCIPAL_NAME: ObjectIdentifier =
     ObjectIdentifier::new_unwrap("1.3.6.1.4.1.311.20.2.3");
 const EDIPI_DIGITS: usize = 10;
 
-/// Returns the fields as claims. A field that the certificate lacks is left out, so that rules see it as missing.
+/// Returns the fields as claims. A field that the certificate lacks is omitted, so that rules see it as missing.
 pub(super) fn claims(holder: &Parsed) -> Claims {
     let (mut email, mut upn, mut dns, mut uri) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for name in holder.extension::<SubjectAltName>().into_iter().flat_map(|names| names.0) {
@@ -51,12 +51,12 @@ pub(super) fn claims(holder: &Parsed) -> Claims {
     present.map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
-/// Returns the organisational units, which stand for the holder's groups.
+/// Returns the organizational units, which are used as the holder's groups.
 pub(super) fn units(holder: &Parsed) -> Vec<String> {
     subject_values(holder, OU)
 }
 
-/// Returns the value of the field that names the holder, and the name that the settings map that value to.
+/// Returns the value of the field that identifies the holder, and the name that the settings map it to.
 pub(super) fn person(claims: &Claims, settings: &Settings) -> Result<(String, String), String> {
     let field = match settings.name_from {
         NameFrom::Email => "email",
@@ -73,7 +73,7 @@ pub(super) fn person(claims: &Claims, settings: &Settings) -> Result<(String, St
         .filter(|value| !value.is_empty() && !value.contains(char::is_control))
         .ok_or_else(|| {
             format!(
-                "it has no {field} to name its holder: use another certificate, or change name_from"
+                "it has no {field} to identify its holder: use another certificate, or change name_from"
             )
         })?;
     let mapped = settings.names.iter().find(|(from, _)| from.trim().eq_ignore_ascii_case(value));

@@ -1,6 +1,7 @@
-//! Questions to an OCSP responder, and its answers (RFC 6960).
+//! OCSP requests and responses (RFC 6960).
 //!
-//! Questions carry no nonce, as in RFC 5019: large authorities sign their answers in advance. An answer's dates bound its replay.
+//! Requests have no nonce, as in RFC 5019, because large CAs sign their responses in advance. A response's
+//! validity period limits how long it can be replayed.
 
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use x509_cert::der::asn1::OctetString;
@@ -19,10 +20,10 @@ use super::fetch;
 use super::x509::{Parsed, http_url, millis};
 use crate::Fetcher;
 
-/// Further certificates in an answer are ignored.
+/// Maximum number of signer certificates read from a response. Further ones are ignored.
 const SIGNERS_MAX: usize = 4;
 
-/// Returns the responder that a certificate names.
+/// Returns the OCSP responder URL in a certificate.
 pub(super) fn responder_of(certificate: &Parsed) -> Option<String> {
     let access = certificate.extension::<AuthorityInfoAccessSyntax>()?.0;
     access
@@ -31,7 +32,7 @@ pub(super) fn responder_of(certificate: &Parsed) -> Option<String> {
         .find_map(|way| http_url(&way.access_location))
 }
 
-/// Asks for a certificate's status, and checks that its issuer stands behind the answer.
+/// Requests a certificate's status, and verifies that the issuer or its delegate signed the response.
 pub(super) async fn status(
     fetcher: &Fetcher,
     url: &str,
@@ -41,7 +42,7 @@ pub(super) async fn status(
 ) -> Result<Dated<CertStatus>, String> {
     let (id, response) = ask(fetcher, url, certificate, issuer).await?;
     let Some(bytes) = response.response_bytes else {
-        return Err(format!("the responder answered {:?}", response.response_status));
+        return Err(format!("the responder returned {:?}", response.response_status));
     };
     let signed = bytes.response.as_bytes();
     let answer = BasicOcspResponse::from_der(signed).map_err(not_ocsp)?;
@@ -53,19 +54,19 @@ pub(super) async fn status(
                 && issuer.has_signed(&signer.der)
         });
     if !issuer.has_signed(signed) && !delegates.any(|signer| signer.has_signed(signed)) {
-        return Err("the answer is signed neither by the issuer nor by a responder that the issuer appointed".to_owned());
+        return Err("the response is signed neither by the issuer nor by a responder that the issuer authorized".to_owned());
     }
     // Responders differ in how they encode the hash algorithm's parameters.
     let is_asked = |other: &CertId| {
         id == CertId { hash_algorithm: id.hash_algorithm.clone(), ..other.clone() }
     };
     let single = answer.tbs_response_data.responses.iter().find(|single| is_asked(&single.cert_id));
-    let single = single.ok_or("the answer is about another certificate")?;
+    let single = single.ok_or("the response is for another certificate")?;
     let time_ms = |time: OcspGeneralizedTime| millis(time.0.to_unix_duration());
     Ok(Dated::new(single.cert_status, time_ms(single.this_update), single.next_update.map(time_ms)))
 }
 
-/// Returns how the question named the certificate, and the unchecked answer.
+/// Sends an OCSP request. Returns the certificate ID used in the request, and the unverified response.
 pub(super) async fn ask(
     fetcher: &Fetcher,
     url: &str,
@@ -73,13 +74,13 @@ pub(super) async fn ask(
     issuer: &Parsed,
 ) -> Result<(CertId, OcspResponse), String> {
     let (id, question) = question(certificate, issuer)
-        .map_err(|error| format!("couldn't encode the question: {error}"))?;
+        .map_err(|error| format!("failed to encode the OCSP request: {error}"))?;
     let body = fetch::ocsp(fetcher, url, question).await?;
     Ok((id, OcspResponse::from_der(&body).map_err(not_ocsp)?))
 }
 
 fn question(certificate: &Parsed, issuer: &Parsed) -> der::Result<(CertId, Vec<u8>)> {
-    // SHA-1 only names the issuer here, and is the one hash that every responder knows.
+    // SHA-1 is used only to identify the issuer, and is the only hash that every responder supports.
     let hash = |bytes: &[u8]| OctetString::new(digest(&SHA1_FOR_LEGACY_USE_ONLY, bytes).as_ref());
     let id = CertId {
         hash_algorithm: AlgorithmIdentifierOwned { oid: ID_SHA_1, parameters: Some(Any::null()) },
@@ -93,5 +94,5 @@ fn question(certificate: &Parsed, issuer: &Parsed) -> der::Result<(CertId, Vec<u
 }
 
 fn not_ocsp(error: der::Error) -> String {
-    format!("the answer isn't OCSP ({error})")
+    format!("the response isn't valid OCSP ({error})")
 }

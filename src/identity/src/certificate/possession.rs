@@ -1,4 +1,4 @@
-//! Proof that the presenter of a certificate holds its key.
+//! Proof of possession of a certificate's private key.
 
 use std::sync::Arc;
 
@@ -25,13 +25,13 @@ pub fn check_possession(
     if Parsed::new(certificate).map_err(refused)?.verifies(None, statement.as_bytes(), signature) {
         return Ok(());
     }
-    Err(refused(format!("its key didn't sign the text '{statement}' (no line end)")))
+    Err(refused(format!("its key didn't sign the text '{statement}' (no trailing newline)")))
 }
 
 /// Signs `statement` as [`check_possession`] expects.
 ///
 /// # Errors
-/// [`Error::Misconfigured`] if the key is of a kind that TLS doesn't use.
+/// [`Error::Misconfigured`] if TLS doesn't support the key type.
 pub fn prove_possession(key: &PrivateKeyDer<'_>, statement: &str) -> Result<Vec<u8>, Error> {
     let signer = any_supported_type(key)
         .ok()
@@ -42,9 +42,11 @@ pub fn prove_possession(key: &PrivateKeyDer<'_>, statement: &str) -> Result<Vec<
     })
 }
 
-/// Returns a TLS verifier that asks for a certificate, takes any or none, and checks only that the client holds the key.
+/// Returns a TLS verifier that requests a client certificate, accepts any or none, and checks only that the
+/// client holds the key.
 ///
-/// Which provider's authorities count is only known from the request, so [`Checker::verify`](super::Checker::verify) must follow.
+/// The provider, and therefore the set of trusted CAs, is known only from the request, so callers must follow up
+/// with [`Checker::verify`](super::Checker::verify).
 pub fn any_client() -> Arc<dyn ClientCertVerifier> {
     Arc::new(AnyClient(algorithms()))
 }

@@ -1,10 +1,11 @@
-//! Whether a certificate is revoked.
+//! Certificate revocation checks.
 //!
 //! ```text
-//!   lists in the settings ──► OCSP ──► lists by address ──► earlier answers, within the grace
+//!   CRLs in the settings ──► OCSP ──► CRLs by URL ──► cached responses, within the grace period
 //! ```
 //!
-//! "Revoked" ends the search however old the answer is. "Good" ends it only if a reachable source says so of the present.
+//! A "revoked" response stops the search regardless of its age. A "good" response stops it only if the source is
+//! reachable and the response is current.
 
 use std::sync::Arc;
 
@@ -17,13 +18,13 @@ use super::x509::{Parsed, read_pem};
 use super::{Revocation, Settings, fetch, ocsp, refused};
 use crate::{Error, Fetcher, Finding};
 
-/// How long an OCSP answer is used before the responder is asked again.
+/// How long an OCSP response is cached before the responder is queried again.
 const OCSP_REFRESH_MS: u64 = 5 * 60_000;
 const OCSP_ANSWERS_MAX: usize = 10_000;
-/// How long a list is used before it is fetched again.
+/// How long a CRL is cached before it is fetched again.
 const LIST_REFRESH_MS: u64 = 3_600_000;
 const LISTS_MAX: usize = 32;
-/// Settings with more addresses of lists are refused; a certificate's further addresses are ignored.
+/// Maximum number of CRL URLs. Settings with more are rejected; a certificate's extra URLs are ignored.
 const LIST_URLS_MAX: usize = 8;
 
 pub(super) struct Sources {
@@ -38,26 +39,26 @@ pub(super) struct Sources {
     lists: Cache<Arc<List>>,
 }
 
-/// What the sources have said so far about one certificate.
+/// The results collected so far for one certificate.
 struct Search<'a> {
     certificate: &'a Parsed,
     issuer: &'a Parsed,
     now_ms: u64,
     grace_ms: u64,
-    /// Whether an answer that still counts says that the certificate is good.
+    /// Whether a response that is still valid reports the certificate as good.
     is_vouched_for: bool,
     troubles: Vec<String>,
 }
 
 impl Search<'_> {
-    /// Notes what a source said, and returns whether that settles the question.
+    /// Records a source's result, and returns whether it is conclusive.
     fn hear<T>(
         &mut self,
         source: &str,
         known: Known<T>,
         revokes: impl Fn(&T) -> Option<bool>,
     ) -> Result<bool, Error> {
-        let mut why = "it says nothing of this certificate";
+        let mut why = "it doesn't cover this certificate";
         if let Some(answer) = &known.answer
             && let Some(is_revoked) = revokes(&answer.value)
         {
@@ -82,21 +83,21 @@ impl Sources {
         fetcher: Fetcher,
     ) -> Result<Self, String> {
         if settings.crl_urls.len() > LIST_URLS_MAX {
-            return Err(format!("crl_urls may have at most {LIST_URLS_MAX} addresses"));
+            return Err(format!("crl_urls may have at most {LIST_URLS_MAX} URLs"));
         }
         for (setting, urls) in
             [("ocsp_url", settings.ocsp_url.as_slice()), ("crl_urls", &settings.crl_urls)]
         {
             if !urls.iter().all(|url| fetch::is_plain_url(url)) {
                 return Err(format!(
-                    "{setting} can't be used: expected an http(s) URL without a password"
+                    "{setting} is invalid: expected an http(s) URL without a password"
                 ));
             }
         }
         let stored_lists =
             read_pem::<CertificateRevocationListDer<'static>>(&settings.crls_pem, "X509 CRL")
                 .and_then(|lists| lists.iter().map(|list| List::read(list, &issuers)).collect())
-                .map_err(|why| format!("crls_pem can't be used: {why}"))?;
+                .map_err(|why| format!("crls_pem is invalid: {why}"))?;
         Ok(Self {
             mode: settings.revocation,
             grace_ms: settings.offline_grace_ms,
@@ -110,7 +111,8 @@ impl Sources {
         })
     }
 
-    /// Checks each certificate below the trusted authority, from the top, so that no address of a revoked issuer's making is asked.
+    /// Checks each certificate below the trusted CA, from the top down, so that URLs chosen by a revoked issuer
+    /// are never fetched.
     pub(super) async fn check_path(&self, path: &[Parsed], now_ms: u64) -> Result<(), Error> {
         if self.mode == Revocation::Off {
             return Ok(());
@@ -122,7 +124,7 @@ impl Sources {
                 .clone()
                 .filter(|_| is_holder)
                 .or_else(|| ocsp::responder_of(certificate));
-            // Roots that are kept offline often publish nothing about their intermediates.
+            // Offline root CAs often publish no revocation information for their intermediates.
             let needs_answer =
                 is_holder || responder.is_some() || !crl::urls_of(certificate).is_empty();
             let grace_ms = self.grace_ms;
@@ -163,7 +165,7 @@ impl Sources {
             let known = self.answers.get(key, now_ms, ask).await;
             if matches!(known.answer, Some(Dated { value: CertStatus::Unknown(_), .. })) {
                 return Err(refused(format!(
-                    "the responder {url} doesn't know {}",
+                    "the OCSP responder {url} doesn't know {}",
                     certificate.fields.subject
                 )));
             }
@@ -184,20 +186,20 @@ impl Sources {
     fn without_answer(&self, search: &Search<'_>) -> Result<(), Error> {
         let (subject, troubles) = (&search.certificate.fields.subject, search.troubles.join("; "));
         if self.mode == Revocation::BestEffort {
-            tracing::warn!(%subject, troubles, "took a certificate without knowing whether it is revoked");
+            tracing::warn!(%subject, troubles, "accepted a certificate with unknown revocation status");
             return Ok(());
         }
         if troubles.is_empty() {
             return Err(refused(
-                "it names no source of revocation: set the provider's ocsp_url, crl_urls or crls_pem",
+                "it specifies no revocation source: set the provider's ocsp_url, crl_urls or crls_pem",
             ));
         }
         Err(Error::Unavailable(format!(
-            "couldn't find out whether {subject} is revoked: {troubles}"
+            "failed to determine whether {subject} is revoked: {troubles}"
         )))
     }
 
-    /// Fetches a list that an authority of the settings or of the verified `chain` signed.
+    /// Fetches a CRL signed by a CA in the settings or in the verified `chain`.
     async fn fetch_list(&self, url: &str, chain: &[Parsed]) -> Result<Dated<Arc<List>>, String> {
         let bytes = fetch::list(&self.fetcher, url).await?;
         let issuers = [chain, &self.issuers].concat();
@@ -205,10 +207,10 @@ impl Sources {
         read.await.map_err(|error| error.to_string())?
     }
 
-    /// Asks each source that the settings name, past the cache.
+    /// Queries each source in the settings, bypassing the cache.
     pub(super) async fn check(&self, now_ms: u64) -> Vec<Finding> {
         if self.mode == Revocation::Off {
-            return vec![Finding::good("revocation is off: a lost card works until it expires")];
+            return vec![Finding::good("revocation checking is off: a lost card works until it expires")];
         }
         let judge = |source: &str, list: &Dated<Arc<List>>| {
             let name =
@@ -219,7 +221,7 @@ impl Sources {
                 Finding::bad(format!("{name} is out of date: get a newer one"))
             }
         };
-        let failed = |url: &str, why: String| Finding::bad(format!("couldn't use {url}: {why}"));
+        let failed = |url: &str, why: String| Finding::bad(format!("failed to query {url}: {why}"));
         let mut findings: Vec<_> =
             self.stored_lists.iter().map(|list| judge("crls_pem", list)).collect();
         for url in &self.list_urls {
@@ -230,12 +232,12 @@ impl Sources {
             let answer = ocsp::ask(&self.fetcher, url, authority, authority).await;
             findings.push(answer.map_or_else(
                 |why| failed(url, why),
-                |_| Finding::good(format!("{url} answers in OCSP")),
+                |_| Finding::good(format!("{url} responds to OCSP requests")),
             ));
         }
         if findings.is_empty() {
             findings.push(Finding::good(
-                "revocation is asked at the addresses that each certificate names",
+                "revocation is checked at the URLs in each certificate",
             ));
         }
         findings

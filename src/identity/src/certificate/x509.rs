@@ -1,4 +1,4 @@
-//! Reading certificates, and checking what their keys signed.
+//! Certificate parsing and signature verification.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{CertificatePolicies, ExtendedKeyUsage, KeyUsage, KeyUsages};
 use x509_cert::{Certificate, TbsCertificate};
 
-/// A certificate as it was signed, and its fields.
+/// A certificate's original DER encoding and its parsed fields.
 #[derive(Clone)]
 pub(super) struct Parsed {
     pub(super) der: CertificateDer<'static>,
@@ -27,7 +27,7 @@ impl Parsed {
         Ok(Self { der: der.to_vec().into(), fields: certificate.tbs_certificate })
     }
 
-    /// Returns an extension if the certificate has it once and well-formed.
+    /// Returns an extension if it occurs exactly once and is well-formed.
     pub(super) fn extension<T: DecodeOwned + AssociatedOid>(&self) -> Option<T> {
         self.fields.get().ok().flatten().map(|(_, extension)| extension)
     }
@@ -58,15 +58,15 @@ impl Parsed {
         self.fields.subject_public_key_info.subject_public_key.raw_bytes()
     }
 
-    /// Whether this certificate's key signed a certificate, a revocation list or an OCSP answer.
+    /// Whether this certificate's key signed a certificate, a CRL or an OCSP response.
     pub(super) fn has_signed(&self, der: &[u8]) -> bool {
         Signed::parse(der).is_ok_and(|signed| {
             self.verifies(Some(signed.algorithm), signed.content, signed.signature)
         })
     }
 
-    /// Checks a signature of this certificate's key. Without an `algorithm`, each algorithm that
-    /// suits the key is tried.
+    /// Verifies a signature with this certificate's key. Without an `algorithm`, every algorithm that
+    /// is compatible with the key is tried.
     pub(super) fn verifies(
         &self,
         algorithm: Option<&[u8]>,
@@ -86,7 +86,7 @@ impl Parsed {
     }
 }
 
-/// The three parts that certificates, revocation lists and OCSP answers begin with, as the signer encoded them.
+/// The first three fields of a certificate, CRL or OCSP response, as the signer encoded them.
 pub(super) struct Signed<'a> {
     pub(super) content: &'a [u8],
     algorithm: &'a [u8],
@@ -104,12 +104,12 @@ impl<'a> Signed<'a> {
     }
 }
 
-/// Returns the signature algorithms of TLS, which leave out SHA-1 and RSA keys below 2,048 bits.
+/// Returns the TLS signature algorithms, which exclude SHA-1 and RSA keys shorter than 2,048 bits.
 pub(super) fn algorithms() -> WebPkiSupportedAlgorithms {
     rustls::crypto::ring::default_provider().signature_verification_algorithms
 }
 
-/// Reads the PEM sections of one kind, also from text that an editor indented or gave a byte order mark.
+/// Parses the PEM sections of one type, tolerating indentation and a byte order mark added by an editor.
 pub(super) fn read_pem<T: PemObject>(text: &str, label: &str) -> Result<Vec<T>, String> {
     let lines: Vec<_> =
         text.lines().map(|line| line.trim_start_matches('\u{feff}').trim()).collect();
@@ -120,7 +120,7 @@ pub(super) fn read_pem<T: PemObject>(text: &str, label: &str) -> Result<Vec<T>, 
     })
 }
 
-/// Returns an address that the gateway can ask. Certificates often name LDAP addresses too.
+/// Returns the URL if the gateway can fetch it over HTTP. Certificates often contain LDAP URLs too.
 pub(super) fn http_url(name: &GeneralName) -> Option<String> {
     let GeneralName::UniformResourceIdentifier(url) = name else { return None };
     url.as_str().starts_with("http").then(|| url.to_string())

@@ -1,4 +1,4 @@
-//! Checks the tokens of one provider.
+//! Verifies the tokens of one provider.
 
 use std::sync::Arc;
 
@@ -16,15 +16,16 @@ use crate::{Error, Fetcher, Identity};
 
 /// The event that makes a token a logout token. (Back-Channel Logout 1.0 §2.4)
 const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
-/// Most signatures that this process checks at once; further ones wait.
+/// Maximum number of concurrent signature verifications in this process. Further ones wait.
 const SIGNATURE_CHECKS_MAX: usize = 32;
 
 static SIGNATURE_CHECKS: Semaphore = Semaphore::const_new(SIGNATURE_CHECKS_MAX);
 
-/// The gateway as a client of one OpenID provider. Caches the provider's keys, so keep the checker
+/// The gateway's client for one OpenID provider. It caches the provider's keys, so reuse the checker
 /// until the settings change.
 ///
-/// Every method fails with the [`Error`] that says whether the proof, the provider or the settings are at fault.
+/// Every method returns an [`Error`] that indicates whether the credential, the provider or the settings are
+/// at fault.
 pub struct Checker {
     pub(super) settings: Settings,
     pub(super) secret: Option<Zeroizing<String>>,
@@ -33,34 +34,34 @@ pub struct Checker {
 }
 
 impl Checker {
-    /// Makes a checker without asking the provider. A public client has no `secret`.
+    /// Creates a checker without contacting the provider. A public client has no `secret`.
     pub fn new(settings: Settings, secret: Option<Zeroizing<String>>, fetcher: Fetcher) -> Self {
         let discovery = Discovery::new(settings.clone(), fetcher.clone());
         Self { settings, secret, fetcher, discovery }
     }
 
-    /// Checks a signed token that a person or machine shows.
+    /// Verifies a signed token presented by a user or machine.
     pub async fn verify(&self, token: Token, now_ms: u64) -> Result<Identity, Error> {
         let checked = self.checked(token, self.settings.accepted_audiences(), now_ms).await?;
         checked.into_identity(&self.settings)
     }
 
-    /// Asks the provider about an opaque token. (RFC 7662)
+    /// Introspects an opaque token at the provider (RFC 7662).
     pub async fn introspect(&self, token: &str, now_ms: u64) -> Result<Identity, Error> {
-        // A lenient provider might take a respelt token, which would then count as a second proof.
+        // A lenient provider might accept a re-encoded token, which would then count as a different credential.
         if token.matches('.').count() > 1 || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             let why = "the token is malformed or encrypted: send a signed or opaque one, exactly as it was issued";
             return Err(Error::Refused(why.to_owned()));
         }
         let metadata = &self.discovery.current().await?.metadata;
         let url = endpoint(metadata.introspection_endpoint.as_deref(), "introspection")
-            .map_err(|why| Error::Refused(format!("the token is no signed JWT, and {why}")))?;
+            .map_err(|why| Error::Refused(format!("the token is not a signed JWT, and {why}")))?;
         let form = [("token", token), ("token_type_hint", "access_token")];
         let mut claims = self.post(metadata, url, &form).await??;
         let is_bearer = text(&claims, "token_type")
             .is_none_or(|kind| kind.eq_ignore_ascii_case("bearer") || kind == "access_token");
         if !is_bearer || !claims.get("active").is_some_and(|active| active == true) {
-            let why = "the provider says that this is no active access token: get a new one";
+            let why = "the provider reports that this is not an active access token: get a new one";
             return Err(Error::Refused(why.to_owned()));
         }
         // These claims are optional. Subject and audience default to the client to which the token
@@ -78,7 +79,7 @@ impl Checker {
             .into_identity(&self.settings)
     }
 
-    /// Checks a logout token that the provider has posted.
+    /// Verifies a logout token that the provider has posted.
     pub async fn verify_logout(&self, token: &str, now_ms: u64) -> Result<Logout, Error> {
         let Checked { claims, proof_hash, valid_until_ms } =
             self.checked_for_client(token, now_ms).await?;
@@ -91,14 +92,14 @@ impl Checker {
         Ok(Logout { subject, session, proof_hash, valid_until_ms })
     }
 
-    /// Checks an ID token or logout token: both are addressed to the client itself.
+    /// Verifies an ID token or logout token. The audience of both is the client itself.
     pub(super) async fn checked_for_client(
         &self,
         token: &str,
         now_ms: u64,
     ) -> Result<Checked, Error> {
         let token = Token::read(token).ok_or_else(|| {
-            Error::Refused("the provider's token is missing or no signed JWT".to_owned())
+            Error::Refused("the provider's token is missing or is not a signed JWT".to_owned())
         })?;
         let client = &self.settings.client_id;
         let checked = self.checked(token, std::slice::from_ref(client), now_ms).await?;
@@ -123,17 +124,17 @@ impl Checker {
             // The provider may have rotated its keys.
             let fresh = self.discovery.fetched_since(asked, Some(&cached)).await?;
             if !is_signed(token.clone(), algorithm, fresh).await {
-                let why = "none of the provider's keys made the token's signature";
+                let why = "the token's signature doesn't match any of the provider's keys";
                 return Err(Error::Refused(why.to_owned()));
             }
         }
         let Token { claims, signed, .. } = Arc::unwrap_or_clone(token);
-        // The hash leaves out the signature, because anybody can turn an ECDSA signature into a second valid one.
+        // ECDSA signatures are malleable, so the signature is excluded from the hash.
         Checked::new(claims, Sha256::digest(signed).into(), &self.settings, audiences, now_ms)
     }
 }
 
-/// Checks a signature off the threads that serve requests.
+/// Verifies a signature on the blocking pool, off the threads that serve requests.
 async fn is_signed(token: Arc<Token>, algorithm: Algorithm, published: Arc<Published>) -> bool {
     let turn = SIGNATURE_CHECKS.acquire().await;
     let check = tokio::task::spawn_blocking(move || {

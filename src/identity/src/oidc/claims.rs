@@ -1,4 +1,4 @@
-//! Checks a token's claims, and reads the identity from them.
+//! Validates a token's claims, and extracts the identity from them.
 
 use serde_json::Value;
 
@@ -6,13 +6,13 @@ use super::Settings;
 use super::token::{names_any, text, texts};
 use crate::{Claims, Error, Identity};
 
-/// Most characters of a provider's text that a message repeats.
+/// Maximum number of characters of a provider's text that a message quotes.
 const QUOTED_CHARACTERS_MAX: usize = 200;
-/// Prefixes the name of a person known only by subject, so that a subject can't pass for an e-mail
-/// address.
+/// The prefix for the name of a user known only by subject, so that a subject can't be mistaken for an
+/// email address.
 const SUBJECT_PREFIX: &str = "sub:";
 
-/// Claims that the provider is known to have made, for this gateway and this time.
+/// Claims that are verified to come from the provider, to be intended for this gateway, and to be current.
 pub(super) struct Checked {
     pub(super) claims: Claims,
     pub(super) proof_hash: [u8; 32],
@@ -20,7 +20,7 @@ pub(super) struct Checked {
 }
 
 impl Checked {
-    /// Checks issuer, audience and times.
+    /// Validates the issuer, audience and timestamps.
     pub(super) fn new(
         claims: Claims,
         proof_hash: [u8; 32],
@@ -36,7 +36,7 @@ impl Checked {
         }
         if !names_any(claims.get("aud"), audiences) {
             return Err(Error::Refused(format!(
-                "the token's audience is {}: have the provider add {} to `aud`",
+                "the token's audience is {}: configure the provider to add {} to `aud`",
                 quoted(&texts(claims.get("aud")).collect::<Vec<_>>().join(", ")),
                 audiences.join(" or ")
             )));
@@ -45,19 +45,19 @@ impl Checked {
         Ok(Self { claims, proof_hash, valid_until_ms })
     }
 
-    /// Whether the claims leave the name or the groups open, which many providers tell at their UserInfo endpoint only.
+    /// Whether the claims lack the name or the groups, which many providers return only from the UserInfo endpoint.
     pub(super) fn is_sparse(&self, settings: &Settings) -> bool {
         name(&self.claims, settings).is_none() || groups(&self.claims, settings).is_none()
     }
 
-    /// Adds the claims of a UserInfo answer that the token lacks.
+    /// Adds the claims from a UserInfo response that the token lacks.
     pub(super) fn add_user_info(&mut self, mut info: Claims) -> Result<(), Error> {
         if info.get("sub") != self.claims.get("sub") {
             let why =
-                "the provider's UserInfo endpoint describes another subject than the ID token";
+                "the provider's UserInfo endpoint returned a different subject than the ID token";
             return Err(Error::Refused(why.to_owned()));
         }
-        // `email_verified` speaks of the address beside it, so both must come from the same source.
+        // `email_verified` applies to the accompanying address, so both must come from the same source.
         let ignored = if has_verified_email(&info) { &mut self.claims } else { &mut info };
         ignored.remove("email");
         ignored.remove("email_verified");
@@ -72,17 +72,17 @@ impl Checked {
         let Self { mut claims, proof_hash, valid_until_ms } = self;
         let refused = |why: &str| Err(Error::Refused(why.to_owned()));
         if claims.contains_key("events") {
-            return refused("the token reports an event, such as a logout, and vouches for nobody");
+            return refused("the token reports an event, such as a logout, and can't be used to authenticate");
         }
         if claims.contains_key("cnf") {
             return refused(
-                "the token is bound to a key (`cnf`); the gateway takes bearer tokens only",
+                "the token is bound to a key (`cnf`); the gateway accepts only bearer tokens",
             );
         }
         let Some(subject) = text(&claims, "sub").map(str::to_owned) else {
-            return refused("the token names no subject (`sub`)");
+            return refused("the token has no subject (`sub`)");
         };
-        // Admission rules read the claims too, and must not match an address that anybody could have typed.
+        // Admission rules also read the claims, and must not match an address that anyone could have entered.
         if !has_verified_email(&claims)
             && let Some(address) = claims.remove("email")
         {
@@ -95,7 +95,7 @@ impl Checked {
     }
 }
 
-/// Returns the time from which on the token is refused.
+/// Validates the timestamps, and returns the time at which the token stops being accepted.
 fn check_times(claims: &Claims, skew_ms: u64, now_ms: u64) -> Result<u64, Error> {
     let time_ms = |name: &str| match claims.get(name).map(Value::as_f64) {
         None => Ok(None),
@@ -103,19 +103,19 @@ fn check_times(claims: &Claims, skew_ms: u64, now_ms: u64) -> Result<u64, Error>
         Some(None) => Err(Error::Refused(format!("the token's `{name}` is not a number"))),
     };
     let Some(end_ms) = time_ms("exp")? else {
-        return Err(Error::Refused("the token has no end (`exp`)".to_owned()));
+        return Err(Error::Refused("the token has no expiration time (`exp`)".to_owned()));
     };
     let valid_until_ms = end_ms.saturating_add(skew_ms);
     if now_ms >= valid_until_ms {
         return Err(Error::Refused(format!(
-            "the token expired {} s ago: get a new one, or compare the clocks of provider and gateway",
+            "the token expired {} s ago: get a new one, or check the provider and gateway clocks",
             (now_ms - end_ms) / 1000
         )));
     }
     let early_ms = time_ms("nbf")?.max(time_ms("iat")?).unwrap_or(0).saturating_sub(now_ms);
     if early_ms > skew_ms {
         return Err(Error::Refused(format!(
-            "the token is valid only in {} s: compare the clocks of provider and gateway",
+            "the token becomes valid in {} s: check the provider and gateway clocks",
             early_ms / 1000
         )));
     }
@@ -123,7 +123,7 @@ fn check_times(claims: &Claims, skew_ms: u64, now_ms: u64) -> Result<u64, Error>
 }
 
 fn has_verified_email(claims: &Claims) -> bool {
-    // Amazon Cognito writes the flag as a text.
+    // Amazon Cognito encodes the flag as a string.
     let verified = claims.get("email_verified").is_some_and(|flag| flag == true || flag == "true");
     verified && claims.contains_key("email")
 }
@@ -140,7 +140,7 @@ fn groups<'c>(claims: &'c Claims, settings: &Settings) -> Option<&'c Value> {
     nested(claims, settings.groups_claim.as_deref().unwrap_or("groups"))
 }
 
-/// Finds a claim by a path with dots. A name may have dots itself, as `https://example.com/groups` has.
+/// Looks up a claim by a dotted path. A name may itself contain dots, such as `https://example.com/groups`.
 fn nested<'c>(claims: &'c Claims, path: &str) -> Option<&'c Value> {
     claims.get(path).or_else(|| {
         claims.iter().find_map(|(name, value)| {
@@ -149,7 +149,7 @@ fn nested<'c>(claims: &'c Claims, path: &str) -> Option<&'c Value> {
     })
 }
 
-/// Makes a provider's text fit for a message: short, in quotes, with control characters escaped.
+/// Formats a provider's text for a message: truncated, quoted, and with control characters escaped.
 pub(super) fn quoted(text: &str) -> String {
     format!("{:?}", text.chars().take(QUOTED_CHARACTERS_MAX).collect::<String>())
 }

@@ -1,4 +1,4 @@
-//! Says in words whether a provider can be used.
+//! Diagnostic checks that report whether a provider is usable.
 
 use super::Checker;
 use super::discovery::{Metadata, Published};
@@ -12,17 +12,17 @@ impl Checker {
             Err(error) => return vec![Finding::bad(error.to_string())],
         };
         let mut findings = vec![
-            Finding::good(format!("{} answers under its own name", self.settings.issuer_url)),
+            Finding::good(format!("{} responds and reports the same issuer", self.settings.issuer_url)),
             match keys.len() {
                 0 => Finding::bad(
-                    "the provider publishes no public key for signatures: give it an RSA, EC or Ed25519 key",
+                    "the provider publishes no public signing key: give it an RSA, EC or Ed25519 key",
                 ),
-                count => Finding::good(format!("keys for signatures: {count}")),
+                count => Finding::good(format!("signing keys: {count}")),
             },
         ];
         if metadata.authorization_endpoint.is_none() {
             findings.push(Finding::good(
-                "the provider has no page for signing in, so only its tokens are taken",
+                "the provider has no sign-in page, so only its tokens are accepted",
             ));
             return findings;
         }
@@ -31,25 +31,26 @@ impl Checker {
             .code_challenge_methods_supported
             .is_some_and(|all| all.iter().all(|one| one != "S256"))
         {
-            findings.push(Finding::bad("the provider doesn't offer PKCE with S256: switch it on"));
+            findings.push(Finding::bad("the provider doesn't offer PKCE with S256: enable it"));
         }
         if metadata.device_authorization_endpoint.is_none() {
-            findings.push(Finding::good("the provider has no device codes, so signing in needs a browser on the same machine"));
+            findings.push(Finding::good("the provider doesn't support device codes, so signing in requires a browser on the same machine"));
         }
         if metadata.backchannel_logout_supported != Some(true) {
-            findings.push(Finding::good("the provider has no back-channel logout, so a leaver's session lasts until it expires or is ended here"));
+            findings.push(Finding::good("the provider doesn't support back-channel logout, so a departed user's session lasts until it expires or is revoked here"));
         }
         findings
     }
 
-    /// Redeems a made-up code. Providers authenticate the client first, so a refusal of the code speaks for the secret.
+    /// Redeems a fake code. Providers authenticate the client first, so a rejection of the code itself suggests
+    /// that the client secret is correct.
     async fn check_client(&self, metadata: &Metadata, redirect_uri: &str) -> Finding {
         match self.redeem(metadata, "peat-gateway-check", redirect_uri, [0; 32]).await {
             Err(Error::Refused(_)) => Finding::good(format!(
-                "the provider has no objection to the client's id and secret; the client must allow the redirect URI {redirect_uri}"
+                "the provider did not reject the client ID and secret; the client must allow the redirect URI {redirect_uri}"
             )),
             Err(error) => Finding::bad(error.to_string()),
-            Ok(_) => Finding::bad("the provider accepts a made-up authorization code"),
+            Ok(_) => Finding::bad("the provider accepts a fake authorization code"),
         }
     }
 }

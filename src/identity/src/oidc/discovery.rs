@@ -1,4 +1,4 @@
-//! What a provider publishes: endpoints and keys. The last good copy serves for as long as the provider is down.
+//! Discovery of a provider's endpoints and keys. The last good copy is used for as long as the provider is down.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,16 +12,16 @@ use super::keys::Key;
 use super::{Settings, check_url};
 use crate::{Error, Fetcher};
 
-/// Most bytes of an answer of the provider; a larger one is refused.
+/// Maximum size of a provider's response in bytes. A larger response is rejected.
 pub(super) const ANSWER_BYTES_MAX: usize = 512 << 10;
-/// Age at which the copy is fetched again, so that a key that the provider has withdrawn stops counting.
+/// The age at which the copy is refreshed, so that a key that the provider has removed is no longer accepted.
 const REFRESH_AGE: Duration = Duration::from_secs(300);
 /// How long a request waits for that refresh before it uses the old copy.
 const REFRESH_WAIT: Duration = Duration::from_secs(1);
-/// Shortest pause between two fetches, so that made-up tokens can't make the gateway flood the provider.
+/// Minimum interval between fetches, so that forged tokens can't make the gateway flood the provider.
 const FETCH_PAUSE: Duration = Duration::from_secs(1);
 
-/// The discovery document. Issuers of machines' tokens, such as Kubernetes, publish keys and no endpoints.
+/// The discovery document. Issuers of machine tokens, such as Kubernetes, publish keys but no endpoints.
 #[derive(Deserialize)]
 pub(super) struct Metadata {
     issuer: String,
@@ -42,13 +42,13 @@ pub(super) struct Published {
     pub(super) keys: Vec<Key>,
 }
 
-/// The cache of one provider.
+/// The discovery cache for one provider.
 pub(super) struct Discovery {
     settings: Settings,
     fetcher: Fetcher,
     /// The last good copy, and when to refresh it.
     good: Mutex<Option<(Arc<Published>, Instant)>>,
-    /// Locked for the whole of a fetch, so that all requests that wait share one.
+    /// Locked for the duration of a fetch, so that all waiting requests share that fetch.
     last: Arc<tokio::sync::Mutex<Option<Fetch>>>,
 }
 
@@ -63,7 +63,7 @@ impl Discovery {
         Arc::new(Self { settings, fetcher, good: Mutex::default(), last: Arc::default() })
     }
 
-    /// Returns the cached copy. Fails only where the provider has never answered.
+    /// Returns the cached copy. Fails only if no fetch from the provider has ever succeeded.
     pub(super) async fn current(self: &Arc<Self>) -> Result<Arc<Published>, Error> {
         let now = Instant::now();
         let good = self.good().clone();
@@ -78,7 +78,7 @@ impl Discovery {
         }
     }
 
-    /// Returns a copy that replaces `known`, or else the result of a fetch that began after `asked`.
+    /// Returns a copy that is newer than `known`, or else the result of a fetch that started after `asked`.
     pub(super) async fn fetched_since(
         self: &Arc<Self>,
         asked: Instant,
@@ -97,13 +97,13 @@ impl Discovery {
             }
             tokio::time::sleep_until(fetch.ended + FETCH_PAUSE).await;
         }
-        // In a task of its own, the fetch is finished and counted even where the request is given up.
+        // The fetch runs in its own task, so that it completes and is recorded even if the request is canceled.
         let this = self.clone();
         let fetch = tokio::spawn(async move {
             let began = Instant::now();
             let result = this.fetch().await.map(Arc::new);
             if let Err(error) = &result {
-                tracing::warn!(issuer = this.settings.issuer_url, %error, "could not fetch a provider's keys");
+                tracing::warn!(issuer = this.settings.issuer_url, %error, "failed to fetch provider keys");
             }
             let ended = Instant::now();
             let mut good = this.good();
@@ -114,17 +114,17 @@ impl Discovery {
         });
         fetch
             .await
-            .map_err(|error| Error::Unavailable(format!("fetching keys ended early: {error}")))?
+            .map_err(|error| Error::Unavailable(format!("the key fetch task failed: {error}")))?
     }
 
-    /// Asks the provider, past the cache.
+    /// Fetches from the provider, bypassing the cache.
     pub(super) async fn fetch(&self) -> Result<Published, Error> {
         let issuer = self.settings.issuer_url.trim_end_matches('/');
         let url = format!("{issuer}/.well-known/openid-configuration");
         let metadata: Metadata = self.document(&url, "a discovery document").await?;
         if !self.settings.is_issuer(&metadata.issuer) {
             return Err(Error::Misconfigured(format!(
-                "the provider at {issuer} calls itself {}: issuer_url must be the provider's own issuer",
+                "the provider at {issuer} reports the issuer {}: issuer_url must match the provider's own issuer",
                 quoted(&metadata.issuer)
             )));
         }
@@ -137,9 +137,9 @@ impl Discovery {
         let (status, body) = self.fetcher.send(self.fetcher.get(url), ANSWER_BYTES_MAX).await?;
         let document = serde_json::from_slice(&body).ok().filter(|_| status.is_success());
         document.ok_or_else(|| match status.is_server_error() {
-            true => Error::Unavailable(format!("{url} answered {status}")),
+            true => Error::Unavailable(format!("{url} returned {status}")),
             false => Error::Misconfigured(format!(
-                "{url} answered {status} without {what}: check issuer_url"
+                "{url} returned {status} without {what}: check issuer_url"
             )),
         })
     }
@@ -149,7 +149,7 @@ impl Discovery {
     }
 }
 
-/// Returns a URL that the provider names, where secrets and people may be sent to it.
+/// Returns an endpoint URL from the provider, if it is safe to send secrets and users to it.
 pub(super) fn endpoint<'u>(url: Option<&'u str>, purpose: &str) -> Result<&'u str, Error> {
     let unusable =
         |why| Error::Misconfigured(format!("the provider's endpoint for {purpose} {why}"));

@@ -1,4 +1,4 @@
-//! The ways to an ID token: authorization code with PKCE, and device code.
+//! The flows for obtaining an ID token: authorization code with PKCE, and device code.
 
 use openidconnect::core::{CoreAuthenticationFlow, CoreClient};
 use openidconnect::url::{ParseError, form_urlencoded};
@@ -17,7 +17,7 @@ use crate::{Claims, DeviceCode, Error, Identity, Polled};
 
 const DEVICE_GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
 
-/// An error answer of the provider. (RFC 6749 §5.2)
+/// An error response from the provider (RFC 6749 §5.2).
 pub(super) struct Denial {
     code: String,
     description: String,
@@ -28,15 +28,15 @@ impl From<Denial> for Error {
         let said = quoted(format!("{code}: {description}").trim_end_matches([':', ' ']));
         match code.as_str() {
             "invalid_client" | "unauthorized_client" => Self::Misconfigured(format!(
-                "the provider refuses the gateway with {said}: check client_id, client_secret and the client's flows"
+                "the provider rejected the gateway with {said}: check client_id, client_secret and the client's flows"
             )),
-            _ => Self::Refused(format!("the provider answered {said}")),
+            _ => Self::Refused(format!("the provider returned {said}")),
         }
     }
 }
 
 impl Checker {
-    /// Returns the provider's page to which the browser is sent.
+    /// Returns the provider's authorization URL, to which the browser is redirected.
     pub async fn begin(&self, attempt: &Attempt) -> Result<String, Error> {
         let metadata = &self.discovery.current().await?.metadata;
         let page = endpoint(metadata.authorization_endpoint.as_deref(), "signing in")?;
@@ -58,7 +58,7 @@ impl Checker {
         Ok(url.into())
     }
 
-    /// Redeems the code that the browser brought back. `issuer` is the answer's parameter `iss`. (RFC 9207)
+    /// Redeems the authorization code from the callback. `issuer` is the response's `iss` parameter (RFC 9207).
     pub async fn finish(
         &self,
         attempt: &Attempt,
@@ -68,7 +68,7 @@ impl Checker {
     ) -> Result<Identity, Error> {
         if let Some(other) = issuer.filter(|issuer| !self.settings.is_issuer(issuer)) {
             return Err(Error::Refused(format!(
-                "the answer is of another issuer, {}",
+                "the response is from another issuer, {}",
                 quoted(other)
             )));
         }
@@ -77,17 +77,17 @@ impl Checker {
         self.identify(metadata, &tokens, Some(&attempt.nonce), now_ms).await
     }
 
-    /// Asks the provider for a code that a person approves in a browser elsewhere.
+    /// Requests a device code, which a user approves in a browser on another machine.
     pub async fn begin_device_code(&self) -> Result<DeviceCode, Error> {
         let metadata = &self.discovery.current().await?.metadata;
         let url = endpoint(metadata.device_authorization_endpoint.as_deref(), "device codes")?;
         let scope = format!("openid {}", self.scopes().join(" "));
         let answer = self.post(metadata, url, &[("scope", scope.trim_end())]).await??;
         serde_json::from_value(answer.into())
-            .map_err(|_| Error::Misconfigured(format!("{url} answered without a device code")))
+            .map_err(|_| Error::Misconfigured(format!("{url} did not return a device code")))
     }
 
-    /// Asks once whether the person has approved a device code.
+    /// Polls once to check whether the user has approved a device code.
     pub async fn poll_device_code(
         &self,
         device_code: &str,
@@ -104,7 +104,7 @@ impl Checker {
         }
     }
 
-    /// Returns the scopes besides `openid`.
+    /// Returns the scopes other than `openid`.
     fn scopes(&self) -> Vec<&str> {
         match self.settings.scopes.as_slice() {
             [] => vec!["profile", "email"],
@@ -129,7 +129,7 @@ impl Checker {
         Ok(self.post(metadata, url, &form).await??)
     }
 
-    /// Returns the identity in an answer of the token endpoint.
+    /// Returns the identity in a token endpoint response.
     async fn identify(
         &self,
         metadata: &Metadata,
@@ -140,7 +140,7 @@ impl Checker {
         let id_token = text(tokens, "id_token").unwrap_or_default();
         let mut checked = self.checked_for_client(id_token, now_ms).await?;
         if nonce.is_some() && text(&checked.claims, "nonce") != nonce {
-            return Err(Error::Refused("the ID token's nonce is of another sign-in".to_owned()));
+            return Err(Error::Refused("the ID token's nonce belongs to another sign-in".to_owned()));
         }
         if checked.is_sparse(&self.settings)
             && let Some(url) = &metadata.userinfo_endpoint
@@ -148,7 +148,7 @@ impl Checker {
         {
             let request =
                 self.fetcher.get(endpoint(Some(url), "UserInfo")?).bearer_auth(access_token);
-            // Some providers refuse their own access tokens here. Then the ID token is all that is known.
+            // Some providers reject their own access tokens here. In that case, only the ID token is used.
             if let (StatusCode::OK, Some(info)) = self.ask(url, request).await? {
                 checked.add_user_info(info)?;
             }
@@ -156,7 +156,7 @@ impl Checker {
         checked.into_identity(&self.settings)
     }
 
-    /// Posts a form as the gateway's client. The inner error is the provider's own refusal.
+    /// Posts a form, authenticated as the gateway's client. The inner error is the provider's error response.
     pub(super) async fn post(
         &self,
         metadata: &Metadata,
@@ -165,14 +165,14 @@ impl Checker {
     ) -> Result<Result<Claims, Denial>, Error> {
         let (status, answer) = self.ask(url, self.authenticated(metadata, url, form)).await?;
         let Some(answer) = answer else {
-            return Err(Error::Misconfigured(format!("{url} answered {status} without JSON")));
+            return Err(Error::Misconfigured(format!("{url} returned {status} without JSON")));
         };
         if status.is_success() && !answer.contains_key("error") {
             return Ok(Ok(answer));
         }
         let [code, description] = ["error", "error_description"].map(|name| {
             let said = text(&answer, name).unwrap_or_default();
-            // A provider's error may echo the client secret, and the error is shown to strangers.
+            // A provider's error may echo the client secret, and the error is shown to unauthenticated callers.
             self.secret
                 .as_ref()
                 .map_or_else(|| said.to_owned(), |secret| said.replace(secret.as_str(), "…"))
@@ -180,7 +180,7 @@ impl Checker {
         Ok(Err(Denial { code, description }))
     }
 
-    /// Sends the client's secret by HTTP Basic, unless the provider lists only other ways. (RFC 6749 §2.3.1)
+    /// Sends the client secret with HTTP Basic, unless the provider lists only other methods (RFC 6749 §2.3.1).
     fn authenticated(
         &self,
         metadata: &Metadata,
@@ -216,7 +216,7 @@ impl Checker {
         let request = request.header(ACCEPT, "application/json");
         let (status, body) = self.fetcher.send(request, ANSWER_BYTES_MAX).await?;
         if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
-            return Err(Error::Unavailable(format!("{url} answered {status}")));
+            return Err(Error::Unavailable(format!("{url} returned {status}")));
         }
         Ok((status, serde_json::from_slice(&body).ok()))
     }

@@ -1,6 +1,6 @@
-//! A provider's public keys, and the check of a signature.
+//! A provider's public keys, and signature verification.
 //!
-//! `ring` does the arithmetic, as it does for TLS: enrolment checks thousands of RSA signatures a second.
+//! Verification uses `ring`, as TLS does, because enrollment verifies thousands of RSA signatures per second.
 
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{AlgorithmFamily, DecodingKey, DecodingKeyKind};
@@ -14,10 +14,11 @@ use super::claims::quoted;
 use super::token::{Token, text};
 use crate::Error;
 
-/// Most keys of one provider; further ones are ignored. A token without a key id is tried with each.
+/// Maximum number of keys per provider; further ones are ignored. A token without a key ID is tried with each.
 const KEYS_MAX: usize = 64;
 
-/// An algorithm that is accepted. `none` and shared secrets are not: anybody could sign with a public key as the secret.
+/// An accepted algorithm. `none` and shared secrets are not accepted, because anyone could sign with a public
+/// key as the secret.
 #[derive(Clone, Copy)]
 pub(super) enum Algorithm {
     Rsa(&'static RsaParameters),
@@ -25,10 +26,10 @@ pub(super) enum Algorithm {
 }
 
 impl Algorithm {
-    /// Returns the algorithm that a token's header names.
+    /// Returns the algorithm specified in a token's header.
     pub(super) fn of(token: &Token) -> Result<Self, Error> {
         if token.header.contains_key("crit") {
-            let why = "the token demands extensions (`crit`) that the gateway doesn't know";
+            let why = "the token requires extensions (`crit`) that the gateway doesn't support";
             return Err(Error::Refused(why.to_owned()));
         }
         Ok(match text(&token.header, "alg").unwrap_or_default() {
@@ -43,7 +44,7 @@ impl Algorithm {
             "EdDSA" | "Ed25519" => Self::Curve(AlgorithmFamily::Ed, &signature::ED25519),
             other => {
                 return Err(Error::Refused(format!(
-                    "the token's algorithm {} is not accepted: have the provider sign with RS256, PS256, ES256 or EdDSA",
+                    "the token's algorithm {} is not accepted: configure the provider to sign with RS256, PS256, ES256 or EdDSA",
                     quoted(other)
                 )));
             }
@@ -51,16 +52,16 @@ impl Algorithm {
     }
 }
 
-/// One public key for signatures.
+/// A public key for verifying signatures.
 pub(super) struct Key {
     id: Option<String>,
-    /// The only algorithm of this key, where the provider names one.
+    /// The only algorithm allowed with this key, if the provider specifies one.
     algorithm: Option<String>,
     public: DecodingKey,
 }
 
 impl Key {
-    /// Reads a key set (RFC 7517). Keys for encryption and of unknown kinds are left out.
+    /// Parses a key set (RFC 7517). Encryption keys and keys of unknown types are skipped.
     pub(super) fn read_set(set: &Value) -> Vec<Self> {
         set["keys"].as_array().into_iter().flatten().filter_map(Self::read).take(KEYS_MAX).collect()
     }
@@ -76,7 +77,7 @@ impl Key {
         })
     }
 
-    /// Whether this key made the token's signature. Keeps the thread busy.
+    /// Whether this key signed the token. CPU-bound.
     pub(super) fn has_signed(&self, token: &Token, algorithm: Algorithm) -> bool {
         let agrees = |own: &Option<String>, name| {
             own.as_deref().zip(text(&token.header, name)).is_none_or(|(own, named)| own == named)

@@ -1,4 +1,4 @@
-//! OpenID Connect: signing people in, and checking the tokens that a provider issues.
+//! OpenID Connect: user sign-in, and verification of the tokens that a provider issues.
 //!
 //! ```text
 //!   issuer ──► discovery: endpoints and keys, cached ─────────┐
@@ -6,8 +6,8 @@
 //!   access token, logout token ────────────────────┴──► signature ──► claims ──► Identity
 //! ```
 //!
-//! Every signed token takes the same way through `token` and `claims`, so no flow can leave a check out. Only
-//! [`Settings`] exists without the feature `oidc`: every build can show a stored provider.
+//! Every signed token takes the same path through `token` and `claims`, so no flow can skip a check. Without
+//! the `oidc` feature only [`Settings`] exists, so that every build can display a stored provider.
 
 #[cfg(feature = "oidc")]
 mod checker;
@@ -29,14 +29,15 @@ pub use checker::Checker;
 pub use settings::{Settings, check_url};
 pub use token::{Logout, Token};
 
-/// What ties a provider's answer to the browser that began the sign-in. All but `redirect_uri` must be unguessable.
+/// The values that bind a provider's response to the browser that started the sign-in. All except
+/// `redirect_uri` must be unguessable.
 pub struct Attempt {
-    /// Where the provider sends the browser back to.
+    /// The URL to which the provider redirects the browser.
     pub redirect_uri: String,
-    /// Comes back with the code.
+    /// Returned with the authorization code.
     pub state: String,
-    /// Comes back in the ID token.
+    /// Returned in the ID token.
     pub nonce: String,
-    /// The PKCE verifier, which the browser's address bar never shows. (RFC 7636)
+    /// The PKCE verifier (RFC 7636), which never appears in the browser's address bar.
     pub verifier: [u8; 32],
 }

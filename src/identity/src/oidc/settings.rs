@@ -6,38 +6,38 @@ use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Allowance for wrong clocks where the settings name none.
+/// The default clock skew tolerance.
 const CLOCK_SKEW_S_DEFAULT: u64 = 60;
-/// Largest allowance: every token is honoured for that long after its end.
+/// The maximum clock skew tolerance. Every token is accepted for the tolerance period after it expires.
 const CLOCK_SKEW_S_MAX: u64 = 600;
 
-/// The settings of an OpenID provider, without the client's secret.
+/// The settings of an OpenID provider, without the client secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = OidcSettings)]
 pub struct Settings {
-    /// The issuer, as tokens name it in `iss`: `https`, or `http` on loopback.
+    /// The issuer, as it appears in the `iss` claim: `https`, or `http` on loopback.
     pub issuer_url: String,
-    /// The gateway's client id at the provider.
+    /// The gateway's client ID at the provider.
     pub client_id: String,
-    /// A token that is shown to the gateway must name one of these in `aud`. Default: the client id.
+    /// A token presented to the gateway must list one of these in `aud`. Default: the client ID.
     #[serde(default)]
     pub audiences: Vec<String>,
-    /// Scopes that a sign-in asks for besides `openid`. Default: `profile` and `email`.
+    /// Scopes to request at sign-in, in addition to `openid`. Default: `profile` and `email`.
     #[serde(default)]
     pub scopes: Vec<String>,
-    /// The claim that names a person; people must not be able to choose its value. Default: `email`, which counts only
-    /// where it is verified. Without the claim the name is `sub:` and the subject.
+    /// The claim that provides a user's name; users must not be able to choose its value. Default: `email`, which
+    /// is used only if it is verified. Without the claim, the name is `sub:` followed by the subject.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name_claim: Option<String>,
-    /// The claim that lists groups; a nested one is written as `realm_access.roles`. Default: `groups`.
+    /// The claim that lists groups; write a nested claim as `realm_access.roles`. Default: `groups`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub groups_claim: Option<String>,
-    /// Seconds by which the provider's clock may differ, at most 600. Default: 60.
+    /// The tolerated clock skew with the provider in seconds, at most 600. Default: 60.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clock_skew_s: Option<u64>,
-    /// The only authorities that may sign the provider's TLS certificate, as PEM. Default: the
-    /// machine's trusted authorities.
+    /// The CA bundle, as PEM, for verifying the provider's TLS certificate. If set, no other CAs are trusted.
+    /// Default: the system trust store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
 }
@@ -46,7 +46,7 @@ impl Settings {
     /// Strips stray pasted characters from the values, and validates the settings.
     ///
     /// # Errors
-    /// The field that can't work, and why.
+    /// The invalid field and the reason.
     pub fn tidy(&mut self) -> Result<(), (&'static str, String)> {
         let issuer = self.issuer_url.trim().trim_end_matches("/.well-known/openid-configuration");
         self.issuer_url = issuer.to_owned();
@@ -74,12 +74,13 @@ impl Settings {
         Ok(())
     }
 
-    /// Whether `issuer` is this provider. A slash at the end doesn't count, as both spellings lead to one discovery document.
+    /// Whether `issuer` is this provider. A trailing slash is ignored, because both forms have the same discovery
+    /// document.
     pub fn is_issuer(&self, issuer: &str) -> bool {
         issuer.trim_end_matches('/') == self.issuer_url.trim_end_matches('/')
     }
 
-    /// Returns the audiences of which a bearer token must name one.
+    /// Returns the accepted audiences. A bearer token must list one of them.
     pub fn accepted_audiences(&self) -> &[String] {
         match self.audiences.is_empty() {
             true => std::slice::from_ref(&self.client_id),
@@ -87,16 +88,16 @@ impl Settings {
         }
     }
 
-    /// Returns the allowance for wrong clocks.
+    /// Returns the clock skew tolerance.
     pub fn clock_skew_ms(&self) -> u64 {
         self.clock_skew_s.unwrap_or(CLOCK_SKEW_S_DEFAULT).saturating_mul(1000)
     }
 }
 
-/// Reads a URL to which secrets may be sent.
+/// Parses a URL and checks that it is safe to send secrets to.
 ///
 /// # Errors
-/// Completes "the URL …".
+/// A message that completes the sentence "the URL …".
 pub fn check_url(text: &str) -> Result<Url, String> {
     let url = Url::parse(text).map_err(|error| format!("must begin with https:// ({error})"))?;
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
@@ -106,7 +107,7 @@ pub fn check_url(text: &str) -> Result<Url, String> {
         return Err("must begin with https://; plain http is for loopback only".to_owned());
     }
     if !url.username().is_empty() || url.password().is_some() {
-        return Err("must not hold a user name or password".to_owned());
+        return Err("must not contain a user name or password".to_owned());
     }
     Ok(url)
 }

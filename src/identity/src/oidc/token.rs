@@ -1,4 +1,4 @@
-//! A signed token (RFC 7519), taken apart but not believed yet.
+//! A signed token (RFC 7519) that has been parsed but not yet verified.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -7,10 +7,10 @@ use serde_json::Value;
 use super::Settings;
 use crate::Claims;
 
-/// Most bytes of a token, enough for hundreds of groups; a longer text is not read.
+/// Maximum size of a token in bytes, enough for hundreds of groups. A longer string is not parsed.
 const TOKEN_BYTES_MAX: usize = 32 << 10;
 
-/// A token whose signature has not been checked. Its claims serve only to choose the provider that checks it.
+/// A token whose signature has not been verified. Its claims are used only to select the provider to verify it.
 #[derive(Clone)]
 #[cfg_attr(not(feature = "oidc"), expect(dead_code, reason = "only the checker reads signatures"))]
 pub struct Token {
@@ -21,21 +21,21 @@ pub struct Token {
     pub(super) signature: Vec<u8>,
 }
 
-/// What a checked logout token says. At least one of `subject` and `session` is present.
+/// The contents of a verified logout token. At least one of `subject` and `session` is present.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Logout {
-    /// The person who was signed out.
+    /// The user who was signed out.
     pub subject: Option<String>,
-    /// The session at the provider that ended (`sid`).
+    /// The provider's session that was terminated (`sid`).
     pub session: Option<String>,
-    /// Names the token, so that a second use can be refused.
+    /// Identifies the token, so that a replay can be rejected.
     pub proof_hash: [u8; 32],
-    /// Unix time in ms from which on the token is refused.
+    /// Unix time in ms at which the token stops being accepted.
     pub valid_until_ms: u64,
 }
 
 impl Token {
-    /// Takes a token apart; `None` where the text is no signed JWT.
+    /// Parses a token. Returns `None` if the string is not a signed JWT.
     pub fn read(text: &str) -> Option<Self> {
         if text.len() > TOKEN_BYTES_MAX {
             return None;
@@ -61,7 +61,7 @@ impl Token {
         names_any(self.claims.get("aud"), settings.accepted_audiences())
     }
 
-    /// Whether the token is recognisably an ID token: it tells a client who signed in, and grants no access.
+    /// Whether the token is recognizably an ID token, which identifies the user to a client and grants no access.
     pub fn is_id_token(&self) -> bool {
         let has_any = |names: [&str; 2]| names.iter().any(|name| self.claims.contains_key(*name));
         let grants_access = has_any(["scope", "scp"])
@@ -70,12 +70,12 @@ impl Token {
     }
 }
 
-/// Returns a member that is a text and not empty.
+/// Returns a member if it is a non-empty string.
 pub(super) fn text<'c>(object: &'c Claims, name: &str) -> Option<&'c str> {
     object.get(name)?.as_str().filter(|text| !text.is_empty())
 }
 
-/// Returns the texts of a claim that is one text or a list.
+/// Returns the strings in a claim that is either a single string or a list.
 pub(super) fn texts(claim: Option<&Value>) -> impl Iterator<Item = &str> {
     let values = match claim {
         Some(Value::Array(values)) => values.as_slice(),

@@ -1,4 +1,4 @@
-//! Whether claims meet a condition.
+//! Evaluates conditions against claims.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -8,12 +8,12 @@ use serde_json::Value;
 use super::{Condition, Node, Test};
 use crate::Claims;
 
-/// The value of a condition. In this order `all` is the minimum of its parts, and `any` the maximum.
+/// The result of a condition. With this ordering, `all` is the minimum of its parts and `any` is the maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Truth {
     /// The claims contradict the condition.
     False,
-    /// The answer depends on a claim that is missing, or of a type that can't be compared.
+    /// The result depends on a claim that is missing, or of a type that can't be compared.
     Unknown,
     /// The claims meet the condition.
     True,
@@ -75,7 +75,8 @@ impl Test {
     }
 }
 
-/// Follows a dotted path. Names may hold dots themselves, as URLs and SAML's `urn:oid:2.5.4.3` do, so longer names go first.
+/// Looks up a dotted path. Names may contain dots, as in URLs and SAML's `urn:oid:2.5.4.3`, so longer names are
+/// tried first.
 fn find<'a>(claims: &'a Claims, path: &str) -> Option<&'a Value> {
     claims.get(path).or_else(|| {
         path.rmatch_indices('.').find_map(|(dot, _)| {
@@ -84,7 +85,7 @@ fn find<'a>(claims: &'a Claims, path: &str) -> Option<&'a Value> {
     })
 }
 
-/// Values are compared as text, because SAML has no other type: `true` equals `"true"`.
+/// Values are compared as strings, because SAML has no other type: `true` equals `"true"`.
 pub(super) fn text(value: &Value) -> Option<Cow<'_, str>> {
     match value {
         Value::String(text) => Some(text.into()),

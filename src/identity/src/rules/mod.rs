@@ -1,7 +1,7 @@
-//! Conditions on claims, of which admission rules are made.
+//! Conditions on claims, used by admission rules.
 //!
-//! A condition is true, false or unknown, as in SQL. A test of a missing claim is unknown, `not` leaves it unknown, and
-//! only a true condition matches. So a proof never meets a condition by leaving a claim out.
+//! A condition is true, false or unknown, as in SQL. A test of a missing claim is unknown, `not` leaves it unknown,
+//! and only a true condition matches. A credential therefore can't satisfy a condition by omitting a claim.
 
 mod evaluate;
 mod written;
@@ -11,7 +11,7 @@ use std::fmt;
 pub use evaluate::Truth;
 pub use written::Written;
 
-/// A condition that is well-formed. Made from [`Written`]; displayed in words.
+/// A validated condition. It is built from [`Written`], and displays as human-readable text.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Condition(Node);
 

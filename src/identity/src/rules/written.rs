@@ -1,4 +1,4 @@
-//! Conditions as people write them in JSON.
+//! The JSON representation of conditions.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -7,9 +7,9 @@ use utoipa::ToSchema;
 use super::evaluate::text;
 use super::{Condition, Node, Test};
 
-/// Conditions that nest deeper are refused.
+/// Maximum nesting depth of a condition. Deeper conditions are rejected.
 const DEPTH_MAX: usize = 8;
-/// Longer paths of claims are refused.
+/// Maximum length of a claim path in bytes. Longer paths are rejected.
 const PATH_BYTES_MAX: usize = 256;
 
 /// A condition on claims: one of `all`, `any` and `not`, or `claim` with one test.
@@ -17,34 +17,34 @@ const PATH_BYTES_MAX: usize = 256;
 #[serde(deny_unknown_fields)]
 #[schema(as = RuleCondition, no_recursion)]
 pub struct Written {
-    /// Holds if each of these conditions does.
+    /// True if all of these conditions are true.
     #[serde(skip_serializing_if = "Option::is_none")]
     all: Option<Vec<Written>>,
-    /// Holds if at least one of these conditions does.
+    /// True if at least one of these conditions is true.
     #[serde(skip_serializing_if = "Option::is_none")]
     any: Option<Vec<Written>>,
-    /// Holds if this condition is false. A test of a missing claim is neither true nor false.
+    /// True if this condition is false. A test of a missing claim is neither true nor false.
     #[serde(skip_serializing_if = "Option::is_none")]
     not: Option<Box<Written>>,
     /// The claim to test, such as `realm_access.roles`. A list passes if one of its values does.
     #[serde(skip_serializing_if = "Option::is_none")]
     claim: Option<String>,
-    /// The claim is this text, number or boolean. Case matters.
+    /// The claim equals this string, number or boolean. Case-sensitive.
     #[serde(skip_serializing_if = "Option::is_none")]
     equals: Option<Value>,
     /// The claim is one of these values.
     #[serde(skip_serializing_if = "Option::is_none")]
     one_of: Option<Vec<Value>>,
-    /// The claim begins with this text.
+    /// The claim starts with this string.
     #[serde(skip_serializing_if = "Option::is_none")]
     starts_with: Option<String>,
-    /// The claim ends with this text.
+    /// The claim ends with this string.
     #[serde(skip_serializing_if = "Option::is_none")]
     ends_with: Option<String>,
-    /// The claim is this number or a greater one.
+    /// The claim is greater than or equal to this number.
     #[serde(skip_serializing_if = "Option::is_none")]
     at_least: Option<f64>,
-    /// The claim is this number or a smaller one.
+    /// The claim is less than or equal to this number.
     #[serde(skip_serializing_if = "Option::is_none")]
     at_most: Option<f64>,
     /// The claim has any value. Only `true` is allowed.
@@ -58,7 +58,7 @@ impl Written {
         Self { claim: Some(claim), equals: Some(value.into()), ..Self::default() }
     }
 
-    /// Returns claim and value, if the condition is a single equality.
+    /// Returns the claim and the value, if the condition is a single equality.
     pub fn as_equality(&self) -> Option<(String, String)> {
         Some((self.claim.clone()?, text(self.equals.as_ref()?)?.into_owned()))
     }
@@ -66,14 +66,14 @@ impl Written {
     /// Validates the written condition, and converts it for evaluation.
     ///
     /// # Errors
-    /// Says where the condition is malformed, as in `all[1]: …`.
+    /// A message that locates the malformed part, as in `all[1]: …`.
     pub fn checked(&self) -> Result<Condition, String> {
         self.node(1).map(Condition)
     }
 
     fn node(&self, depth: usize) -> Result<Node, String> {
         if depth > DEPTH_MAX {
-            return Err(format!("conditions may nest {DEPTH_MAX} deep"));
+            return Err(format!("conditions may be nested at most {DEPTH_MAX} levels deep"));
         }
         let parts = |name: &str, parts: &[Written]| {
             if parts.is_empty() {
@@ -90,7 +90,7 @@ impl Written {
             }
             (None, None, None, Some(path), [test]) => {
                 if path.is_empty() || path.len() > PATH_BYTES_MAX {
-                    return Err(format!("the name of a claim must have 1 to {PATH_BYTES_MAX} bytes"));
+                    return Err(format!("the name of a claim must be 1 to {PATH_BYTES_MAX} bytes"));
                 }
                 Ok(Node::Claim { path: path.to_owned(), test: test.clone() })
             }
@@ -117,7 +117,7 @@ impl Written {
         ];
         let tests: Option<Vec<_>> = compared.into_iter().flatten().collect();
         let mut tests = tests
-            .ok_or("a claim is compared with a number, a boolean or a text that isn't blank")?;
+            .ok_or("a claim must be compared with a number, a boolean or a non-blank string")?;
         tests.extend(self.at_least.map(Test::AtLeast));
         tests.extend(self.at_most.map(Test::AtMost));
         tests.extend(self.present.map(|_| Test::Present));

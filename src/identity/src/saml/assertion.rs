@@ -1,4 +1,4 @@
-//! Checks a signed assertion as SAML profiles §4.1.4.3 demands, and reads the identity.
+//! Validates a signed assertion as SAML profiles §4.1.4.3 requires, and extracts the identity.
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -11,18 +11,18 @@ use crate::{Claims, Identity};
 
 const BEARER: &str = "urn:oasis:names:tc:SAML:2.0:cm:bearer";
 const TRANSIENT: &str = "urn:oasis:names:tc:SAML:2.0:nameid-format:transient";
-/// How far the provider's clock may be from the gateway's.
+/// Maximum clock skew between the provider and the gateway.
 const CLOCK_SKEW_MS: u64 = 60_000;
-/// An older assertion is refused regardless of its expiry. That bounds how long a use must be
+/// An older assertion is rejected regardless of its expiry. This bounds how long a used assertion must be
 /// remembered.
 const AGE_MS_MAX: u64 = 24 * 3_600_000;
 
-/// What an assertion must say to be taken.
+/// The values that an assertion must match to be accepted.
 pub(super) struct Expected<'a> {
     pub(super) issuer: &'a str,
     pub(super) audience: &'a str,
     pub(super) recipient: &'a str,
-    /// The request that is being answered. Devices bring assertions that the gateway didn't ask for.
+    /// The ID of the request that the assertion responds to. Devices present unsolicited assertions.
     pub(super) request_id: Option<&'a str>,
     pub(super) now_ms: u64,
 }
@@ -43,7 +43,7 @@ pub(super) fn identity(
     let valid_until_ms = check_times(assertion, conditions, confirmation, expected.now_ms)?;
     if expected.request_id.is_some() && assertion.all(ASSERTION, "AuthnStatement").next().is_none()
     {
-        return Err("it has no AuthnStatement, so it doesn't say that anybody signed in".to_owned());
+        return Err("it has no AuthnStatement, so it doesn't confirm a sign-in".to_owned());
     }
 
     let name_id = subject.one(ASSERTION, "NameID")?;
@@ -51,7 +51,7 @@ pub(super) fn identity(
     let is_transient = name_id.attribute("Format") == Some(TRANSIENT);
     let name = match &settings.name_attribute {
         Some(attribute) => texts(&claims, attribute).into_iter().next().ok_or_else(|| {
-            format!("it lacks the attribute {attribute:?}: let the provider send it, or change name_attribute")
+            format!("it lacks the attribute {attribute:?}: configure the provider to send it, or change name_attribute")
         })?,
         None if is_transient => {
             return Err("its NameID changes with every sign-in: set name_attribute".to_owned());
@@ -59,14 +59,14 @@ pub(super) fn identity(
         None => name_id.text.clone(),
     };
     if name.is_empty() || name_id.text.is_empty() {
-        return Err("it names nobody".to_owned());
+        return Err("its NameID or name attribute is empty".to_owned());
     }
     let subject = if is_transient { name.clone() } else { name_id.text.clone() };
     let groups = texts(&claims, &settings.groups_attribute);
     claims.insert("iss".to_owned(), json!(issuer));
     claims.insert("sub".to_owned(), json!(subject));
     claims.insert("acr".to_owned(), json!(context_class(assertion)));
-    // With the recipient in the hash, one organisation's provider can't use up the ids of another's.
+    // The hash includes the recipient, so that one organization's provider can't consume another's IDs.
     let id = assertion.attribute("ID").ok_or("its Assertion has no ID")?;
     let proof_hash = Sha256::digest(["saml", expected.recipient, issuer, id].join("\0")).into();
     Ok(Identity { subject, name, groups, claims, proof_hash, valid_until_ms })
@@ -78,11 +78,11 @@ fn check_conditions(conditions: &Element, audience: &str) -> Result<(), String> 
         restriction.all(ASSERTION, "Audience").any(|named| named.text == audience)
     };
     if restrictions.peek().is_none() || !restrictions.all(names_gateway) {
-        return Err(format!("it is meant for another service: its audience must be {audience:?}"));
+        return Err(format!("it is intended for another service: its audience must be {audience:?}"));
     }
     let known = ["AudienceRestriction", "OneTimeUse", "ProxyRestriction"];
     if !conditions.children.iter().all(|child| known.iter().any(|name| child.is(ASSERTION, name))) {
-        return Err("it has a condition that the gateway doesn't know".to_owned());
+        return Err("it has a condition that the gateway doesn't support".to_owned());
     }
     Ok(())
 }
@@ -95,18 +95,18 @@ fn confirmation<'a>(subject: &'a Element, expected: &Expected<'_>) -> Result<&'a
         .flat_map(|confirmation| confirmation.all(ASSERTION, "SubjectConfirmationData"))
         .find(|data| data.attribute("Recipient") == Some(expected.recipient))
         .ok_or_else(|| {
-            format!("it confirms no bearer for the recipient {:?}", expected.recipient)
+            format!("it has no bearer confirmation for the recipient {:?}", expected.recipient)
         })?;
     if expected.request_id.is_some() && data.attribute("InResponseTo") != expected.request_id {
         return Err(
-            "it doesn't answer this browser's request: sign in again from the gateway's page"
+            "it isn't a response to this browser's request: sign in again from the gateway's page"
                 .to_owned(),
         );
     }
     Ok(data)
 }
 
-/// Returns the time from which on the assertion is refused.
+/// Validates the timestamps, and returns the time at which the assertion stops being accepted.
 fn check_times(
     assertion: &Element,
     conditions: &Element,
@@ -125,7 +125,7 @@ fn check_times(
     if now_ms + CLOCK_SKEW_MS < start {
         let seconds = (start - now_ms) / 1000;
         return Err(format!(
-            "it becomes valid in {seconds} s: check the clocks of provider and gateway"
+            "it becomes valid in {seconds} s: check the clocks of the provider and the gateway"
         ));
     }
     if now_ms >= end + CLOCK_SKEW_MS {
@@ -138,7 +138,7 @@ fn check_times(
 fn time_ms(element: &Element, attribute: &str) -> Result<Option<u64>, String> {
     let Some(text) = element.attribute(attribute) else { return Ok(None) };
     let time =
-        OffsetDateTime::parse(text, &Rfc3339).map_err(|_| format!("its {attribute} is no time"))?;
+        OffsetDateTime::parse(text, &Rfc3339).map_err(|_| format!("its {attribute} isn't a valid timestamp"))?;
     Ok(Some(u64::try_from(time.unix_timestamp_nanos() / 1_000_000).unwrap_or_default()))
 }
 

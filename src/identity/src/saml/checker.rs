@@ -1,4 +1,4 @@
-//! The service provider's side of one SAML provider.
+//! The gateway's service provider role for one SAML identity provider.
 
 use std::time::Duration;
 
@@ -16,10 +16,10 @@ use crate::{Error, Finding, Identity};
 
 const POST_BINDING: &str = "urn:oasis:names:tc:SAML:2.0:bindings:HTTP-POST";
 const STATUS: &str = "urn:oasis:names:tc:SAML:2.0:status:";
-/// Longer status codes are cut in messages, because the status is unauthenticated input.
+/// Longer status codes are truncated in messages, because the status is unauthenticated input.
 const STATUS_CHARACTERS_MAX: usize = 40;
 
-/// Makes sign-in requests for one provider, and checks the provider's answers.
+/// Creates authentication requests for one provider, and verifies the provider's responses.
 pub struct Checker {
     settings: Settings,
     provider: Metadata,
@@ -28,10 +28,11 @@ pub struct Checker {
 }
 
 impl Checker {
-    /// Reads the settings. `entity_id` names the gateway unless the settings do; answers are posted to `answer_url`.
+    /// Creates a checker from the settings. `entity_id` identifies the gateway unless the settings override it.
+    /// The provider posts responses to `answer_url`.
     ///
     /// # Errors
-    /// [`Error::Misconfigured`] if the metadata can't be used.
+    /// [`Error::Misconfigured`] if the metadata is invalid.
     pub fn new(settings: &Settings, entity_id: &str, answer_url: &str) -> Result<Self, Error> {
         let provider = Metadata::parse(&settings.metadata_xml).map_err(|why| {
             Error::Misconfigured(format!(
@@ -61,12 +62,12 @@ impl Checker {
         )
     }
 
-    /// Returns where to send a browser to sign in. The provider sends `relay_state` back with its answer.
+    /// Returns the sign-in URL to redirect a browser to. The provider returns `relay_state` with its response.
     ///
-    /// `request_id` must be unpredictable, tied to the browser, and begin with a letter or `_`.
+    /// `request_id` must be unpredictable and bound to the browser, and must start with a letter or `_`.
     ///
     /// # Errors
-    /// [`Error::Misconfigured`] if the provider takes no requests by redirect.
+    /// [`Error::Misconfigured`] if the provider doesn't support the HTTP-Redirect binding.
     pub fn begin(&self, request_id: &str, relay_state: &str, now_ms: u64) -> Result<String, Error> {
         let mut url = self.sign_in_url()?.clone();
         let id = xml_escape(request_id);
@@ -86,7 +87,7 @@ impl Checker {
         Ok(url.into())
     }
 
-    /// Checks the form field `SAMLResponse` as the answer to that request. Keeps the thread busy.
+    /// Verifies the `SAMLResponse` form field as the response to the given request. CPU-bound.
     ///
     /// # Errors
     /// [`Error::Refused`] with the reason.
@@ -99,7 +100,7 @@ impl Checker {
         self.read(saml_response, Some(request_id), now_ms).map_err(refused)
     }
 
-    /// Checks a `Response` or bare `Assertion`, in base64 or base64url, that a device brings. Keeps the thread busy.
+    /// Verifies a `Response` or bare `Assertion`, in base64 or base64url, that a device presents. CPU-bound.
     ///
     /// # Errors
     /// [`Error::Refused`] with the reason.
@@ -107,17 +108,17 @@ impl Checker {
         self.read(proof, None, now_ms).map_err(refused)
     }
 
-    /// Returns readable findings about the provider's metadata.
+    /// Returns human-readable findings about the provider's metadata.
     pub fn check(&self, now_ms: u64) -> Vec<Finding> {
         let Metadata { entity_id, certificates_end: end, .. } = &self.provider;
         let mut findings = vec![
             Finding::good(format!(
-                "the provider {entity_id} must know the gateway as {} and post answers to {}",
+                "the provider {entity_id} must have the gateway registered as {} and post responses to {}",
                 self.entity_id, self.answer_url
             )),
             self.sign_in_url().map_or_else(
                 |error| Finding::bad(error.to_string()),
-                |url| Finding::good(format!("people sign in at {url}")),
+                |url| Finding::good(format!("users sign in at {url}")),
             ),
             if end.unix_duration() > Duration::from_millis(now_ms) {
                 Finding::good(format!("the provider's signing certificate is valid until {end}"))
@@ -127,10 +128,10 @@ impl Checker {
                 ))
             },
         ];
-        // Keycloak says this of a whole realm but decides for each client, so it isn't an error.
+        // Keycloak advertises this for a whole realm but enforces it per client, so it isn't an error.
         if self.provider.wants_signed_requests {
             findings.push(Finding::good(
-                "the provider prefers signed requests: let it take the gateway's unsigned ones",
+                "the provider prefers signed requests: configure it to accept the gateway's unsigned ones",
             ));
         }
         findings
@@ -138,7 +139,7 @@ impl Checker {
 
     fn sign_in_url(&self) -> Result<&Url, Error> {
         self.provider.sign_in_url.as_ref().ok_or_else(|| {
-            let why = "people can't sign in: the metadata has no SingleSignOnService with the binding HTTP-Redirect";
+            let why = "users can't sign in: the metadata has no SingleSignOnService with the HTTP-Redirect binding";
             Error::Misconfigured(why.to_owned())
         })
     }
@@ -149,10 +150,10 @@ impl Checker {
         request_id: Option<&str>,
         now_ms: u64,
     ) -> Result<Identity, String> {
-        let xml = decode(encoded).ok_or("it isn't UTF-8 text in base64")?;
+        let xml = decode(encoded).ok_or("it isn't base64-encoded UTF-8")?;
         let xml = xml.trim_start_matches('\u{feff}').trim();
         let root =
-            Element::parse(xml).map_err(|why| format!("its XML can't be read: {why:.200}"))?;
+            Element::parse(xml).map_err(|why| format!("its XML can't be parsed: {why:.200}"))?;
         if root.is(PROTOCOL, "Response") {
             self.check_response(&root)?;
         }
@@ -167,13 +168,13 @@ impl Checker {
         assertion::identity(signed, &expected, &self.settings)
     }
 
-    /// The `Response` may be unsigned, so its content can only be a reason to refuse.
+    /// The `Response` may be unsigned, so its content is only ever used as a reason to reject it.
     fn check_response(&self, response: &Element) -> Result<(), String> {
         let code = response.one(PROTOCOL, "Status")?.one(PROTOCOL, "StatusCode")?;
         if status_name(code) != "Success" {
             let name = status_name(code.one(PROTOCOL, "StatusCode").unwrap_or(code));
             return Err(format!(
-                "the provider signed nobody in (status {name}): see the provider's log"
+                "sign-in failed at the provider (status {name}): see the provider's log"
             ));
         }
         if response.attribute("Destination").is_some_and(|named| named != self.answer_url) {
@@ -197,9 +198,9 @@ fn decode(encoded: &str) -> Option<String> {
 }
 
 fn refused(why: String) -> Error {
-    Error::Refused(format!("the SAML answer is refused: {why}"))
+    Error::Refused(format!("the SAML response was rejected: {why}"))
 }
 
 fn not_begun(cause: impl std::fmt::Display) -> Error {
-    Error::Unavailable(format!("couldn't make a SAML request: {cause}"))
+    Error::Unavailable(format!("failed to create a SAML request: {cause}"))
 }

@@ -1,4 +1,4 @@
-//! What a provider's metadata says.
+//! Parses a provider's SAML metadata.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -9,12 +9,12 @@ use x509_cert::der::{DateTime, Decode};
 use super::xml::{Element, METADATA};
 
 const REDIRECT_BINDING: &str = "urn:oasis:names:tc:SAML:2.0:bindings:HTTP-Redirect";
-/// Metadata with more signing certificates is refused: each is tried on every answer.
+/// Maximum number of signing certificates in the metadata, because each is tried on every response.
 const CERTIFICATES_MAX: usize = 8;
 
 pub(super) struct Metadata {
     pub(super) entity_id: String,
-    /// Where browsers are sent. A provider that only vouches for devices needs no such address.
+    /// The URL that browsers are redirected to. A provider that only authenticates devices doesn't need one.
     pub(super) sign_in_url: Option<Url>,
     /// The signing certificates in base64.
     pub(super) certificates: Vec<String>,
@@ -40,11 +40,11 @@ impl Metadata {
             return Err(format!("it may have at most {CERTIFICATES_MAX} signing certificates"));
         }
         let ends: Option<Vec<_>> = certificates.iter().map(|text| end_of(text)).collect();
-        let ends = ends.ok_or("a signing certificate can't be read")?;
+        let ends = ends.ok_or("a signing certificate can't be parsed")?;
         let sign_in_url = provider
             .all(METADATA, "SingleSignOnService")
             .find(|service| service.attribute("Binding") == Some(REDIRECT_BINDING))
-            .map(|service| location(service).ok_or("its sign-in address is no http(s) URL"));
+            .map(|service| location(service).ok_or("its sign-in location isn't an http(s) URL"));
         Ok(Self {
             entity_id: entity.attribute("entityID").ok_or("it has no entityID")?.to_owned(),
             sign_in_url: sign_in_url.transpose()?,

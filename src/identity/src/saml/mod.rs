@@ -1,13 +1,13 @@
 //! SAML 2.0: the gateway as service provider.
 //!
 //! ```text
-//!   begin ──► redirect with a request ──► provider ──► POST with an answer ──► finish
-//!     └── the request's id, in a cookie ───────────────────────────────────────┘
+//!   begin ──► redirect with a request ──► provider ──► POST with a response ──► finish
+//!     └── the request ID, in a cookie ──────────────────────────────────────────┘
 //!
-//!   answer ──► xml: bounds, no DTD ──► signature: shape, then the provider's key ──► assertion: who, for whom, when
+//!   response ──► xml: limits, no DTD ──► signature: structure, key ──► assertion: subject, audience, time
 //! ```
 //!
-//! A checker remembers nothing, so any node takes the answer. The caller refuses replays by
+//! A checker is stateless, so any node can handle the response. The caller rejects replays using
 //! [`Identity::proof_hash`](crate::Identity::proof_hash).
 
 #[cfg(feature = "saml")]
@@ -31,15 +31,15 @@ use utoipa::ToSchema;
 #[serde(deny_unknown_fields)]
 #[schema(as = SamlSettings)]
 pub struct Settings {
-    /// The provider's metadata: its entity id, its sign-in address and the certificates that it signs with.
+    /// The provider's metadata, which contains its entity ID, sign-in URL and signing certificates.
     pub metadata_xml: String,
-    /// The gateway's entity id at the provider. Left out, it is the address of the gateway's metadata.
+    /// The gateway's entity ID at the provider. Default: the URL of the gateway's metadata.
     #[serde(default)]
     pub entity_id: Option<String>,
-    /// The attribute that names a person. Left out, the `NameID` does.
+    /// The attribute that provides a user's name. Default: the `NameID`.
     #[serde(default)]
     pub name_attribute: Option<String>,
-    /// The attribute that lists a person's groups.
+    /// The attribute that lists a user's groups.
     #[serde(default = "default_groups_attribute")]
     pub groups_attribute: String,
 }

@@ -1,7 +1,7 @@
 //! Finds the one assertion that the provider signed.
 //!
-//! Signature wrapping needs a second assertion, or a signature that stands apart from the signed
-//! element. Only the shape of SAML core §5.4 is accepted, which has room for neither.
+//! Signature wrapping requires a second assertion, or a signature that is detached from the signed
+//! element. Only the structure in SAML core §5.4 is accepted, which allows neither.
 
 use saml_rs::crypto::verify_signature;
 
@@ -32,14 +32,14 @@ pub(super) fn signed_assertion<'a>(
     certificates: &[String],
 ) -> Result<&'a Element, String> {
     if !root.anywhere("EncryptedAssertion").is_empty() {
-        return Err("its assertion is encrypted: switch encryption off at the provider".to_owned());
+        return Err("its assertion is encrypted: disable encryption at the provider".to_owned());
     }
     let (response, assertion) = if root.is(PROTOCOL, "Response") {
         (Some(root), root.one(ASSERTION, "Assertion")?)
     } else if root.is(ASSERTION, "Assertion") {
         (None, root)
     } else {
-        return Err("it is neither a Response nor an Assertion of SAML 2.0".to_owned());
+        return Err("it is not a SAML 2.0 Response or Assertion".to_owned());
     };
     if root.anywhere("Assertion").len() != 1 {
         return Err("it must have exactly one Assertion".to_owned());
@@ -52,21 +52,21 @@ pub(super) fn signed_assertion<'a>(
         }
     }
     if root.anywhere("Signature").len() != in_place {
-        return Err("a signature is out of place".to_owned());
+        return Err("a signature is in an unexpected location".to_owned());
     }
     if in_place == 0 {
-        return Err("it isn't signed: let the provider sign assertions".to_owned());
+        return Err("it isn't signed: configure the provider to sign assertions".to_owned());
     }
     // The library verifies the first signature. Each of the two possible ones covers the assertion.
     match verify_signature(xml, certificates) {
         Ok((true, Some(_))) => Ok(assertion),
-        _ => Err("the signature isn't the provider's, or the text was changed after signing; \
+        _ => Err("the signature isn't the provider's, or the XML was modified after signing; \
                   if the provider has a new key, store its new metadata"
             .to_owned()),
     }
 }
 
-/// Checks that a signature covers the whole element that it stands in, with strong algorithms.
+/// Checks that a signature covers its entire enclosing element and uses strong algorithms.
 fn check_shape(signature: &Element, signed: &Element) -> Result<(), String> {
     let reference = signature.one(SIGNATURE, "SignedInfo")?.one(SIGNATURE, "Reference")?;
     let target = reference.attribute("URI").and_then(|uri| uri.strip_prefix('#'));
@@ -76,7 +76,7 @@ fn check_shape(signature: &Element, signed: &Element) -> Result<(), String> {
         || signature.anywhere("Transform").len() > TRANSFORMS.len()
         || !signature.anywhere("Object").is_empty()
     {
-        return Err("a signature must cover just the element that it stands in".to_owned());
+        return Err("a signature must cover exactly its enclosing element".to_owned());
     }
     let allowed: [(&str, &[&str]); 4] = [
         ("SignatureMethod", &METHODS),
@@ -90,7 +90,7 @@ fn check_shape(signature: &Element, signed: &Element) -> Result<(), String> {
         };
         if !signature.anywhere(name).into_iter().all(is_allowed) {
             return Err(format!(
-                "its {name} isn't accepted: let the provider use {}",
+                "its {name} isn't accepted: configure the provider to use {}",
                 algorithms[0]
             ));
         }

@@ -1,8 +1,8 @@
-//! Reads XML with the parser that signatures are verified on, so that the gateway reads exactly the
+//! Parses XML with the same parser that signature verification uses, so that the gateway reads exactly the
 //! signed content.
 //!
-//! The tree of `saml_rs` drops namespaces: it reads `xmlns:NotOnOrAfter="…"`, which a signature doesn't cover, as an
-//! attribute. That tree is therefore only built to enforce bounds.
+//! The `saml_rs` tree drops namespaces: it treats `xmlns:NotOnOrAfter="…"`, which a signature doesn't cover, as an
+//! attribute. That tree is therefore built only to enforce the limits.
 
 use saml_rs::xml::{XmlLimits, dom};
 use uppsala::{Document, NodeId};
@@ -12,9 +12,9 @@ pub(super) const PROTOCOL: &str = "urn:oasis:names:tc:SAML:2.0:protocol";
 pub(super) const METADATA: &str = "urn:oasis:names:tc:SAML:2.0:metadata";
 pub(super) const SIGNATURE: &str = "http://www.w3.org/2000/09/xmldsig#";
 
-/// Larger documents are refused unread.
+/// Maximum size of a document. Larger documents are rejected without being parsed.
 const BYTES_MAX: usize = 256 * 1024;
-/// Documents whose elements nest deeper are refused.
+/// Maximum nesting depth of elements. Deeper documents are rejected.
 const DEPTH_MAX: usize = 32;
 
 /// An element with its namespace resolved.
@@ -24,12 +24,12 @@ pub(super) struct Element {
     /// The attributes without a namespace: SAML defines no others.
     attributes: Vec<(String, String)>,
     pub(super) children: Vec<Element>,
-    /// All text inside, trimmed. A comment doesn't end the text, since signatures ignore comments.
+    /// All text content, trimmed. A comment doesn't terminate the text, because signatures ignore comments.
     pub(super) text: String,
 }
 
 impl Element {
-    /// Returns the root of a document, or what is wrong with the document.
+    /// Parses a document and returns its root element.
     pub(super) fn parse(xml: &str) -> Result<Self, String> {
         let limits =
             XmlLimits { max_bytes: BYTES_MAX, max_depth: DEPTH_MAX, ..XmlLimits::default() };
@@ -43,9 +43,9 @@ impl Element {
         let mut attributes = Vec::new();
         for (position, attribute) in element.attributes.iter().enumerate() {
             let name = &attribute.name.local_name;
-            // The signature library finds attributes by local name, and might take `x:ID` for `ID`.
+            // The signature library looks up attributes by local name, and might mistake `x:ID` for `ID`.
             if element.attributes[..position].iter().any(|other| other.name.local_name == *name) {
-                return Err("an element has two attributes of one name".to_owned());
+                return Err("an element has two attributes with the same name".to_owned());
             }
             if attribute.name.prefix.is_none() {
                 attributes.push((name.to_string(), attribute.value.to_string()));
@@ -72,7 +72,7 @@ impl Element {
         self.attributes.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
-    /// Returns the children of that name.
+    /// Returns the children with the given name.
     pub(super) fn all(
         &self,
         namespace: &'static str,
@@ -81,7 +81,7 @@ impl Element {
         self.children.iter().filter(move |child| child.is(namespace, name))
     }
 
-    /// Returns the only child of that name, or says that there is none or several.
+    /// Returns the only child with the given name, or an error if there is none or more than one.
     pub(super) fn one(&self, namespace: &'static str, name: &'static str) -> Result<&Self, String> {
         let mut found = self.all(namespace, name);
         match (found.next(), found.next()) {
@@ -90,7 +90,7 @@ impl Element {
         }
     }
 
-    /// Returns the elements of that name at any depth and in any namespace, this element included.
+    /// Returns the elements with the given name at any depth and in any namespace, including this element.
     pub(super) fn anywhere(&self, name: &str) -> Vec<&Self> {
         let below = self.children.iter().flat_map(|child| child.anywhere(name));
         (self.name == name).then_some(self).into_iter().chain(below).collect()

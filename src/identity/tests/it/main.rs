@@ -1,4 +1,4 @@
-//! The checkers against what other programs sign: OpenSSL for certificates, xmlsec1 for SAML.
+//! Tests the checkers against credentials signed by other tools: OpenSSL for certificates, xmlsec1 for SAML.
 
 mod certificate;
 mod rules;

@@ -56,7 +56,7 @@ fn claims_are_found_by_path_and_compared_as_text_or_number() {
 }
 
 #[test]
-fn a_condition_that_could_match_by_mistake_is_refused() {
+fn a_condition_that_could_match_by_mistake_is_rejected() {
     let fine = json!({"claim": "a", "equals": "b"});
     for (written, words) in [
         (json!({}), "expected one of"),

@@ -1,4 +1,4 @@
-//! SAML answers that xmlsec1 signed, as they were signed and rearranged.
+//! Tests with SAML responses signed by xmlsec1, both unmodified and rearranged.
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -27,7 +27,7 @@ fn finish(provider: &SamlProvider, xml: &str) -> Result<Identity, Error> {
     checker(&provider.metadata(), None)?.finish(&STANDARD.encode(xml), "_asked", now_ms())
 }
 
-/// Returns the first element of that name with its tags.
+/// Returns the first element with the given name, including its tags.
 fn element(xml: &str, name: &str) -> String {
     let (start, end) = (format!("<{name}"), format!("</{name}>"));
     let inside = xml.split_once(&start).and_then(|(_, rest)| rest.split_once(&end));
@@ -35,7 +35,7 @@ fn element(xml: &str, name: &str) -> String {
 }
 
 #[test]
-fn another_node_takes_the_answer_to_a_request() {
+fn another_node_accepts_the_response_to_a_request() {
     let Some(provider) = SamlProvider::new() else { return };
     let [first, second] = [(); 2].map(|()| checker(&provider.metadata(), None).unwrap());
     let begun = first.begin("_asked", "/a?b&c", now_ms()).unwrap();
@@ -62,7 +62,7 @@ fn another_node_takes_the_answer_to_a_request() {
 }
 
 #[test]
-fn every_spelling_of_an_assertion_is_the_same_proof_of_the_same_person() {
+fn every_encoding_of_an_assertion_yields_the_same_hash_and_identity() {
     let Some(provider) = SamlProvider::new() else { return };
     let plain = plain();
     let signed = provider.sign(&plain);
@@ -85,9 +85,9 @@ fn every_spelling_of_an_assertion_is_the_same_proof_of_the_same_person() {
     assert_ne!(next.proof_hash, ann.proof_hash);
 }
 
-/// The forms are those of Somorovsky et al., "On Breaking SAML" (2012), and their later variants.
+/// The attacks are from Somorovsky et al., "On Breaking SAML" (2012), and their later variants.
 #[test]
-fn wrapped_signatures_are_refused() {
+fn wrapped_signatures_are_rejected() {
     let Some(provider) = SamlProvider::new() else { return };
     let plain = plain();
     let (signed, answer) = (provider.sign(&plain), provider.sign(&response(&plain)));
@@ -107,10 +107,10 @@ fn wrapped_signatures_are_refused() {
         let object = format!("<ds:Object>{plain}</ds:Object>");
         for (form, xml) in [
             (
-                "answer inside its signature",
+                "response inside its signature",
                 with(&forged_answer, &holding(&outer, &response(&plain))),
             ),
-            ("answer beside its signature", with(&forged_answer, &(response(&plain) + &outer))),
+            ("response beside its signature", with(&forged_answer, &(response(&plain) + &outer))),
             ("forged one first", response(&format!("{forged}{signed}"))),
             ("forged one last", response(&format!("{signed}{forged}"))),
             ("signed one inside", response(&with(&forged, &signed))),
@@ -119,9 +119,9 @@ fn wrapped_signatures_are_refused() {
             ("inside an object", response(&with(&forged, &holding(&signature, &object)))),
             ("inside extensions", with(&forged_answer, &extension(&signed))),
             ("forged one inside the signature", response(&holding(&signed, &forged))),
-            ("empty answer inside extensions", with(&forged_answer, &extension(&empty_answer))),
+            ("empty response inside extensions", with(&forged_answer, &extension(&empty_answer))),
             (
-                "empty answer inside its signature",
+                "empty response inside its signature",
                 with(&forged_answer, &holding(&of_empty, &response(""))),
             ),
             ("second root", format!("{answer}{forged_answer}")),
@@ -141,7 +141,7 @@ fn wrapped_signatures_are_refused() {
 }
 
 #[test]
-fn a_signed_assertion_is_refused_unless_all_that_it_says_fits() {
+fn a_signed_assertion_is_rejected_unless_all_its_fields_are_valid() {
     let Some(provider) = SamlProvider::new() else { return };
     let restriction = element(&plain(), "saml:AudienceRestriction");
     let transform = r#"<ds:Transform Algorithm="http://www.w3.org/2001/10/xml-exc-c14n#"/>"#;
@@ -157,7 +157,7 @@ fn a_signed_assertion_is_refused_unless_all_that_it_says_fits() {
         ("NotOnOrAfter", "Address", "no NotOnOrAfter"),
         ("</saml:Conditions>", "<saml:Condition/></saml:Conditions>", "a condition"),
         ("AuthnStatement", "Statement", "no AuthnStatement"),
-        ("ann@example.com", " ", "names nobody"),
+        ("ann@example.com", " ", "is empty"),
         ("2001/04/xmldsig-more#rsa-sha256", "2000/09/xmldsig#rsa-sha1", "SignatureMethod"),
         ("2001/04/xmlenc#sha256", "2000/09/xmldsig#sha1", "DigestMethod"),
         (transform, without_subject, "Transform"),
@@ -166,7 +166,7 @@ fn a_signed_assertion_is_refused_unless_all_that_it_says_fits() {
         assert_says(finish(&provider, &response(&signed)), words);
     }
     assert_says(finish(&provider, &response(&plain())), "isn't signed");
-    assert_says(finish(&provider, &response("<saml:EncryptedAssertion/>")), "encryption off");
+    assert_says(finish(&provider, &response("<saml:EncryptedAssertion/>")), "disable encryption");
     assert_says(
         finish(&provider, &response("").replace("Success", "RequestDenied")),
         "RequestDenied",
@@ -175,7 +175,7 @@ fn a_signed_assertion_is_refused_unless_all_that_it_says_fits() {
 }
 
 #[test]
-fn only_keys_in_the_metadata_count_and_two_may_overlap() {
+fn only_keys_in_the_metadata_are_trusted_and_two_may_overlap() {
     let (Some(old), Some(new)) = (SamlProvider::new(), SamlProvider::new()) else { return };
     let signed = new.sign(&plain());
     assert_says(finish(&old, &signed), "isn't the provider's");
@@ -201,7 +201,7 @@ fn only_keys_in_the_metadata_count_and_two_may_overlap() {
     );
     assert_says(
         checker(&old.metadata().replace("https://", "javascript:"), None),
-        "no http(s) URL",
+        "isn't an http(s) URL",
     );
     assert_says(checker(&both.metadata(), None), "IDPSSODescriptor");
 }

@@ -1,6 +1,6 @@
-//! A certificate authority that OpenSSL runs, with its OCSP responder and revocation list on a loopback port.
+//! A CA implemented with OpenSSL, with its OCSP responder and CRL on a loopback port.
 //!
-//! `openssl ocsp -port` listens on every address, so each question is handed to `openssl ocsp` in a file instead.
+//! `openssl ocsp -port` listens on all addresses, so each request is passed to `openssl ocsp` in a file instead.
 
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,14 +23,14 @@ certificate=root.crt\nprivate_key=root.key\ndefault_md=sha256\ndefault_days=30\n
 
 pub(crate) struct Authority {
     pub(crate) files: Workshop,
-    /// Answers POST as OCSP responder, and GET with the revocation list. Both are valid for a day.
+    /// Serves OCSP responses on POST and the CRL on GET. Both are valid for a day.
     pub(crate) url: String,
     responder: Mutex<Option<&'static str>>,
     requests: AtomicUsize,
 }
 
 impl Authority {
-    /// Makes `root.crt`, and serves until the test's runtime ends.
+    /// Creates `root.crt`, and serves requests until the test's runtime shuts down.
     pub(crate) async fn start() -> Option<Arc<Self>> {
         let files = Workshop::with(&["openssl"])?;
         for (file, content) in
@@ -58,7 +58,7 @@ impl Authority {
         Some(authority)
     }
 
-    /// Returns the extensions of a smart card of `NAME@example.com` that names the responder.
+    /// Returns the extensions for a smart card of `NAME@example.com`, including the responder URL.
     pub(crate) fn card(&self, name: &str) -> String {
         format!(
             "keyUsage=critical,digitalSignature\nextendedKeyUsage=clientAuth,{SMART_CARD_LOGON}\ncertificatePolicies={POLICY}
@@ -98,7 +98,7 @@ authorityInfoAccess=OCSP;URI:{}\n",
         self.files.read("list")
     }
 
-    /// Sets the responder's options. With `None` the server hangs up on every request.
+    /// Sets the responder's options. With `None`, the server closes every connection without responding.
     pub(crate) fn respond(&self, options: Option<&'static str>) {
         *self.responder.lock().expect("no holder panics") = options;
     }

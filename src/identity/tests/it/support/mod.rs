@@ -1,4 +1,4 @@
-//! Identity providers that other programs play.
+//! Test identity providers implemented with external tools.
 
 #![allow(dead_code, reason = "the gateway's tests share these files, and each user needs a part")]
 
@@ -21,18 +21,18 @@ pub(crate) fn now_ms() -> u64 {
 pub(crate) struct Workshop(tempfile::TempDir);
 
 impl Workshop {
-    /// Says NOT RUN and returns `None` if one of the programs isn't installed.
+    /// Prints NOT RUN and returns `None` if one of the programs isn't installed.
     pub(crate) fn with(programs: &[&str]) -> Option<Self> {
         for program in programs {
             if Command::new(program).arg("version").output().is_err() {
-                eprintln!("NOT RUN on this machine: a test of proofs ({program} isn't installed)");
+                eprintln!("NOT RUN on this machine: a credential test ({program} isn't installed)");
                 return None;
             }
         }
         Some(Self(tempfile::tempdir().expect("a temporary directory")))
     }
 
-    /// Runs a command whose arguments hold no spaces, and returns its output.
+    /// Runs a command whose arguments contain no spaces, and returns its output.
     pub(crate) fn run(&self, line: &str) -> Vec<u8> {
         let words: Vec<_> = line.split_whitespace().collect();
         let output = Command::new(words[0])

@@ -1,4 +1,4 @@
-//! A SAML provider whose signatures xmlsec1 makes.
+//! A SAML provider that signs with xmlsec1.
 
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -35,7 +35,7 @@ impl SamlProvider {
         self.fill_in(&with_template(xml))
     }
 
-    /// Computes the first signature template of a document.
+    /// Computes the signature for the first signature template in a document.
     pub(crate) fn fill_in(&self, xml: &str) -> String {
         self.0.write("in", xml);
         self.0.run("xmlsec1 --sign --privkey-pem key,crt --id-attr:ID Assertion --id-attr:ID Response --output out in");
@@ -63,7 +63,7 @@ pub(crate) fn with_template(xml: &str) -> String {
 pub(crate) fn assertion(id: &str, recipient: &str, request_id: &str) -> String {
     let [now, end] = [now_ms(), now_ms() + 5 * MINUTE_MS].map(|ms| {
         let time = OffsetDateTime::UNIX_EPOCH + std::time::Duration::from_millis(ms);
-        time.format(&Rfc3339).expect("a time of today")
+        time.format(&Rfc3339).expect("a current time can be formatted")
     });
     format!(
         r#"<saml:Assertion xmlns:saml="urn:oasis:names:tc:SAML:2.0:assertion" ID="{id}" Version="2.0" IssueInstant="{now}">
@@ -82,7 +82,7 @@ pub(crate) fn assertion(id: &str, recipient: &str, request_id: &str) -> String {
     )
 }
 
-/// Returns an unsigned, successful answer around `content`.
+/// Returns an unsigned success response that wraps `content`.
 pub(crate) fn response(content: &str) -> String {
     format!(
         r#"<samlp:Response xmlns:samlp="urn:oasis:names:tc:SAML:2.0:protocol" xmlns:saml="urn:oasis:names:tc:SAML:2.0:assertion" ID="_response" Version="2.0">
