@@ -1,15 +1,21 @@
-//! How long to wait before the next attempt. Nothing is ever dropped, so attempts are unlimited.
+//! Backoff between delivery attempts.
+//!
+//! This module only computes delays; `worker::failures` decides when to stop retrying. A rejected event is
+//! dead-lettered as soon as it fails in a batch of its own. An event that fails transiently is dead-lettered
+//! after the sink's `attempts_max` attempts or, if that is unset, after at least `TRIES_MAX` attempts during
+//! which other events were delivered. If an event can't be dead-lettered, it is retried. While the
+//! destination is down, retries continue until the sink is disabled after five days. No event is dropped.
 
 use std::time::Duration;
 
-/// Exponential backoff with full jitter: a random delay below a ceiling that doubles.
+/// Exponential backoff with full jitter: a random delay up to a ceiling that doubles with each failure.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Backoff {
-    /// The shortest delay.
+    /// Minimum delay.
     pub(crate) least: Duration,
     /// The ceiling of the first delay.
     pub(crate) first: Duration,
-    /// The ceiling stops doubling here.
+    /// Maximum value of the ceiling.
     pub(crate) most: Duration,
 }
 
@@ -17,29 +23,29 @@ impl Backoff {
     /// Returns the delay after the given number of failed attempts (1 after the first).
     pub(crate) fn delay(&self, failures: u32) -> Duration {
         let span = self.ceiling(failures).saturating_sub(self.least);
-        // Without randomness the full span is still a correct delay, only not spread.
+        // If no randomness is available, use the maximum delay. It is still valid, but has no jitter.
         let random = getrandom::u64().unwrap_or(u64::MAX);
         let share = random as f64 / u64::MAX as f64;
         self.least + span.mul_f64(share)
     }
 
-    /// Returns the longest delay after that many failed attempts.
+    /// Returns the maximum delay after the given number of failed attempts.
     pub(crate) fn ceiling(&self, failures: u32) -> Duration {
         let doublings = failures.saturating_sub(1).min(31);
         self.first.saturating_mul(1 << doublings).min(self.most)
     }
 }
 
-/// The delays of one sink by class of failure.
+/// A sink's backoff for each failure class.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RetryPolicy {
-    /// A lane's backoff after a temporary failure.
+    /// A lane's backoff after a transient failure.
     pub(crate) transient: Backoff,
     /// A lane's longer backoff after the destination has rejected an event.
     pub(crate) rejected: Backoff,
     /// The backoff of all lanes while the destination is down.
     pub(crate) down: Backoff,
-    /// A longer `Retry-After` is cut to this, so that a wrong header can't stop a sink for good.
+    /// Upper limit for `Retry-After`, so that a bad header can't stall a sink indefinitely.
     pub(crate) retry_after_max: Duration,
 }
 
