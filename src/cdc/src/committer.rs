@@ -1,8 +1,8 @@
-//! The committer: one command for the cursors of all sinks, at most every 100 ms.
+//! Commits the cursors of all sinks in one command, at most every 100 ms.
 //!
-//! Workers hand in their newest progress; a newer one of the same sink replaces an older one that
-//! waits. A commit that failed is tried again with whatever is newest then: cursors only rise, so
-//! repeating an old command does nothing.
+//! Workers submit their latest progress, which replaces any pending submission for the same sink. A failed
+//! commit is retried with the latest progress at that time. Cursors only move forward, so applying an old
+//! command again has no effect.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -20,18 +20,20 @@ use tokio_util::sync::CancellationToken;
 use super::journal::{Journal, WorkError};
 use super::retry::Backoff;
 
-/// The pause between two commits.
+/// The interval between commits.
 pub(crate) const COMMIT_INTERVAL: Duration = Duration::from_millis(100);
-/// Most cursors in one command, so that it stays far below an entry's size; the rest goes in the next.
+/// Maximum number of cursors per command, which keeps it well below the log entry size limit. The remaining
+/// cursors go in the next command.
 const ADVANCES_MAX: usize = 128;
-/// The pause between attempts to commit while the cluster can't.
+/// The backoff between commit attempts while the cluster is unavailable.
 const COMMIT_BACKOFF: Backoff = Backoff {
     least: Duration::from_millis(20),
     first: Duration::from_millis(100),
     most: Duration::from_secs(2),
 };
 
-/// Progress that waits to be committed: at most one entry per sink. Sinks take turns where there are many.
+/// Progress waiting to be committed, at most one entry per sink. If there are too many sinks for one command,
+/// they are served round-robin.
 #[derive(Default)]
 pub(crate) struct Pending {
     waiting: Mutex<Waiting>,
@@ -46,7 +48,7 @@ struct Waiting {
 }
 
 impl Pending {
-    /// Hands in a sink's newest progress.
+    /// Submits a sink's latest progress.
     pub(crate) fn submit(&self, advance: CursorAdvance) {
         let key = (advance.org_id.clone(), advance.sink_id.clone());
         self.lock().advances.insert(key, advance);
@@ -77,12 +79,12 @@ impl Pending {
     }
 
     fn lock(&self) -> MutexGuard<'_, Waiting> {
-        // Each change is one map operation: the map is whole even after a panic.
+        // Each update is a single map operation, so the map is consistent even after a panic.
         self.waiting.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
     }
 }
 
-/// Commits progress until `closing`, and then one last time. Cancels `over` if the epoch has ended.
+/// Commits progress until `closing` is canceled, then one last time. Cancels `over` if the epoch has ended.
 pub(crate) async fn run<J: Journal>(
     journal: Arc<J>,
     pending: Arc<Pending>,
@@ -118,13 +120,13 @@ pub(crate) async fn run<J: Journal>(
                 return;
             }
             Err(WorkError::Refused(refusal)) => {
-                // The next progress of these sinks is a new command.
-                tracing::error!(reason = refusal.detail, "the cluster refused cursors");
+                // Don't retry. These sinks' next progress is sent as a new command.
+                tracing::error!(reason = refusal.detail, "the cluster rejected a cursor commit");
                 COMMIT_INTERVAL
             }
             Err(WorkError::Later(reason)) => {
                 failures += 1;
-                tracing::warn!(%reason, failures, "could not commit cursors, will try again");
+                tracing::warn!(%reason, failures, "failed to commit cursors; retrying");
                 pending.put_back(advances);
                 COMMIT_BACKOFF.delay(failures)
             }
@@ -156,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn sinks_that_are_always_busy_leave_the_others_their_turn() {
+    fn busy_sinks_do_not_starve_the_others() {
         let pending = Pending::default();
         let all = 2 * ADVANCES_MAX + 1;
         (0..all).for_each(|sink| pending.submit(advance(sink)));

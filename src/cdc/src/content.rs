@@ -1,11 +1,12 @@
-//! The current content of documents, for a sink that needs more than the journal holds. (ADR 0050)
+//! Catch-up from current document content, for a sink that needs events the journal no longer has. (ADR 0050)
 //!
 //! ```text
 //!   journal     1:a  2:b  3:a  4:c  5:b │ 6:a …       sequence:document
-//!   by content            3:a  4:c  5:b │ 6:a …       each document once, under its newest event's sequence
+//!   by content            3:a  4:c  5:b │ 6:a …       each document once, at its latest event's sequence
 //! ```
 //!
-//! To cursors, lanes and destinations this is a journal with holes. So a new leader goes on from the cursor, with a newer view.
+//! To cursors, lanes and destinations, this looks like a journal with gaps. A new leader can therefore resume
+//! from the cursor, using a newer view.
 
 use std::collections::BTreeMap;
 
@@ -21,10 +22,10 @@ use super::journal::{READ_BYTES_MAX, READ_EVENTS_MAX};
 use super::unwrap;
 use super::versions::summary;
 
-/// Most documents that are listed at once; for more, the head records are read again.
+/// Maximum number of documents listed per scan. If there are more, the head records are scanned again.
 const LISTED_MAX: usize = 100_000;
 
-/// Iterates over an organisation's documents for one sink, at a fixed log index.
+/// Iterates over an organization's documents for one sink, at a fixed log index.
 pub(crate) struct Contents {
     view: Box<dyn Reader + Send>,
     sink: Sink,
@@ -40,7 +41,7 @@ impl Contents {
         Ok(Self { view, sink, through, listed: BTreeMap::new() })
     }
 
-    /// Returns the sink's next documents above sequence `after`, and the sequence up to which there are no others.
+    /// Returns the sink's next documents after sequence `after`, and the last sequence that the read covered.
     pub(crate) fn read(&mut self, after: u64) -> Result<(Vec<JournalledEvent>, u64), ReadError> {
         let (view, Sink { org_id, filter, created_at, .. }) = (self.view.as_ref(), &self.sink);
         self.listed = self.listed.split_off(&(after + 1));
@@ -67,7 +68,8 @@ impl Contents {
     }
 }
 
-/// Returns a document as a snapshot, or as a tombstone where it is deleted. The same state always gives the same event.
+/// Returns a document as a snapshot, or as a tombstone if it is deleted. The same state always produces the
+/// same event.
 pub(crate) fn document(
     view: &dyn Reader,
     org: &OrgId,
@@ -78,7 +80,7 @@ pub(crate) fn document(
     let head = &stored.document;
     let loaded = (!head.deleted).then(|| load(&stored)).transpose()?;
     let patches = loaded.as_ref().map_or_else(|| "[]".to_owned(), json::content_text);
-    // The position counts too: a document that was deleted and came back has the heads that it had before.
+    // Hash the document sequence too, because a deleted and restored document has the same heads as before.
     let heads = head.heads.iter().fold(Sha256::new(), |all, one| all.chain_update(one.0));
     let change_hash =
         Hash32(heads.chain_update(head.document_sequence.to_be_bytes()).finalize().into());
@@ -99,7 +101,7 @@ pub(crate) fn document(
         observed_at: head.last_modified,
         actor: String::new(),
         patches: patches.into_bytes(),
-        // A document whose newest event is from before cluster version 8 keeps its bytes.
+        // If the document's latest event predates cluster version 8, its encoding must not change.
         provenance: Some(provenance).filter(|known| *known != Provenance::default()),
         wrapping: loaded.as_ref().and_then(unwrap::wrapping),
     };

@@ -1,5 +1,5 @@
-//! Keeps a sink's dead letters in step with the cluster: reports results, reloads the letters after
-//! a redrive or discard, and fetches the events of due letters.
+//! Synchronizes a sink's dead letters with the cluster: reports results, reloads the dead letters after a
+//! redrive or discard, and fetches the events that are due for redelivery.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,38 +18,38 @@ use super::journal::{Journal, WorkError};
 use super::letters::Letters;
 use super::sinks::Delivery;
 
-/// Most events that are fetched at once.
+/// Maximum number of events per fetch.
 const FETCHED_MAX: usize = 16;
-/// The pause after a failed report or read.
+/// The delay after a failed report or read.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Keeps a sink's dead letters in step with the replicated state.
+/// Keeps a sink's dead letters in sync with the replicated state.
 pub(crate) struct Desk<J> {
     journal: Arc<J>,
     sink: Sink,
     /// The worker's copy of the sink's dead letters.
     pub(crate) letters: Letters,
     answers: FuturesUnordered<BoxFuture<'static, Answer>>,
-    /// Whether a report, a read, or the pause after a failure is under way. Only one runs at a
-    /// time, so a read includes all earlier reports.
+    /// Whether a report, a read, or the delay after a failure is in progress. Only one runs at a time, so a
+    /// read reflects all earlier reports.
     is_talking: bool,
     is_fetching: bool,
-    /// Whether the stored letters changed since the last read.
+    /// Whether the stored dead letters have changed since the last read.
     is_stale: bool,
     /// The number of consecutive failed reports.
     failures: u32,
-    /// Whether the cluster had no room for the last report.
+    /// Whether the cluster rejected the last report because the dead-letter queue was full.
     found_no_room: bool,
 }
 
-/// An action that the desk asks of the worker.
+/// An action that the dead-letter sync requests from the worker.
 #[derive(Debug)]
 pub(crate) enum Task {
-    /// Acknowledge these events, which the cluster has stored as letters.
+    /// Acknowledge these events, which the cluster has stored as dead letters.
     Acknowledge(Vec<u64>),
-    /// Deliver these letters' events again.
+    /// Redeliver these dead-lettered events.
     Try(Vec<Delivery>),
-    /// No action is needed; only the desk's own state changed.
+    /// No action is needed; only internal state changed.
     Nothing,
 }
 
@@ -61,7 +61,7 @@ enum Answer {
 }
 
 impl<J: Journal> Desk<J> {
-    /// Creates a desk from the letters stored in the cluster.
+    /// Creates the dead-letter sync from the dead letters stored in the cluster.
     pub(crate) fn new(journal: Arc<J>, sink: Sink, kept: Vec<DeadLetter>) -> Self {
         let letters = Letters::new(sink.order.unwrap_or_default(), kept);
         let answers = FuturesUnordered::new();
@@ -78,21 +78,21 @@ impl<J: Journal> Desk<J> {
         }
     }
 
-    /// Whether the dead letters are at their limit until an operator acts. `wanted` is the size of
-    /// an event that waits to become a letter.
+    /// Whether the dead-letter queue is full and will stay full until an operator intervenes. `wanted` is the
+    /// size of an event that is waiting to be dead-lettered.
     pub(crate) fn is_full(&self, wanted: Option<usize>) -> bool {
         let lacks_room =
             !self.is_talking && wanted.is_some_and(|bytes| !self.letters.has_room(bytes));
         (lacks_room || self.found_no_room) && !self.is_stale && !self.letters.are_leaving()
     }
 
-    /// Schedules a reload of the letters.
+    /// Schedules a reload of the dead letters.
     pub(crate) fn mark_stale(&mut self) {
         self.is_stale = true;
     }
 
-    /// Starts the reports, reads and fetches that are due. `may_try` says whether the sink would
-    /// take events now.
+    /// Starts any reports, reads and fetches that are due. `may_try` specifies whether the sink can currently
+    /// accept events.
     pub(crate) fn begin(&mut self, may_try: bool) {
         if !self.is_talking {
             if std::mem::take(&mut self.is_stale) {
@@ -106,14 +106,14 @@ impl<J: Journal> Desk<J> {
         }
     }
 
-    /// Waits for the next answer; `None` where none is awaited. Cancel-safe.
+    /// Waits for the next operation to complete. Returns `None` if none is in flight. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Option<Task> {
         let answer = self.answers.next().await?;
         Some(self.hear(answer))
     }
 
-    /// Sends the remaining reports until `deadline`, and returns the events that the cluster has
-    /// now stored as letters.
+    /// Sends the remaining reports until `deadline`, and returns the sequences of the events that the cluster
+    /// stored as dead letters.
     pub(crate) async fn finish(&mut self, deadline: Instant) -> Vec<u64> {
         let mut kept = Vec::new();
         loop {
@@ -128,7 +128,7 @@ impl<J: Journal> Desk<J> {
                 }
                 Ok(Some(Answer::Read(_) | Answer::Rested)) => self.is_talking = false,
                 Ok(Some(Answer::Fetched(_))) => {}
-                // The next worker tries the events of a failed report again.
+                // The next worker retries the events in a failed report.
                 Ok(Some(Answer::Told(..)) | None) | Err(_) => return kept,
             }
         }
@@ -147,13 +147,13 @@ impl<J: Journal> Desk<J> {
             Answer::Told(report, Err(error)) => {
                 self.found_no_room = matches!(&error, WorkError::Refused(refusal) if refusal.code == code::DEAD_LETTERS_FULL);
                 self.failures = self.failures.saturating_add(1);
-                // Log at doubling intervals, so that a full sink doesn't flood the log.
+                // Log at exponentially growing intervals, so that a full queue doesn't flood the log.
                 if self.failures.is_power_of_two() {
                     let (org, sink, failures) =
                         (&self.sink.org_id, &self.sink.sink_id, self.failures);
                     tracing::warn!(
                         %org, %sink, %error, failures,
-                        "could not note what became of refused events, will try again"
+                        "failed to record dead-letter updates; retrying"
                     );
                 }
                 self.letters.put_back(report);
@@ -167,7 +167,7 @@ impl<J: Journal> Desk<J> {
                 Task::Nothing
             }
             Answer::Read(Err(reason)) => {
-                tracing::error!(sink = %self.sink.sink_id, %reason, "could not read dead letters");
+                tracing::error!(sink = %self.sink.sink_id, %reason, "failed to read dead letters");
                 self.is_stale = true;
                 self.rest();
                 Task::Nothing
@@ -184,7 +184,7 @@ impl<J: Journal> Desk<J> {
                         Ok(Some(delivery)) => due.push(delivery),
                         Ok(None) => self.letters.discarded(sequence),
                         Err(reason) => {
-                            tracing::error!(sequence, %reason, "could not read a dead letter");
+                            tracing::error!(sequence, %reason, "failed to read a dead letter");
                             self.letters.not_tried(sequence);
                             has_failed = true;
                         }
@@ -252,7 +252,7 @@ impl<J: Journal> Desk<J> {
         self.answers.push(Box::pin(tokio::time::sleep(PAUSE).map(|()| Answer::Rested)));
     }
 
-    /// Reads off the runtime's threads: the store may wait for the disk.
+    /// Runs a read on a blocking thread, because the store may block on disk I/O.
     fn off_runtime<T: Send + 'static>(
         &self,
         read: impl FnOnce(&J) -> Result<T, ReadError> + Send + 'static,

@@ -1,4 +1,4 @@
-//! The one place where an event becomes JSON. Every sink sends these bytes.
+//! Serializes events to JSON. Every sink sends the bytes produced here.
 //!
 //! ```json
 //! {"org_id":"acme","app_id":"alpha","document_id":"units:7","change_hash":"<64 hex>",
@@ -7,8 +7,8 @@
 //!  "received_from":"unit-7","diverged":false}
 //! ```
 //!
-//! The bytes depend on the journalled event alone: a redelivery, by whichever leader, gives the same.
-//! The epoch is therefore never in here. The text has no line break, so it is one line of NDJSON.
+//! The bytes depend only on the journaled event, so a redelivery by any leader is identical. For that reason
+//! they never include the epoch. The output has no line breaks, so it forms one line of NDJSON.
 
 use bytes::Bytes;
 use peat_gateway_host::clock::unix_ms;
@@ -52,8 +52,8 @@ struct ProvenanceFields<'a> {
 
 /// Returns an event's JSON object.
 ///
-/// The patches are the journalled JSON text without line breaks; text that isn't JSON is sent as one
-/// JSON string, no text as `null`, so that one damaged field can't hold a sink up.
+/// The patches are the journaled JSON text with line breaks removed. Invalid JSON is sent as a JSON string
+/// and empty text as `null`, so that one corrupt field can't block a sink.
 pub(crate) fn encode(org: &OrgId, journalled: &JournalledEvent) -> Bytes {
     let JournalledEvent { sequence, event } = journalled;
     let head = json(&Head {
@@ -89,7 +89,7 @@ pub(crate) fn encode(org: &OrgId, journalled: &JournalledEvent) -> Bytes {
     body.into()
 }
 
-/// Returns an event that tries a sink out. It has the fields of every event, the kind `test`, and the sequence 0.
+/// Returns an event for testing a sink. It has the standard event fields, with kind `test` and sequence 0.
 pub fn test_event(org: &OrgId, app: AppId) -> Delivery {
     let event_id = Hash32(Sha256::digest(ulid::Ulid::generate().to_bytes()).into());
     let (document, observed_at) = (DocumentKey::from_trusted("peat:test"), unix_ms());
@@ -126,5 +126,5 @@ fn one_line(patches: &[u8]) -> Vec<u8> {
 }
 
 fn json<T: Serialize>(value: &T) -> Vec<u8> {
-    serde_json::to_vec(value).expect("text and numbers always serialise")
+    serde_json::to_vec(value).expect("strings and numbers always serialize")
 }

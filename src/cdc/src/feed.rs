@@ -1,9 +1,9 @@
 //! The feed: reads the journal ahead of a worker, and encodes the events that pass the sink's
 //! filter.
 //!
-//! The feed holds one batch ready and reads one more; then it waits for the worker. At the end of
-//! the journal it waits for the next applied row. A sink that catches up by content gets its
-//! documents first.
+//! The feed buffers one batch and reads one more, then waits for the worker. At the end of the journal it
+//! waits for the next row to be applied. A sink that is catching up from current content receives its
+//! document snapshots first.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,32 +18,32 @@ use super::journal::Journal;
 use super::sinks::Delivery;
 use super::{encoder, unwrap};
 
-/// Batches that are read ahead of the worker; then reading waits.
+/// Number of batches to read ahead of the worker before reading pauses.
 pub(crate) const BATCHES_AHEAD: usize = 1;
-/// The journal is read again after this long without a notice, or after a failed read.
+/// The journal is read again after this long without a notification, or after a failed read.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A stretch of the journal, as one sink sees it.
+/// A range of the journal, filtered for one sink.
 #[derive(Debug)]
 pub(crate) struct Batch {
-    /// The matching events, in sequence.
+    /// The matching events, in sequence order.
     pub(crate) deliveries: Vec<Delivery>,
-    /// The last sequence of the stretch, including events that the filter left out.
+    /// The last sequence in the range, including events that were filtered out.
     pub(crate) through: u64,
 }
 
 /// Selects the events that a feed reads.
 #[derive(Clone, Debug)]
 pub(crate) struct Source {
-    /// The organisation whose journal is read.
+    /// The organization whose journal is read.
     pub(crate) org_id: OrgId,
     /// The sink's filter, which events must pass.
     pub(crate) filter: SinkFilter,
-    /// The sink's setting of that name.
+    /// The sink's `unwrap_value` setting.
     pub(crate) unwrap_value: Option<bool>,
 }
 
-/// Reads from behind sequence `after` until the receiver is dropped.
+/// Reads the journal, starting after sequence `after`, until the receiver is dropped.
 pub(crate) async fn run<J: Journal>(
     journal: Arc<J>,
     source: Source,
@@ -60,10 +60,9 @@ pub(crate) async fn run<J: Journal>(
     let source = Arc::new(source);
     let mut changes = journal.changes();
     loop {
-        // Reserve a slot first, so that a batch is handed over as soon as it is read.
+        // Reserve a slot first, so that a batch can be sent as soon as it is read.
         let Ok(slot) = batches.reserve().await else { return };
-        // The counter is taken before the read, so a row written during the read ends the wait
-        // below.
+        // Sample the counter before reading, so that a row written during the read wakes the wait below.
         let seen = changes.borrow_and_update().journal;
         match read(&journal, &source, after).await {
             Ok(Some(batch)) => {
@@ -73,7 +72,7 @@ pub(crate) async fn run<J: Journal>(
             }
             Ok(None) => {}
             Err(reason) => {
-                tracing::error!(org = %source.org_id, after, %reason, "could not read the journal");
+                tracing::error!(org = %source.org_id, after, %reason, "failed to read the journal");
             }
         }
         drop(slot);
@@ -87,7 +86,8 @@ pub(crate) async fn run<J: Journal>(
     }
 }
 
-/// Hands over all documents above sequence `after`, and returns where the journal goes on; `None` where the feed ends.
+/// Sends all documents changed after sequence `after`. Returns the sequence after which to resume reading the
+/// journal, or `None` if the feed must stop.
 async fn catch_up(
     org: &OrgId,
     mut contents: Contents,
@@ -112,7 +112,7 @@ async fn catch_up(
                 after = through;
             }
             Err(error) => {
-                tracing::error!(%org, after, %error, "could not read documents for a sink");
+                tracing::error!(%org, after, %error, "failed to read documents for a sink");
                 tokio::time::sleep(RECHECK_INTERVAL).await;
             }
         }
@@ -120,7 +120,7 @@ async fn catch_up(
     Some(after)
 }
 
-/// Reads one batch off the runtime's threads: the store may wait for the disk.
+/// Reads one batch on a blocking thread, because the store may block on disk I/O.
 async fn read<J: Journal>(
     journal: &Arc<J>,
     source: &Arc<Source>,
@@ -137,7 +137,7 @@ async fn read<J: Journal>(
     }
 }
 
-/// Makes an event ready to be sent.
+/// Encodes an event for delivery.
 pub(crate) fn delivery(org: &OrgId, journalled: &JournalledEvent, is_letter: bool) -> Delivery {
     Delivery {
         sequence: journalled.sequence,
@@ -152,7 +152,7 @@ pub(crate) fn delivery(org: &OrgId, journalled: &JournalledEvent, is_letter: boo
     }
 }
 
-/// Filters and encodes; `None` where nothing was read.
+/// Filters and encodes events. Returns `None` if `events` is empty.
 pub(crate) fn batch(source: &Source, after: u64, events: &[JournalledEvent]) -> Option<Batch> {
     let (first, last) = (events.first()?.sequence, events.last()?.sequence);
     if first > after + 1 && after > 0 {
@@ -160,8 +160,8 @@ pub(crate) fn batch(source: &Source, after: u64, events: &[JournalledEvent]) -> 
             org = %source.org_id,
             from = after + 1,
             to = first - 1,
-            "these sequences are not in the journal: they were trimmed while the sink was disabled, \
-             or a restore raised the sequence"
+            "sequences are missing from the journal: they were trimmed while the sink was disabled, \
+             or a restore advanced the sequence"
         );
     }
     let deliveries = events

@@ -1,7 +1,7 @@
-//! Delivery's interface to the cluster: its reads and its few commands.
+//! The reads and commands through which delivery accesses the cluster.
 //!
-//! Reads see what this node has applied. That is enough: the worker's position is its own, and a
-//! command that was decided on an old view is refused by the fence or dropped by `apply`.
+//! Reads see this node's applied state, which is sufficient: each worker tracks its own position, and a
+//! command based on a stale view is rejected by the fence or ignored by `apply`.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -24,24 +24,24 @@ use thiserror::Error;
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
-/// Most events that one read of the journal returns; the next read goes on behind them.
+/// Maximum number of events per journal read. The next read continues after them.
 pub(crate) const READ_EVENTS_MAX: usize = 1000;
-/// Most bytes of events that one read of the journal returns; one event always comes.
+/// Maximum bytes of events per journal read. A single larger event is still returned.
 pub(crate) const READ_BYTES_MAX: usize = 4 << 20;
-/// Percent of an organisation's journal quota up to which delivered rows are kept for the retention. Beyond,
-/// they are trimmed: otherwise the quota, which counts them, would hold back the mesh for their sake.
+/// Percentage of an organization's journal quota up to which delivered rows are kept for the retention
+/// period. Above it they are trimmed early, because they count toward the quota and would throttle the mesh.
 pub(crate) const RETENTION_PERCENT_MAX: u64 = 80;
 
-/// The range of sequences that an organisation's journal holds.
+/// The range of sequences in an organization's journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct JournalExtent {
-    /// The organisation that the journal belongs to.
+    /// The organization that the journal belongs to.
     pub(crate) org_id: OrgId,
     /// The newest sequence.
     pub(crate) last: u64,
     /// The newest sequence that was trimmed.
     pub(crate) trimmed: u64,
-    /// Whether its rows take so much of the organisation's quota that the retention must give way.
+    /// Whether the journal is so close to the organization's quota that rows must be trimmed early.
     pub(crate) nearly_full: bool,
 }
 
@@ -49,60 +49,59 @@ pub(crate) struct JournalExtent {
 #[derive(Debug, Error)]
 pub(crate) enum WorkError {
     /// This node is no longer the leader, so further proposals have no effect.
-    #[error("this leader's epoch is over")]
+    #[error("this leader's epoch has ended")]
     Over,
-    /// The command may succeed later, and is safe to repeat.
+    /// The command may succeed later, and is safe to retry.
     #[error("could not commit: {0}")]
     Later(String),
-    /// The state refuses the command, and would refuse a repetition too.
-    #[error("the state refused it: {}", .0.detail)]
+    /// The state machine rejected the command, and would also reject a retry.
+    #[error("the command was rejected: {}", .0.detail)]
     Refused(Refusal),
 }
 
-/// Events that are to become dead letters and that the journal doesn't hold, by sequence.
+/// Events to be dead-lettered that aren't in the journal, keyed by sequence.
 pub(crate) type Unjournalled = BTreeMap<u64, Arc<JournalEvent>>;
 
-/// The reads and commands that delivery needs from the cluster. Tests use an implementation in
-/// memory.
+/// The reads and commands that delivery needs from the cluster. Tests use an in-memory implementation.
 pub(crate) trait Journal: Send + Sync + 'static {
-    /// The epoch that this delivery runs under.
+    /// Returns the leader epoch that delivery runs under.
     fn epoch(&self) -> Epoch;
 
-    /// Subscribes to the counters that move when entries are applied.
+    /// Subscribes to the counters that advance when log entries are applied.
     fn changes(&self) -> watch::Receiver<Changes>;
 
-    /// All enabled sinks of all organisations.
+    /// Returns the enabled sinks of all organizations.
     fn enabled_sinks(&self) -> Result<Vec<Sink>, ReadError>;
 
-    /// The enabled sinks of an organisation, each with the sequence after which it needs the journal.
+    /// Returns an organization's enabled sinks, each with the sequence after which it needs the journal.
     fn holders(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError>;
 
     /// Returns a view of the current state, for reading documents.
     fn view(&self) -> Box<dyn Reader + Send>;
 
-    /// The committed cursor of a sink; the default where it has none.
+    /// Returns a sink's committed cursor, or the default if it has none.
     fn cursor(&self, org: &OrgId, sink: &SinkId) -> Result<Cursor, ReadError>;
 
-    /// Events above sequence `after`, in order, within the read limits; empty at the end.
+    /// Returns events after sequence `after`, in order and within the read limits. Empty if there are no more.
     fn events(&self, org: &OrgId, after: u64) -> Result<Vec<JournalledEvent>, ReadError>;
 
-    /// Returns the extent of one organisation's journal. Reads a single row.
+    /// Returns the extent of one organization's journal. Reads a single row.
     fn extent(&self, org: &OrgId) -> Result<JournalExtent, ReadError>;
 
-    /// The journals that hold rows. Costs nothing for organisations without any.
+    /// Returns the extents of all non-empty journals. Organizations with empty journals add no cost.
     fn extents(&self) -> Result<Vec<JournalExtent>, ReadError>;
 
-    /// How long delivered rows are kept, in ms.
+    /// Returns the retention period for delivered rows, in ms.
     fn retention_ms(&self) -> Result<u64, ReadError>;
 
-    /// Whether events that a sink refuses may become dead letters: not before an upgrade from a release without them is
-    /// finished.
+    /// Whether failed events can be dead-lettered. This is `false` until an upgrade from a release without
+    /// dead letters is finished.
     fn keeps_letters(&self) -> Result<bool, ReadError>;
 
-    /// A sink's dead letters, oldest first.
+    /// Returns a sink's dead letters, oldest first.
     fn letters(&self, org: &OrgId, sink: &SinkId) -> Result<Vec<DeadLetter>, ReadError>;
 
-    /// The event of a dead letter; `None` where the letter is gone.
+    /// Returns a dead letter's event, or `None` if the dead letter no longer exists.
     fn letter_event(
         &self,
         org: &OrgId,
@@ -131,28 +130,28 @@ pub(crate) trait Journal: Send + Sync + 'static {
         advances: Vec<CursorAdvance>,
     ) -> impl Future<Output = Result<(), WorkError>> + Send;
 
-    /// Drops rows up to `through`.
+    /// Deletes rows up to and including `through`.
     fn trim(&self, org: OrgId, through: u64) -> impl Future<Output = Result<(), WorkError>> + Send;
 
-    /// Opens a sink's credentials (JSON); `None` where it has none. The error is for people.
+    /// Decrypts a sink's credentials (JSON), or returns `None` if it has none. The error is for display only.
     fn credentials(
         &self,
         sink: &Sink,
     ) -> impl Future<Output = Result<Option<Zeroizing<Vec<u8>>>, String>> + Send;
 }
 
-/// The journal as the cluster replicates it.
+/// The journal implementation backed by the replicated state.
 pub(crate) struct ReplicatedJournal {
     work: LeaderWork,
 }
 
 impl ReplicatedJournal {
-    /// Wraps leader work; every command carries its fence.
+    /// Creates a journal for this leader. Every command carries the leader's fence.
     pub(crate) fn new(work: LeaderWork) -> Self {
         Self { work }
     }
 
-    /// Brings an event into the state in parts: a whole document may be larger than a command.
+    /// Stages an event in the replicated state in parts, because a document can exceed the command size limit.
     async fn stage(
         &self,
         org: &OrgId,
@@ -249,7 +248,7 @@ impl Journal for ReplicatedJournal {
     }
 
     fn retention_ms(&self) -> Result<u64, ReadError> {
-        // Before the cluster is initialised there is nothing to trim: keep everything.
+        // Before the cluster is initialized there is nothing to trim, so keep everything.
         let settings = query::settings(&self.work.handle.local_view())?;
         Ok(settings.map_or(u64::MAX, |settings| settings.journal_retention_ms))
     }
@@ -284,7 +283,7 @@ impl Journal for ReplicatedJournal {
         for refused in &mut report.set_aside {
             let Some(event) = unjournalled.get(&refused.sequence) else { continue };
             refused.staged = match self.stage(&sink.org_id, refused.sequence, event).await {
-                // The document went with its formation, so nothing is left to deliver.
+                // The document was deleted with its formation, so there is nothing left to deliver.
                 Err(WorkError::Refused(refusal)) if refusal.code == code::FORMATION_NOT_FOUND => {
                     None
                 }
@@ -299,7 +298,7 @@ impl Journal for ReplicatedJournal {
 
     async fn report(&self, sink: &Sink, news: SinkNews) -> Result<(), WorkError> {
         if !matches!(self.keeps_letters(), Ok(true)) {
-            return Err(WorkError::Later("the cluster's upgrade isn't finished".to_owned()));
+            return Err(WorkError::Later("the cluster upgrade is not finished".to_owned()));
         }
         let (org_id, sink_id) = (sink.org_id.clone(), sink.sink_id.clone());
         let command =
@@ -327,7 +326,7 @@ impl Journal for ReplicatedJournal {
         let Some(sealed) = sealed else {
             return Ok(None);
         };
-        let settings = settings.ok_or("the cluster is not initialised")?;
+        let settings = settings.ok_or("the cluster is not initialized")?;
         let binding = Binding {
             seal_domain: settings.seal_domain,
             org: sink.org_id.as_str(),
@@ -354,7 +353,7 @@ fn extent(reader: &dyn Reader, org: &OrgId) -> Result<JournalExtent, ReadError> 
 /// Whether a journal is so close to its quota that delivered events must be trimmed before their
 /// retention ends.
 pub(crate) fn is_nearly_full(bytes: u64, quota: u64) -> bool {
-    // The last fifth of a small quota may be too small for the next row, and would never be reached.
+    // With a small quota, the next row may not fit in the last 20%, so the threshold would never be reached.
     let row_bytes = (ENVELOPE_BYTES_MAX as u64).min(quota / 2);
     bytes >= (quota / 100 * RETENTION_PERCENT_MAX).min(quota - row_bytes)
 }

@@ -1,10 +1,10 @@
-//! Lanes: events of one document follow one another, other documents don't wait for them.
+//! Lanes deliver each document's events in order, without blocking documents in other lanes.
 //!
-//! A document always falls into the same lane of a sink. A lane has at most one attempt running, and
-//! while its first event is retried the whole lane is parked; all other lanes go on.
+//! A document always hashes to the same lane of a sink. A lane has at most one attempt in flight. While its
+//! first event is being retried, the whole lane is parked and all other lanes continue.
 //!
-//! An answer to a batch doesn't say which event was refused. So a lane halves its batches until that event is alone, and doubles
-//! them again with each success.
+//! The response to a batch doesn't identify which event was rejected. A lane therefore halves its batch size
+//! until that event is isolated, and doubles it again after each success.
 
 use std::collections::VecDeque;
 use std::collections::hash_map::DefaultHasher;
@@ -14,34 +14,35 @@ use tokio::time::Instant;
 
 use super::sinks::{Delivery, Shape};
 
-/// Most events that one sink holds in its lanes. At the limit it reads no further.
+/// Maximum number of events in one sink's lanes. At the limit, the worker stops reading.
 pub(crate) const WINDOW_EVENTS_MAX: usize = 4096;
-/// Most bytes that one sink holds in its lanes; a single larger event is still taken.
+/// Maximum bytes of events in one sink's lanes. A single larger event is still accepted.
 pub(crate) const WINDOW_BYTES_MAX: usize = 16 << 20;
-/// A larger event is sent alone: size is the usual reason of a refusal, and a search for the event repeats its neighbours.
+/// Events larger than this are sent alone. Size is the most common reason for a rejection, and bisecting a
+/// batch to find the event would redeliver its neighbors.
 const ALONE_BYTES: usize = 256 << 10;
 
 /// All lanes of one sink.
 pub(crate) struct Lanes {
     lanes: Vec<Lane>,
-    /// Lanes that may begin an attempt, first come first served.
+    /// Lanes that can start an attempt, in FIFO order.
     ready: VecDeque<usize>,
     shape: Shape,
-    /// Events queued or being tried.
+    /// The number of events queued or in flight.
     events: usize,
-    /// The size of the bodies of all queued events.
+    /// The total body size of all queued events.
     bytes: usize,
 }
 
 #[derive(Default)]
 struct Lane {
     queue: VecDeque<Delivery>,
-    /// Whether the lane is ready, being tried or parked, and so must not be queued as ready again.
+    /// Whether the lane is ready, in flight or parked, and so must not be added to the ready queue again.
     engaged: bool,
-    /// Failed attempts of the first event in a row, and since when.
+    /// The number of consecutive failed attempts for the first event.
     failures: u32,
     failing_since: Option<Instant>,
-    /// Most events of the next batch, after a batch has failed.
+    /// Maximum number of events in the next batch. Set after a batch fails.
     batch_events: Option<usize>,
 }
 
@@ -72,12 +73,12 @@ impl Lanes {
         }
     }
 
-    /// Whether a lane waits for its turn.
+    /// Whether any lane is ready to start an attempt.
     pub(crate) fn has_ready(&self) -> bool {
         !self.ready.is_empty()
     }
 
-    /// Takes the next attempt: a lane and its first events, at least one.
+    /// Takes the next ready lane and a batch of at least one event from the front of its queue.
     pub(crate) fn next_attempt(&mut self) -> Option<(usize, Vec<Delivery>)> {
         let index = self.ready.pop_front()?;
         let Lane { queue, batch_events, .. } = &mut self.lanes[index];
@@ -97,7 +98,7 @@ impl Lanes {
         Some((index, batch))
     }
 
-    /// Returns how often the first event of a lane has failed in a row, and since when.
+    /// Returns the number of consecutive failures of a lane's first event, and the time of the first failure.
     pub(crate) fn failures(&self, index: usize) -> (u32, Option<Instant>) {
         let lane = &self.lanes[index];
         (lane.failures, lane.failing_since)
@@ -118,7 +119,7 @@ impl Lanes {
         self.bytes -= gone.iter().map(|delivery| delivery.body.len()).sum::<usize>();
     }
 
-    /// Releases a batch that was delivered or set aside, so that the lane continues.
+    /// Releases a batch that was delivered or dead-lettered, so that the lane continues.
     pub(crate) fn done(&mut self, index: usize, batch: &[Delivery]) {
         self.forget(batch);
         let lane = &mut self.lanes[index];
@@ -132,8 +133,8 @@ impl Lanes {
         }
     }
 
-    /// Puts a batch back in front; the lane stays parked until [`Lanes::wake`]. Returns how often its
-    /// first event has failed.
+    /// Requeues a batch at the front and parks the lane until [`Lanes::wake`]. Returns the number of times
+    /// that its first event has failed.
     pub(crate) fn failed(&mut self, index: usize, batch: Vec<Delivery>) -> u32 {
         let lane = &mut self.lanes[index];
         #[cfg(feature = "mutants")]
@@ -155,17 +156,17 @@ impl Lanes {
         self.ready.push_front(index);
     }
 
-    /// Makes a lane's next batch half as large as one that failed.
+    /// Limits a lane's next batch to half the size of the one that failed.
     pub(crate) fn halve(&mut self, index: usize, failed_events: usize) {
         self.lanes[index].batch_events = Some(failed_events.div_ceil(2));
     }
 
-    /// Whether no event is queued or being tried.
+    /// Whether no events are queued or in flight.
     pub(crate) fn are_empty(&self) -> bool {
         self.events == 0
     }
 
-    /// Ends a lane's parking.
+    /// Unparks a lane.
     pub(crate) fn wake(&mut self, index: usize) {
         self.ready.push_back(index);
     }
@@ -178,7 +179,7 @@ impl Lanes {
     }
 }
 
-/// Moves a failed batch to the end of the queue, if that planted bug is enabled.
+/// Moves a failed batch to the end of the queue, if that injected bug is enabled.
 #[cfg(feature = "mutants")]
 fn behind_others(queue: &mut VecDeque<Delivery>, batch: Vec<Delivery>) -> Vec<Delivery> {
     use peat_gateway_cluster::bugs::{Bug, planted};

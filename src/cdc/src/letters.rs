@@ -1,14 +1,14 @@
-//! A sink's dead letters, as its worker sees them.
+//! A worker's in-memory view of its sink's dead letters.
 //!
 //! ```text
-//!   refused ──► noted ──told──► kept by the cluster ──redrive──► due ──► tried like any event
-//!                 ▲                                                          │
-//!   events of the same document (order: strict)            delivered, or refused again ──told──►
+//!   rejected ──► pending ──report──► stored in the cluster ──redrive──► due ──► delivery attempt
+//!                   ▲                                                                 │
+//!   events of the same document (order: strict)            delivered, or rejected again ──report──►
 //! ```
 //!
-//! The cluster stores the letters. This module tracks their documents, the letters that may be
-//! tried now, and unreported results. An event counts as outstanding until the cluster has its
-//! letter.
+//! The cluster stores the dead letters. This module tracks which documents they belong to, which are ready
+//! for redelivery, and which results haven't been reported. An event remains outstanding until the cluster
+//! has stored its dead letter.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -29,7 +29,7 @@ pub(crate) struct Letters {
     letters: BTreeMap<u64, Letter>,
     documents: HashMap<DocumentId, BTreeSet<u64>>,
     bytes: u64,
-    /// The sequences of the letters that may be tried now.
+    /// The sequences of the dead letters that are ready for redelivery.
     ready: BTreeSet<u64>,
     /// Results that haven't been reported to the cluster yet.
     news: LetterReport,
@@ -44,16 +44,16 @@ struct Letter {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The cluster doesn't have the letter yet; holds the state that the letter will get.
+    /// The cluster hasn't stored the dead letter yet. Contains the state that it will be stored with.
     Noted(LetterState),
-    /// The letter is in the replicated state.
+    /// The dead letter is in the replicated state.
     Kept(LetterState),
-    /// The letter is on its way to the destination.
+    /// Redelivery of the dead letter is in flight.
     Tried,
 }
 
 impl Letters {
-    /// Builds the set from the letters stored in the cluster.
+    /// Builds the set from the dead letters stored in the cluster.
     pub(crate) fn new(order: DeliveryOrder, kept: Vec<DeadLetter>) -> Self {
         let mut letters = Self { order, ..Self::default() };
         letters.replace(kept);
@@ -65,20 +65,20 @@ impl Letters {
         self.letters.contains_key(&sequence)
     }
 
-    /// Whether an event has to wait behind a letter of its document.
+    /// Whether an event is blocked by a dead letter of the same document.
     pub(crate) fn holds(&self, delivery: &Delivery) -> bool {
         self.order == DeliveryOrder::Strict
             && !self.documents.is_empty()
             && self.documents.contains_key(&document(delivery))
     }
 
-    /// Whether one more event of this size may become a letter.
+    /// Whether the dead-letter queue has room for another event of this size.
     pub(crate) fn has_room(&self, bytes: usize) -> bool {
         let count = LetterCount { letters: self.letters.len() as u64, bytes: self.bytes };
         count.has_room(bytes as u64)
     }
 
-    /// Makes a dead letter of an event that was refused, or that must wait behind another letter.
+    /// Dead-letters an event that was rejected, or that is blocked by another dead letter.
     pub(crate) fn set_aside(
         &mut self,
         delivery: &Delivery,
@@ -93,7 +93,7 @@ impl Letters {
         self.news.set_aside.push(reported(sequence, attempts, failure));
     }
 
-    /// Takes letters that may be tried now, the oldest first.
+    /// Takes up to `most` dead letters that are ready for redelivery, oldest first.
     pub(crate) fn take_ready(&mut self, most: usize) -> Vec<u64> {
         let taken: Vec<u64> = self.ready.iter().copied().take(most).collect();
         for sequence in &taken {
@@ -105,26 +105,25 @@ impl Letters {
         taken
     }
 
-    /// Records that a letter's event could not be read. The letter is ready again after the next
-    /// reload.
+    /// Records that a dead letter's event could not be read. It becomes ready again after the next reload.
     pub(crate) fn not_tried(&mut self, sequence: u64) {
         if let Some(letter) = self.letters.get_mut(&sequence) {
             letter.stage = Stage::Kept(LetterState::Due);
         }
     }
 
-    /// Records that the destination accepted a letter's event.
+    /// Records that the destination accepted a redriven event.
     pub(crate) fn delivered(&mut self, sequence: u64) {
         self.news.delivered.push(sequence);
         self.remove(sequence);
     }
 
-    /// Forgets a letter that an operator discarded.
+    /// Removes a dead letter that an operator discarded.
     pub(crate) fn discarded(&mut self, sequence: u64) {
         self.remove(sequence);
     }
 
-    /// Records that the destination refused a letter's event again.
+    /// Records that the destination rejected a redriven event.
     pub(crate) fn refused(&mut self, sequence: u64, attempts: u32, failure: &Failure) {
         self.news.refused.push(reported(sequence, attempts, Some(failure)));
         if let Some(letter) = self.letters.get_mut(&sequence) {
@@ -132,8 +131,8 @@ impl Letters {
         }
     }
 
-    /// Takes the next report for the cluster, if any. Results of redrives are reported before new
-    /// letters, because delivered letters free the room that new letters need.
+    /// Takes the next report for the cluster, if any. Redrive results are reported before new dead letters,
+    /// because successful redrives free up the space that new dead letters need.
     pub(crate) fn take_news(&mut self) -> Option<LetterReport> {
         fn first<T>(all: &mut Vec<T>) -> Vec<T> {
             all.drain(..all.len().min(REPORT_ENTRIES_MAX)).collect()
@@ -149,7 +148,7 @@ impl Letters {
         (news != LetterReport::default()).then_some(news)
     }
 
-    /// Returns the events of a report that the cluster can't take from the journal.
+    /// Returns the events in a report that the cluster can't copy from the journal.
     pub(crate) fn unjournalled(&self, news: &LetterReport) -> Unjournalled {
         let copies = news
             .set_aside
@@ -158,7 +157,7 @@ impl Letters {
         copies.map(|(sequence, event)| (*sequence, event.clone())).collect()
     }
 
-    /// Whether letters are being delivered, which makes room.
+    /// Whether dead letters are being redelivered, which frees up space.
     pub(crate) fn are_leaving(&self) -> bool {
         !self.ready.is_empty()
             || !self.news.delivered.is_empty()
@@ -178,7 +177,7 @@ impl Letters {
         }
     }
 
-    /// Takes back a report that didn't reach the cluster, to be sent again before anything newer.
+    /// Requeues a report that failed to commit, ahead of any newer results.
     pub(crate) fn put_back(&mut self, mut news: LetterReport) {
         news.set_aside.append(&mut self.news.set_aside);
         news.delivered.append(&mut self.news.delivered);
@@ -186,7 +185,7 @@ impl Letters {
         self.news = news;
     }
 
-    /// Adopts the cluster's letters, keeping the results that are not reported yet.
+    /// Replaces the local dead letters with the cluster's, preserving results that haven't been reported yet.
     pub(crate) fn replace(&mut self, kept: Vec<DeadLetter>) {
         let delivered: BTreeSet<u64> = self.news.delivered.iter().copied().collect();
         let refused: BTreeSet<u64> = self.news.refused.iter().map(|one| one.sequence).collect();
@@ -203,7 +202,7 @@ impl Letters {
             let document = (kept.app_id, kept.document);
             self.insert(kept.sequence, Letter { document, bytes: kept.bytes, stage });
         }
-        // A letter that the cluster lacks was discarded, unless the letter is still to be reported.
+        // A dead letter that the cluster doesn't have was discarded, unless it hasn't been reported yet.
         before.retain(|_, letter| matches!(letter.stage, Stage::Noted(_)));
         for (sequence, letter) in before {
             self.insert(sequence, letter);
@@ -231,7 +230,7 @@ impl Letters {
         self.find_ready(&letter.document);
     }
 
-    /// Marks a document's due letters as ready: only the first in strict order, otherwise all.
+    /// Marks a document's due dead letters as ready: only the first in strict order, otherwise all of them.
     fn find_ready(&mut self, document: &DocumentId) {
         let Some(of_document) = self.documents.get(document) else { return };
         let most = match self.order {

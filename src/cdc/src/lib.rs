@@ -1,7 +1,8 @@
-//! Delivery: a worker per sink reads the journal from its cursor, delivers, and commits the cursor.
+//! Change delivery: one worker per sink reads the journal from its cursor, delivers the events, and commits
+//! the cursor.
 //!
 //! ```text
-//!  journal (replicated, one gapless sequence per organisation)
+//!  journal (replicated, one gapless sequence per organization)
 //!     │ rows after the cursor, in bounded batches
 //!     ▼
 //!   feed ──► filter, encode ──► worker ──► lanes by document ──► destination
@@ -12,22 +13,23 @@
 //!                                  committer: one command for all sinks per 100 ms
 //!                                                  │
 //!                                                  ▼
-//!                                  trimmer: drops what every enabled sink has
+//!                                  trimmer: deletes rows that every enabled sink has acknowledged
 //! ```
 //!
-//! All of this runs on the leader only, under its epoch. What counts is the replicated cursor: it never
-//! passes an event that the destination hasn't acknowledged, so a crash at any point repeats events
-//! and loses none. A repeated event has the same id and the same bytes.
+//! Delivery runs only on the leader, fenced by its epoch. The replicated cursor is the source of truth. It
+//! never advances past an event that the destination hasn't acknowledged, so a crash at any point can cause
+//! duplicates but never loses events. A redelivered event has the same ID and the same bytes.
 //!
-//! * `supervisor`: which sinks have a worker.
-//! * `feed`: reads ahead of a worker; `content`: documents, where the journal no longer has their events.
-//! * `encoder`: the one place where an event becomes JSON.
-//! * `worker`: one sink's loop, with `lanes`, `circuit_breaker`, `retry` and `progress`.
-//! * `letters`, `desk`: events that a destination refused.
-//! * `logbook`, `state`: how a sink is doing, for every node to show.
-//! * `committer`, `trimmer`: what goes back into the replicated state.
-//! * `journal`: the seam to the cluster.
-//! * `sinks`: the destinations. They know neither Raft nor one another.
+//! * `supervisor`: starts and stops the workers.
+//! * `feed`: reads the journal ahead of a worker.
+//! * `content`: reads document snapshots when the journal no longer has the events.
+//! * `encoder`: serializes events to JSON for all sinks.
+//! * `worker`: the delivery loop of one sink, built on `lanes`, `circuit_breaker`, `retry` and `progress`.
+//! * `letters`, `desk`: dead letters, and their synchronization with the cluster.
+//! * `logbook`, `state`: a sink's attempt log and status, replicated so that any node can report them.
+//! * `committer`, `trimmer`: commit cursors and trim the journal in the replicated state.
+//! * `journal`: the interface to the cluster.
+//! * `sinks`: the destinations. They depend neither on Raft nor on one another.
 
 mod circuit_breaker;
 mod committer;
@@ -64,10 +66,10 @@ use peat_gateway_leader::LeaderWork;
 pub use encoder::test_event;
 pub use state::SinkState;
 
-/// Delivers to every enabled sink until `work.shutdown` is cancelled, or until the cluster refuses
-/// this leader's cursors; returns when all workers ended, at most two seconds later.
+/// Delivers to every enabled sink until `work.shutdown` is canceled or the cluster rejects this leader's
+/// cursors. Returns once all workers have stopped, at most two seconds later.
 ///
-/// One run at a time per process: a run takes its metrics out of the registry when it ends.
+/// Only one call may be active per process, because it unregisters its metrics when it returns.
 pub async fn run(work: LeaderWork, settings: sinks::NodeSettings, registry: prometheus::Registry) {
     let shutdown = work.shutdown.clone();
     let metrics = metrics::Registered::new(registry);

@@ -1,6 +1,7 @@
-//! A sink's logbook: gathers attempts and failures and reports them to the cluster, so that every node can show them.
+//! A sink's attempt log. Collects attempts and failures and reports them to the cluster, so that any node can
+//! serve them.
 //!
-//! Delivery never waits for a report. What a killed leader hadn't reported is missing from the list of attempts.
+//! Delivery never blocks on a report. If the leader is killed, its unreported attempts are lost from the log.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -17,9 +18,9 @@ use super::journal::{Journal, WorkError};
 use super::milliseconds;
 use super::sinks::{Delivery, Failure, Receipt, SinkType};
 
-/// A sink whose destination has taken nothing for this long is switched off: five days.
+/// A sink is disabled after its destination has been failing for this long (five days).
 pub const FAILING_MS_MAX: u64 = 5 * 86_400_000;
-/// The pause between two reports of one sink.
+/// Minimum interval between reports for one sink.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Collects one sink's attempts and failures until they are reported.
@@ -37,13 +38,13 @@ struct Page {
 }
 
 impl Logbook {
-    /// Creates a logbook from the stored failure, so that the five days keep counting under a new
-    /// leader.
+    /// Creates an attempt log from the stored failure, so that a leader change doesn't reset the five-day
+    /// limit.
     pub(crate) fn new(sink: Sink, trouble: Option<Trouble>) -> Self {
         Self { sink, page: Mutex::new(Page { trouble, ..Page::default() }), written: Notify::new() }
     }
 
-    /// Notes an attempt.
+    /// Records an attempt.
     pub(crate) fn tried(&self, attempt: Attempt) {
         self.write(|page| {
             if page.attempts.len() == ATTEMPTS_KEPT {
@@ -67,19 +68,19 @@ impl Logbook {
         });
     }
 
-    /// Clears the record of a failing destination.
+    /// Clears the destination's failure state.
     pub(crate) fn recovered(&self) {
         if self.page().trouble.take().is_some() {
             self.written.notify_one();
         }
     }
 
-    /// Asks the cluster to stop the sink.
+    /// Requests that the cluster halt the sink.
     pub(crate) fn halt(&self, cause: HaltCause) {
         self.write(|page| page.halt = Some(cause));
     }
 
-    /// Keeps reporting the logbook's notes to the cluster until the future is dropped.
+    /// Reports new entries to the cluster until the future is dropped.
     pub(crate) async fn report<J: Journal>(&self, journal: &J) -> ! {
         let request = SinkType::read(&self.sink.sink_type)
             .map(|settings| shortened(&settings.kind().request()));
@@ -87,7 +88,7 @@ impl Logbook {
         loop {
             self.written.notified().await;
             if let Err(error) = self.report_once(journal, &request).await {
-                tracing::debug!(sink = %self.sink.sink_id, %error, "could not report a sink's state");
+                tracing::debug!(sink = %self.sink.sink_id, %error, "failed to report sink status");
                 self.written.notify_one();
             }
             tokio::time::sleep(REPORT_INTERVAL).await;
@@ -105,7 +106,7 @@ impl Logbook {
             (SinkNews::Tried { attempts, trouble: page.trouble.clone() }, page.halt.take())
         };
         journal.report(&self.sink, news).await?;
-        // A halt that could not be committed is asked for again as long as its cause lasts.
+        // If the halt fails to commit, it is requested again for as long as its cause persists.
         match halt {
             Some(cause) => halt_sink(journal, &self.sink, cause).await,
             None => Ok(()),
@@ -122,7 +123,7 @@ impl Logbook {
     }
 }
 
-/// Suspends a sink or switches it off.
+/// Suspends or disables a sink.
 pub(crate) async fn halt_sink<J: Journal>(
     journal: &J,
     sink: &Sink,
@@ -131,12 +132,12 @@ pub(crate) async fn halt_sink<J: Journal>(
     journal.report(sink, SinkNews::Halted(cause)).await?;
     tracing::warn!(
         org = %sink.org_id, sink = %sink.sink_id, cause = cause.word(),
-        "delivery to this sink is stopped; `peat-gateway sink status` says what to do"
+        "delivery to this sink has stopped; run `peat-gateway sink status` for next steps"
     );
     Ok(())
 }
 
-/// Describes an attempt that has just ended, without its request.
+/// Builds the record of a completed attempt. The `request` field is left empty.
 pub fn attempt(batch: &[Delivery], result: &Result<Receipt, Failure>, took: Duration) -> Attempt {
     let (status, answer) = match result {
         Ok(receipt) => (receipt.status, &receipt.answer),
@@ -155,7 +156,7 @@ pub fn attempt(batch: &[Delivery], result: &Result<Receipt, Failure>, took: Dura
     }
 }
 
-/// Cuts a text to the length that a command may carry.
+/// Truncates text to the maximum length allowed in a command.
 pub(crate) fn shortened(text: &str) -> String {
     text.split_at(text.floor_char_boundary(ANSWER_BYTES_MAX)).0.to_owned()
 }

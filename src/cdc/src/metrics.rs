@@ -1,4 +1,4 @@
-//! The `peat_cdc_*` metrics, labelled by organisation and sink id.
+//! The `peat_cdc_*` metrics, labeled by organization and sink ID.
 
 use std::sync::Arc;
 
@@ -13,13 +13,13 @@ use super::sinks::FailureClass;
 
 const LABELS: &[&str] = &["org", "sink"];
 const RESULT_LABELS: &[&str] = &["org", "sink", "result"];
-/// All values of the label `result`.
+/// All values of the `result` label.
 const RESULTS: &[&str] = &["delivered", "transient", "rejected", "down", "gone"];
-/// Upper bounds of the latency histogram.
+/// Upper bounds of the latency histogram's buckets.
 const LATENCY_BUCKETS_SECONDS: &[f64] =
     &[0.005, 0.01, 0.02, 0.035, 0.05, 0.075, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0, 60.0, 3600.0];
 
-/// All metrics of delivery.
+/// All delivery metrics.
 pub(crate) struct Metrics {
     lag_events: IntGaugeVec,
     lag_seconds: GaugeVec,
@@ -39,32 +39,32 @@ impl Metrics {
         Ok(Self {
             lag_events: gauge(
                 "peat_cdc_lag_events",
-                "Journalled events above the sink's watermark, those that it filters out included.",
+                "Number of journal events after the sink's watermark, including those it filters out.",
             )?,
             lag_seconds: GaugeVec::new(
-                Opts::new("peat_cdc_lag_seconds", "Age of the oldest event not yet acknowledged."),
+                Opts::new("peat_cdc_lag_seconds", "Age of the oldest unacknowledged event."),
                 LABELS,
             )?,
-            cursor: gauge("peat_cdc_cursor", "The sink's watermark, as last handed in to commit.")?,
-            in_flight: gauge("peat_cdc_in_flight", "Events being tried now.")?,
+            cursor: gauge("peat_cdc_cursor", "The sink's watermark, as last submitted for commit.")?,
+            in_flight: gauge("peat_cdc_in_flight", "Number of events in flight to the sink.")?,
             latency: HistogramVec::new(
                 HistogramOpts::new(
                     "peat_cdc_delivery_seconds",
-                    "From an event's entry in the log to the sink's acknowledgement.",
+                    "Time from when an event enters the log until the sink acknowledges it.",
                 )
                 .buckets(LATENCY_BUCKETS_SECONDS.to_vec()),
                 LABELS,
             )?,
             attempts: IntCounterVec::new(
-                Opts::new("peat_cdc_attempts_total", "Attempts to deliver, by result."),
+                Opts::new("peat_cdc_attempts_total", "Delivery attempts, by result."),
                 RESULT_LABELS,
             )?,
-            delivered: counter("peat_cdc_delivered_total", "Events that the sink acknowledged.")?,
+            delivered: counter("peat_cdc_delivered_total", "Events acknowledged by the sink.")?,
             duplicates: counter(
                 "peat_cdc_duplicates_total",
-                "Events that the sink had already and recognised.",
+                "Events that the sink recognized as duplicates.",
             )?,
-            retries: counter("peat_cdc_retries_total", "Attempts that will be repeated.")?,
+            retries: counter("peat_cdc_retries_total", "Failed delivery attempts.")?,
         })
     }
 
@@ -82,7 +82,7 @@ impl Metrics {
         ]
     }
 
-    /// The metrics of one sink; its labels disappear when the value is dropped.
+    /// Returns the metrics for one sink. Its time series are removed when the value is dropped.
     pub(crate) fn sink(self: &Arc<Self>, org: &OrgId, sink: &SinkId) -> SinkMetrics {
         let labels = [org.as_str(), sink.as_str()];
         SinkMetrics {
@@ -109,15 +109,15 @@ pub(crate) struct SinkMetrics {
     pub(crate) lag_seconds: Gauge,
     /// The sequence up to which the sink has acknowledged everything.
     pub(crate) cursor: IntGauge,
-    /// Events being tried.
+    /// Events in flight.
     pub(crate) in_flight: IntGauge,
-    /// Seconds from the log to the acknowledgement, of events from the queue.
+    /// Seconds from entering the log to acknowledgment. Excludes redrives and catch-up snapshots.
     pub(crate) latency: Histogram,
     /// Events that the destination has acknowledged.
     pub(crate) delivered: IntCounter,
-    /// Events that the destination recognised as repetitions.
+    /// Events that the destination recognized as duplicates.
     pub(crate) duplicates: IntCounter,
-    /// Attempts to be repeated.
+    /// Failed delivery attempts.
     pub(crate) retries: IntCounter,
     all: Arc<Metrics>,
     org: OrgId,
@@ -125,7 +125,7 @@ pub(crate) struct SinkMetrics {
 }
 
 impl SinkMetrics {
-    /// Counts an attempt; `None` is a delivery.
+    /// Counts an attempt. `None` means that it succeeded.
     pub(crate) fn attempt(&self, failure: Option<FailureClass>) {
         let result = failure.map_or("delivered", FailureClass::word);
         let labels = [self.org.as_str(), self.sink.as_str(), result];
@@ -153,20 +153,20 @@ impl Drop for SinkMetrics {
     }
 }
 
-/// Registered metrics of delivery. Dropping unregisters the metrics, since only a leader delivers.
+/// The registered delivery metrics. They are unregistered on drop, because only the leader delivers.
 pub(crate) struct Registered {
     registry: Registry,
     metrics: Arc<Metrics>,
 }
 
 impl Registered {
-    /// Creates and registers the metrics. A failed registration is logged, and the metric still
-    /// counts.
+    /// Creates and registers the metrics. If a registration fails, the error is logged and the metric can
+    /// still be updated.
     pub(crate) fn new(registry: Registry) -> Self {
         let metrics = Arc::new(Metrics::new().expect("the names and labels above are well-formed"));
         for collector in metrics.collectors() {
             if let Err(error) = registry.register(collector) {
-                tracing::error!(%error, "could not register a metric of delivery");
+                tracing::error!(%error, "failed to register a delivery metric");
             }
         }
         Self { registry, metrics }
@@ -182,7 +182,7 @@ impl Drop for Registered {
     fn drop(&mut self) {
         for collector in self.metrics.collectors() {
             if let Err(error) = self.registry.unregister(collector) {
-                tracing::error!(%error, "could not take a metric of delivery out of the registry");
+                tracing::error!(%error, "failed to unregister a delivery metric");
             }
         }
     }

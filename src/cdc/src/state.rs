@@ -1,4 +1,4 @@
-//! The state of a sink, as any node reads it from the replicated records.
+//! The state of a sink, which any node can derive from the replicated records.
 
 use peat_gateway_state::record::{Cursor, HaltCause, Sink};
 use serde::Serialize;
@@ -8,17 +8,17 @@ use utoipa::ToSchema;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum SinkState {
-    /// The destination accepts events.
+    /// The destination is accepting events.
     Running,
-    /// The sink has dead letters; all other documents go on.
+    /// The sink has dead letters. Delivery of all other documents continues.
     Refusing,
-    /// The destination accepts no events at the moment, and delivery is retried.
+    /// The destination is not accepting events, and delivery is being retried.
     Waiting,
     /// An operator paused the sink.
     Paused,
-    /// The gateway stopped the sink before it could hold up others.
+    /// The gateway suspended the sink to prevent it from blocking others.
     Suspended,
-    /// The destination is gone, or failed for five days.
+    /// The sink was disabled because the destination is gone or has been failing for five days.
     Off,
 }
 

@@ -22,22 +22,21 @@ use super::sinks::{Destination, Failure, NodeSettings, Opening, SinkType};
 use super::trimmer;
 use super::worker::{self, Assignment};
 
-/// The pause between two looks at the sinks, however often the configuration changes.
+/// Minimum interval between reconciliations, no matter how often the configuration changes.
 const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// The workers are looked at this often anyway, so that one that ended is started anew.
+/// Maximum interval between reconciliations, so that a worker that has exited is restarted.
 const RECONCILE_INTERVAL_MAX: Duration = Duration::from_secs(1);
-/// How long the last commit may take when delivery ends.
+/// Timeout for the final cursor commit when delivery stops.
 const LAST_COMMIT_TIME: Duration = Duration::from_millis(700);
 
-/// Delays of one run; tests choose shorter ones.
+/// Delivery timing parameters. Tests use shorter delays.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timing {
     /// The backoffs after failed deliveries.
     pub(crate) retries: RetryPolicy,
-    /// The backoff after a sink could not be started, such as while the key provider is
-    /// unreachable.
+    /// The backoff after a sink fails to start, for example because the key provider is unreachable.
     pub(crate) start: Backoff,
-    /// The pause between rounds of trimming.
+    /// The interval between trimming rounds.
     pub(crate) trim_interval: Duration,
 }
 
@@ -56,10 +55,10 @@ impl Default for Timing {
 }
 
 type SinkKey = (OrgId, SinkId);
-/// Why a sink could not be started; only ever shown to people.
+/// The reason that a sink failed to start. For display only.
 type StartError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Delivers until `shutdown`, or until the epoch is over.
+/// Delivers until `shutdown` is canceled or the leader's epoch ends.
 pub(crate) async fn run<J: Journal>(
     journal: Arc<J>,
     settings: NodeSettings,
@@ -87,7 +86,7 @@ pub(crate) async fn run<J: Journal>(
     let mut workers = Workers { environment, running: BTreeMap::new() };
     tokio::select! {
         () = shutdown.cancelled() => {}
-        () = over.cancelled() => tracing::info!("delivery ends: another leader has taken over"),
+        () = over.cancelled() => tracing::info!("stopping delivery: another leader has taken over"),
         () = workers.supervise() => {}
     }
     trimmer_stop.cancel();
@@ -96,8 +95,8 @@ pub(crate) async fn run<J: Journal>(
     closing.cancel();
     let mut committer = committer;
     if tokio::time::timeout(LAST_COMMIT_TIME, &mut committer).await.is_err() {
-        // Nothing is lost: the next leader repeats what these cursors would have covered.
-        tracing::warn!("the last cursors could not be committed in time");
+        // No events are lost: the next leader redelivers those that these cursors would have covered.
+        tracing::warn!("timed out committing the final cursors");
         committer.abort();
     }
     trimmer.abort();
@@ -116,7 +115,7 @@ struct Running {
     revision: u64,
     stop: CancellationToken,
     task: JoinHandle<Option<Cursor>>,
-    /// How the worker ended, once that was waited for.
+    /// The worker's result, once its task has been joined.
     ended: Option<Result<Option<Cursor>, JoinError>>,
 }
 
@@ -136,18 +135,18 @@ impl<J: Journal> Workers<J> {
             if read != Some(seen) {
                 match self.wanted().await {
                     Ok(found) => (wanted, read) = (found, Some(seen)),
-                    Err(reason) => tracing::error!(%reason, "could not read the sinks"),
+                    Err(reason) => tracing::error!(%reason, "failed to read sinks"),
                 }
             }
             self.reconcile(&wanted).await;
             tokio::time::sleep(RECONCILE_INTERVAL_MIN).await;
             let changed = changes.wait_for(|newest| newest.sinks != seen);
-            // Whether the sinks changed or the time is up, the workers are looked at again.
+            // Reconcile again when the sinks change or the timeout elapses.
             tokio::time::timeout(RECONCILE_INTERVAL_MAX, changed).await.ok();
         }
     }
 
-    /// Reads the enabled sinks, off the runtime's threads.
+    /// Reads the enabled sinks on a blocking thread.
     async fn wanted(&self) -> Result<BTreeMap<SinkKey, Sink>, String> {
         let journal = Arc::clone(&self.environment.journal);
         let read = tokio::task::spawn_blocking(move || journal.enabled_sinks());
@@ -178,9 +177,9 @@ impl<J: Journal> Workers<J> {
         }
     }
 
-    /// Stops workers side by side and returns how far they got.
+    /// Stops workers concurrently and returns their final cursors.
     ///
-    /// Cancel-safe: a worker is kept until its end was seen.
+    /// Cancel-safe: a worker is removed only after its task has been joined.
     async fn stop(&mut self, keys: &[SinkKey]) -> BTreeMap<SinkKey, Cursor> {
         let stopping = self.running.iter_mut().filter(|(key, _)| keys.contains(key));
         join_all(stopping.map(|(_, running)| async {
@@ -197,7 +196,7 @@ impl<J: Journal> Workers<J> {
                     reached.insert(key.clone(), cursor);
                 }
                 Some(Err(error)) => {
-                    tracing::error!(sink = %key.1, %error, "a sink's worker failed");
+                    tracing::error!(sink = %key.1, %error, "sink worker failed");
                 }
                 Some(Ok(None)) | None => {}
             }
@@ -214,7 +213,7 @@ impl<J: Journal> Workers<J> {
     }
 }
 
-/// Builds a sink's destination, as soon as that is possible, and delivers to it.
+/// Builds a sink's destination, retrying until that succeeds, and delivers to it.
 async fn serve<J: Journal>(
     environment: Arc<Environment<J>>,
     sink: Sink,
@@ -222,7 +221,7 @@ async fn serve<J: Journal>(
     stop: CancellationToken,
 ) -> Option<Cursor> {
     let journal = environment.journal.as_ref();
-    // A cursor that can't be read fails the start below, which says so.
+    // A read error is ignored here, because starting the sink below fails with it and reports it.
     let trouble =
         journal.cursor(&sink.org_id, &sink.sink_id).ok().and_then(|cursor| cursor.trouble);
     let logbook = Arc::new(Logbook::new(sink.clone(), trouble));
@@ -230,7 +229,7 @@ async fn serve<J: Journal>(
         let assignment =
             stop.run_until_cancelled(begin(&environment, &sink, before.as_ref(), &logbook)).await?;
         tracing::info!(
-            org = %sink.org_id, sink = %sink.sink_id, after = assignment.cursor.acknowledged, "delivery begins"
+            org = %sink.org_id, sink = %sink.sink_id, after = assignment.cursor.acknowledged, "delivery started"
         );
         Some(Box::pin(worker::run(assignment, stop.clone())).await)
     };
@@ -240,7 +239,7 @@ async fn serve<J: Journal>(
     }
 }
 
-/// Tries until the sink can be started. Its events wait in the journal meanwhile.
+/// Retries until the sink starts. Its events remain in the journal in the meantime.
 async fn begin<J: Journal>(
     environment: &Environment<J>,
     sink: &Sink,
@@ -255,7 +254,7 @@ async fn begin<J: Journal>(
         };
         failures += 1;
         let delay = environment.timing.start.delay(failures);
-        tracing::error!(org = %sink.org_id, sink = %sink.sink_id, ?delay, "{reason}; will try again");
+        tracing::error!(org = %sink.org_id, sink = %sink.sink_id, ?delay, "{reason}; retrying");
         logbook.failing(&Failure::down(reason), delay);
         tokio::time::sleep(delay).await;
     }
@@ -283,7 +282,8 @@ async fn prepare<J: Journal>(
         journal.report(sink, SinkNews::CatchesUp(through)).await?;
     }
     Ok(Assignment {
-        // Read after the cursor: an event that the cursor doesn't cover, and that became a letter since, is found here.
+        // Read after the cursor, so that this includes any event that the cursor doesn't cover and that has
+        // been dead-lettered since.
         letters: journal.letters(&sink.org_id, &sink.sink_id)?,
         journal: Arc::clone(journal),
         commits: Arc::clone(&environment.commits),

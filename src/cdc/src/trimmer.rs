@@ -1,8 +1,9 @@
-//! The trimmer: drops journal rows that every enabled sink has and that are old enough, or of any age once
-//! the organisation's quota is nearly used up. Where that makes no room, the trimmer suspends the sinks that hold the rows.
+//! Deletes journal rows that every enabled sink has acknowledged and whose retention period has passed. When
+//! the organization's quota is nearly exhausted, acknowledged rows are deleted regardless of age. If that
+//! doesn't free enough space, the trimmer suspends the sinks that still need the oldest rows.
 //!
-//! Only committed cursors count. `apply` checks again and refuses what a sink still needs, so a sink
-//! that is enabled at the same moment loses nothing.
+//! Only committed cursors are considered. `apply` checks again and rejects a trim of rows that a sink still
+//! needs, so a sink that is enabled concurrently loses no events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,28 +20,28 @@ use super::journal::{Journal, JournalExtent, WorkError};
 use super::logbook::halt_sink;
 use super::milliseconds;
 
-/// Most commands per organisation and round; a long journal takes several rounds.
+/// Maximum number of commands per organization in one round. A long journal takes several rounds.
 const COMMANDS_PER_ROUND_MAX: usize = 64;
-/// A sink is suspended only when the journal has stayed nearly full for this long, and the sink's oldest event is as old. So a
-/// burst into a small journal only slows the mesh, and a sink that begins at the oldest row has time to connect.
+/// A sink is suspended only if the journal has been nearly full for this long and the sink's oldest event is
+/// at least this old. A burst into a small journal therefore only throttles the mesh, and a sink that starts
+/// at the oldest row has time to connect.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Facts about an organisation's journal that are cached between rounds.
+/// Information about an organization's journal that is cached between rounds.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Known {
-    /// The sequence up to which trimming has done all it can; older events that remain share a row
-    /// with newer ones.
+    /// The sequence up to which trimming is complete. Any older events that remain share a row with newer
+    /// ones.
     reached: u64,
-    /// The oldest retained event: the preceding sequence, and the event's time of observation in
-    /// ms.
+    /// The oldest retained event, as the sequence before it and the time it was observed, in ms.
     kept: Option<(u64, u64)>,
     /// Whether the journal was nearly full before the round.
     was_nearly_full: bool,
-    /// Since when trimming has left the journal nearly full.
+    /// The time since which the journal has remained nearly full despite trimming.
     full_since: Option<Instant>,
 }
 
-/// Trims every `interval` until cancelled. Cancels `over` where the epoch has ended.
+/// Trims every `interval` until canceled. Cancels `over` if the epoch has ended.
 pub(crate) async fn run<J: Journal>(
     journal: Arc<J>,
     interval: Duration,
@@ -67,12 +68,12 @@ pub(crate) async fn run<J: Journal>(
                 over.cancel();
                 return;
             }
-            Some(Err(error)) => tracing::warn!(%error, "could not trim the journal"),
+            Some(Err(error)) => tracing::warn!(%error, "failed to trim the journal"),
         }
     }
 }
 
-/// Suspends the sinks that need the oldest rows of a journal that is nearly full although it was just trimmed.
+/// If a journal is still nearly full after trimming, suspends the sinks that need its oldest rows.
 async fn suspend_holders<J: Journal>(
     journal: &J,
     org: &OrgId,
@@ -97,7 +98,7 @@ async fn suspend_holders<J: Journal>(
     Ok(())
 }
 
-/// Trims every organisation once. `known` remembers what needn't be tried or read again.
+/// Trims each organization's journal once. `known` caches results to avoid repeating commands and reads.
 pub(crate) async fn round<J: Journal>(
     journal: &Arc<J>,
     known: &mut BTreeMap<OrgId, Known>,
@@ -146,15 +147,15 @@ async fn plan_off_runtime<J: Journal>(
     Ok(planned)
 }
 
-/// How far one organisation's journal may be trimmed.
+/// How far one organization's journal may be trimmed.
 struct Planned {
     org: OrgId,
     through: u64,
-    /// Whether rows that the retention would keep are trimmed, only until there is room.
+    /// Whether rows are trimmed before their retention period ends. If so, trimming stops once there is room.
     for_room: bool,
 }
 
-/// Plans a round; also returns what is known of the journals that hold rows now.
+/// Plans a round. Also returns the updated cache entries for all non-empty journals.
 fn plan<J: Journal>(
     journal: &J,
     now_ms: u64,
@@ -186,8 +187,8 @@ fn plan<J: Journal>(
     Ok((planned, known))
 }
 
-/// Returns the newest sequence up to `limit` of which it and all before were observed before `expired_before`.
-/// Reads nothing as long as the oldest event, as `kept` remembers it, is young enough.
+/// Returns the highest sequence, at most `limit`, up to which all events were observed before
+/// `expired_before`. Skips the read if the oldest event, as cached in `kept`, hasn't expired.
 fn expired_through<J: Journal>(
     journal: &J,
     extent: &JournalExtent,
@@ -202,7 +203,7 @@ fn expired_through<J: Journal>(
     {
         return Ok(after.min(limit).max(through));
     }
-    // Each read is bounded and so are the rounds: the oldest rows are all that is looked at.
+    // Both the size and the number of reads are bounded, so only the oldest rows are scanned.
     for _ in 0..COMMANDS_PER_ROUND_MAX {
         let events = journal.events(&extent.org_id, through)?;
         if events.is_empty() {

@@ -1,6 +1,6 @@
 //! Events for sinks that unwrap peat-node's `{"value": "<JSON text>"}`.
 //!
-//! The journal holds the stored form, which sinks from before this setting still get.
+//! The journal stores events in wrapped form, which sinks that predate this setting still receive.
 
 use std::borrow::Cow;
 
@@ -11,12 +11,12 @@ use peat_gateway_state::record::{EventKind, Wrapping};
 
 use super::versions;
 
-/// Returns the wrapping of an event that holds a whole document.
+/// Returns the wrapping of an event that contains a whole document.
 pub fn wrapping(document: &Automerge) -> Option<Wrapping> {
     value_wrapper::text(document).map(|_| Wrapping::Wrapped)
 }
 
-/// Returns an event as a sink with this [`unwrap_value`] setting gets it.
+/// Returns an event in the form delivered to a sink with this [`unwrap_value`] setting.
 ///
 /// [`unwrap_value`]: peat_gateway_state::record::Sink::unwrap_value
 pub(crate) fn for_sink(

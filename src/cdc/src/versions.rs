@@ -1,4 +1,4 @@
-//! The versions of a document and their holders, as events and the API show them.
+//! The versions of a document and the devices that hold each, as represented in events and the API.
 
 use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::ReadError;
@@ -20,7 +20,7 @@ struct Version {
 /// `heads` and `content`.
 ///
 /// # Errors
-/// `name` fails to read a device's name.
+/// Fails if `name` can't read a device's name.
 pub fn summary(
     (heads, content): (&[Hash32], &str),
     divergence: &Divergence,
@@ -39,10 +39,10 @@ pub fn summary(
             content: content.and_then(|text| serde_json::from_str(text).ok()),
         });
     }
-    Ok(serde_json::to_string(&versions).expect("text and JSON always serialize"))
+    Ok(serde_json::to_string(&versions).expect("strings and JSON always serialize"))
 }
 
-/// Removes peat-node's wrapper from each version in a [`summary`]; `None` if the text isn't one.
+/// Removes peat-node's wrapper from each version in a [`summary`]. Returns `None` if the text is malformed.
 pub(super) fn unwrapped(summary: &str) -> Option<String> {
     let mut versions: Vec<Version> = serde_json::from_str(summary).ok()?;
     for content in versions.iter_mut().filter_map(|version| version.content.as_mut()) {

@@ -1,4 +1,4 @@
-//! An event as CloudEvents 1.0 describes it; the event's own JSON is the `data`.
+//! CloudEvents 1.0 encoding. The event's own JSON becomes the `data`.
 
 use peat_gateway_state::ids::OrgId;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
@@ -11,14 +11,14 @@ use super::{AUDIT_KIND, Delivery};
 /// The ASCII characters that the HTTP and NATS bindings percent-encode in header values.
 const ENCODED_IN_HEADERS: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'%');
 
-/// Returns the headers of the binary mode, without the type of the content: each binding has its own header for that.
+/// Returns the headers for binary mode. The content type is omitted, because its header depends on the binding.
 pub(super) fn headers(org: &OrgId, delivery: &Delivery) -> [(String, String); 8] {
     attributes(org, delivery).map(|(name, value)| {
         (format!("ce-{name}"), utf8_percent_encode(&value, ENCODED_IN_HEADERS).to_string())
     })
 }
 
-/// Returns the JSON object of the structured mode.
+/// Returns the JSON object for structured mode.
 pub(super) fn structured(org: &OrgId, delivery: &Delivery) -> Vec<u8> {
     let fields = attributes(org, delivery)
         .map(|(name, value)| format!("\"{name}\":{}", json!(value)))
@@ -47,7 +47,7 @@ fn attributes(org: &OrgId, delivery: &Delivery) -> [(&'static str, String); 8] {
         ("subject", delivery.document.to_string()),
         ("time", observed.ok().and_then(|at| at.format(&Rfc3339).ok()).unwrap_or_default()),
         ("partitionkey", delivery.document.to_string()),
-        // The extension orders sequences as texts.
+        // The sequence extension compares values lexicographically.
         ("sequence", format!("{:020}", delivery.sequence)),
     ]
 }

@@ -1,4 +1,4 @@
-//! Checks a sink's credentials before they are sealed.
+//! Validates a sink's credentials before they are encrypted.
 
 use peat_gateway_cluster::saved_text::trim;
 
@@ -6,13 +6,13 @@ use super::credentials::{SecretText, SinkCredentials, TLS_FIELDS};
 use super::tls::Tls;
 use super::{Invalid, Kind};
 
-/// Most bytes of one credential; a longer one is refused.
+/// Maximum size of one credential, in bytes.
 const CREDENTIAL_BYTES_MAX: usize = 8 << 10;
-/// Most bytes of a PEM text; a longer one is refused.
+/// Maximum size of a PEM value, in bytes.
 const PEM_BYTES_MAX: usize = 64 << 10;
 
-/// Checks the credentials for a kind of sink, and trims the white space that editors and shells
-/// leave around a secret.
+/// Validates the credentials for a sink type, and trims the whitespace that editors and shells leave around
+/// secrets.
 pub fn checked_credentials(
     mut given: SinkCredentials,
     kind: &dyn Kind,
@@ -26,13 +26,13 @@ pub fn checked_credentials(
         let bytes_max = match TLS_FIELDS.contains(&field) {
             true if kind.takes_certificates() => PEM_BYTES_MAX,
             true => {
-                return Err(Invalid::of(field, "is given, but this sink's settings say no TLS"));
+                return Err(Invalid::of(field, "is set, but TLS is not enabled for this sink"));
             }
             false if kind.credential_fields().contains(&field) => CREDENTIAL_BYTES_MAX,
-            false => return Err(Invalid::of(field, "doesn't belong to this kind of sink")),
+            false => return Err(Invalid::of(field, "is not supported by this sink type")),
         };
         if !(1..=bytes_max).contains(&text.len()) {
-            return Err(Invalid::of(field, &format!("must have 1 to {bytes_max} bytes")));
+            return Err(Invalid::of(field, &format!("must be 1 to {bytes_max} bytes long")));
         }
     }
     Tls::read(&given)?;

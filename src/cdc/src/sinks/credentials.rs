@@ -1,6 +1,6 @@
-//! A sink's credentials, and their encoding for sealing.
+//! A sink's credentials, and their encoding for encryption.
 //!
-//! [`SinkCredentials`] is sealed as JSON. Each kind says which of the fields it takes.
+//! [`SinkCredentials`] is encoded as JSON and then encrypted. Each sink type specifies which fields it accepts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,15 +11,15 @@ use zeroize::Zeroizing;
 
 use super::Invalid;
 
-/// The fields that hold PEM texts.
+/// The fields that contain PEM data.
 pub(super) const TLS_FIELDS: [&str; 3] = ["ca", "client_certificate", "client_key"];
 
-/// A secret text. Wiped on drop; `Debug` shows nothing.
+/// A secret string. Zeroized on drop and redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SecretText(Zeroizing<String>);
 
 impl SecretText {
-    /// Wraps a text.
+    /// Wraps a string.
     pub fn new(text: impl Into<String>) -> Self {
         Self(Zeroizing::new(text.into()))
     }
@@ -48,11 +48,11 @@ impl Serialize for SecretText {
     }
 }
 
-/// A sink's credentials. The kind of sink decides which fields are allowed.
+/// A sink's credentials. The allowed fields depend on the sink type.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct SinkCredentials {
-    /// The secrets that sign webhooks: each is `whsec_` and 24–64 bytes in base64.
+    /// Webhook signing secrets. Each is `whsec_` followed by 24–64 bytes in base64.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub signing_secrets: Vec<SecretText>,
     /// Sent with webhooks as `Authorization: Bearer`.
@@ -61,27 +61,26 @@ pub struct SinkCredentials {
     /// Custom headers for webhook requests.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, SecretText>,
-    /// The user name for signing in at the server.
+    /// The username for authenticating to the server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<SecretText>,
     /// The user's password.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password: Option<SecretText>,
-    /// Token at the NATS server.
+    /// The authentication token for the NATS server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<SecretText>,
-    /// Text of a NATS `.creds` file: a JWT and the seed of its key.
+    /// The contents of a NATS `.creds` file: a JWT and the seed of its key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub creds: Option<SecretText>,
-    /// The only authorities that may have signed the server's certificate, PEM. Authorities are no
-    /// secret, but a caller who could change only this field could have the secrets sent to another
-    /// server.
+    /// The PEM bundle of the only CAs trusted to sign the server's certificate. CA certificates aren't secret,
+    /// but a caller who could change this field alone could redirect the secrets to another server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca: Option<SecretText>,
-    /// The certificate that the gateway shows to the server, with its chain, PEM.
+    /// The client certificate that the gateway presents to the server, with its chain, in PEM format.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_certificate: Option<SecretText>,
-    /// That certificate's private key, PEM.
+    /// The client certificate's private key, in PEM format.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_key: Option<SecretText>,
 }
@@ -97,15 +96,15 @@ impl SinkCredentials {
     /// Decodes credentials from the plaintext of their envelope.
     ///
     /// # Errors
-    /// The bytes are no credentials; the error doesn't show them.
+    /// The bytes aren't valid credentials. The error doesn't include them.
     pub fn decode(sealed: &[u8]) -> Result<Self, &'static str> {
         serde_json::from_slice(sealed)
-            .map_err(|_| "the sink's sealed credentials are not the JSON that this build reads")
+            .map_err(|_| "the sink's stored credentials are not in a format that this build can read")
     }
 
-    /// Encodes the credentials as JSON, ready for sealing.
+    /// Encodes the credentials as JSON, ready for encryption.
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
-        Zeroizing::new(serde_json::to_vec(self).expect("credentials are texts under text keys"))
+        Zeroizing::new(serde_json::to_vec(self).expect("credentials have only string keys and values"))
     }
 
     /// Whether a server that received the credentials could use them elsewhere. A signing secret is
@@ -114,32 +113,32 @@ impl SinkCredentials {
         self.fields().any(|(field, _)| !["signing_secret", "ca"].contains(&field))
     }
 
-    /// Whether the credentials hold certificates, which builds before cluster version 6 can't read.
+    /// Whether the credentials include certificates, which builds before cluster version 6 can't read.
     pub fn have_certificates(&self) -> bool {
         self.fields().any(|(field, _)| TLS_FIELDS.contains(&field))
     }
 
-    /// Masks the sink's secrets in a server's answer: some servers echo refused credentials.
+    /// Masks the sink's secrets in a server's response, because some servers echo rejected credentials.
     pub fn hidden_in(&self, answer: &str) -> String {
         let secrets = self.fields().filter(|(field, text)| *field != "user" && !text.is_empty());
         let mut secrets: Vec<&str> = secrets.map(|(_, text)| text).collect();
-        // A short secret may be a part of a long one, whose rest would show.
+        // Mask longer secrets first. Masking a short secret inside a longer one would expose the rest.
         secrets.sort_by_key(|text| std::cmp::Reverse(text.len()));
         secrets
             .into_iter()
             .fold(answer.to_owned(), |answer, secret| answer.replace(secret, "[hidden]"))
     }
 
-    /// Returns user and password, and refuses one without the other.
+    /// Returns the user and password. Fails if only one of them is set.
     pub(super) fn login(&self) -> Result<Option<(&str, &str)>, Invalid> {
         match (&self.user, &self.password) {
             (Some(user), Some(password)) => Ok(Some((user.expose(), password.expose()))),
             (None, None) => Ok(None),
-            _ => Err(Invalid::of("user", "and password must be given together")),
+            _ => Err(Invalid::of("user", "and password must be set together")),
         }
     }
 
-    /// Returns every text that is given, under its field's name in the API.
+    /// Returns every value that is set, with its field name in the API.
     pub(super) fn fields(&self) -> impl Iterator<Item = (&'static str, &str)> {
         let Self {
             signing_secrets,
@@ -172,7 +171,7 @@ impl SinkCredentials {
     }
 }
 
-/// Refuses a token that was copied with its quotes, or with its variable's name.
+/// Rejects a token that was pasted with surrounding quotes or with its variable name.
 pub(super) fn check_token(field: &'static str, token: Option<&SecretText>) -> Result<(), Invalid> {
     match token.map(|token| Secret::saved(token.expose())) {
         Some(Err(why)) => Err(Invalid::of(field, &format!("is {why}"))),

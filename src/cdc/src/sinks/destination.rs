@@ -1,7 +1,7 @@
 //! The interface between a sink's worker and its destination.
 //!
-//! A destination takes batches of one lane, in order, and answers when it durably has all of them.
-//! A destination never retries: the worker does, in the same way for all kinds.
+//! A destination receives a lane's batches in order, and responds once it has durably stored a whole batch.
+//! Destinations never retry. The worker handles retries in the same way for all sink types.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,64 +12,64 @@ use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
 use peat_gateway_state::record::{AnswerHeader, JournalEvent};
 use thiserror::Error;
 
-/// How long connecting to a server may take, name resolution and TLS included.
+/// Timeout for connecting to a server, including DNS resolution and the TLS handshake.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a server may take to answer; then the attempt has failed.
+/// Timeout for a server's response, after which the attempt fails.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
-/// The [`Delivery::kind`] of the event that an operator sends to try a sink out.
+/// The [`Delivery::kind`] of the event that an operator sends to test a sink.
 pub const TEST_KIND: &str = "test";
 /// The [`Delivery::kind`] of a forwarded audit entry, whose `document` names its chain.
 pub const AUDIT_KIND: &str = "audit";
 
-/// One event on its way to one sink.
+/// An event being delivered to a sink.
 #[derive(Clone, Debug)]
 pub struct Delivery {
-    /// The event's position in the organisation's journal.
+    /// The event's position in the organization's journal.
     pub sequence: u64,
-    /// What receivers deduplicate by.
+    /// The ID that receivers use for deduplication.
     pub event_id: Hash32,
-    /// The formation in whose mesh the document lives.
+    /// The formation that the document belongs to.
     pub app: AppId,
     /// The document that the event belongs to.
     pub document: DocumentKey,
-    /// The event's `kind`, as the body has it.
+    /// The event's `kind`, as it appears in the body.
     pub kind: &'static str,
-    /// When the leader observed the event, Unix ms.
+    /// When the leader observed the event, in Unix ms.
     pub observed_at: u64,
-    /// The JSON object, the same at every attempt.
+    /// The JSON object, which is identical on every attempt.
     pub body: Bytes,
-    /// Whether the event is out of the queue's order: a dead letter that is tried again, or a test.
+    /// Whether the event is delivered out of sequence, as a redriven dead letter or a test event.
     pub is_letter: bool,
-    /// The event itself, where the journal doesn't hold it; a dead letter is made of this copy.
+    /// A copy of the event if it isn't in the journal, used if the event has to be dead-lettered.
     pub unjournalled: Option<Arc<JournalEvent>>,
 }
 
 /// A destination's limits on batching and concurrency.
 #[derive(Clone, Copy, Debug)]
 pub struct Shape {
-    /// Documents are spread over this many lanes; 1 keeps the whole sequence in order.
+    /// Number of lanes that documents are distributed across. A single lane preserves total order.
     pub(crate) lanes: usize,
-    /// Attempts that run at the same time, at most one per lane.
+    /// Maximum number of concurrent attempts, at most one per lane.
     pub attempts_max: usize,
-    /// Most events of one attempt.
+    /// Maximum number of events per attempt.
     pub batch_events: usize,
-    /// Most bytes of one attempt; a single larger event is still tried.
+    /// Maximum bytes per attempt. A single larger event is still sent.
     pub batch_bytes: usize,
 }
 
 /// Confirms that a destination has durably stored a whole batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Receipt {
-    /// Events that the destination recognised as repetitions.
+    /// Number of events that the destination recognized as duplicates.
     pub(crate) duplicates: u64,
-    /// The HTTP status, where the destination speaks HTTP.
+    /// The HTTP status, for HTTP destinations.
     pub(crate) status: Option<u16>,
-    /// Where the last event is now, for people.
+    /// A human-readable description of where the last event was stored.
     pub(crate) answer: String,
 }
 
 impl Receipt {
-    /// Builds the receipt of a destination that doesn't speak HTTP.
+    /// Builds a receipt for a non-HTTP destination.
     pub fn new(duplicates: u64, answer: String) -> Self {
         Self { duplicates, status: None, answer }
     }
@@ -78,13 +78,13 @@ impl Receipt {
 /// The class of a failed attempt, which decides how the worker retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureClass {
-    /// A passing problem: the lane tries again soon.
+    /// A temporary problem. The lane retries after a short backoff.
     Transient,
-    /// The destination refuses one of these events as it is: the event becomes a dead letter.
+    /// The destination rejects one of these events. That event is dead-lettered.
     Rejected,
-    /// The destination takes nothing now: all lanes wait.
+    /// The destination is unavailable. All lanes back off.
     Down,
-    /// The destination says that it is gone for good: the sink is switched off.
+    /// The destination reports that it is permanently gone. The sink is disabled.
     Gone,
 }
 
@@ -100,19 +100,19 @@ impl FailureClass {
     }
 }
 
-/// A batch did not certainly arrive as a whole; it will be tried again with the same bytes.
+/// A batch may not have been delivered in full. Any retry sends the same bytes.
 #[derive(Clone, Debug, Error)]
 #[error("{reason}")]
 pub struct Failure {
-    /// Whether the failure is about these events or about the destination as a whole.
+    /// Whether the failure is specific to these events or affects the whole destination.
     pub(crate) class: FailureClass,
-    /// The cause, in words for an operator; holds no secret.
+    /// The cause, for display to operators. Contains no secrets.
     pub(crate) reason: String,
-    /// The HTTP status, where there was an answer.
+    /// The HTTP status, if there was a response.
     pub(crate) status: Option<u16>,
-    /// The headers of the HTTP answer, bounded and without secrets.
+    /// The HTTP response headers, limited in size and with secrets removed.
     pub(crate) headers: Option<Vec<AnswerHeader>>,
-    /// The destination asked not to be called for this long.
+    /// The delay that the destination requested before the next attempt.
     pub(crate) retry_after: Option<Duration>,
 }
 
@@ -122,23 +122,23 @@ impl Failure {
         Self { class, reason: reason.into(), status: None, headers: None, retry_after: None }
     }
 
-    /// Builds the failure of a destination that takes nothing now.
+    /// Builds the failure for an unavailable destination.
     pub fn down(reason: impl Into<String>) -> Self {
         Self::new(FailureClass::Down, reason)
     }
 
-    /// Builds the failure of a server that was silent for [`ANSWER_TIMEOUT`].
+    /// Builds the failure for a server that didn't respond within [`ANSWER_TIMEOUT`].
     pub(crate) fn silence() -> Self {
-        Self::down(format!("the server didn't answer within {} s", ANSWER_TIMEOUT.as_secs()))
+        Self::down(format!("the server did not respond within {} s", ANSWER_TIMEOUT.as_secs()))
     }
 }
 
-/// Takes a sink's events in batches; each kind of sink has an implementation.
+/// Receives a sink's events in batches. Each sink type has an implementation.
 pub trait Destination: Send + Sync {
     /// Returns the destination's limits on batching and concurrency, which never change.
     fn shape(&self) -> Shape;
 
-    /// Delivers events of one lane in order; all or, as far as the caller knows, none.
+    /// Delivers one lane's events in order. On failure, the caller must treat the whole batch as undelivered.
     ///
     /// If the future is dropped, the events may or may not have arrived.
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>>;

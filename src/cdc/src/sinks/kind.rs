@@ -1,5 +1,5 @@
-//! The traits that each kind of sink implements. No rule has a default, so a new kind must decide
-//! every rule.
+//! The traits that each sink type implements. No method has a default, so a new type must define every rule
+//! explicitly.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -14,38 +14,38 @@ use thiserror::Error;
 use super::Destination;
 use super::credentials::SinkCredentials;
 
-/// The rules of one kind of sink, implemented by its settings.
+/// The rules for one sink type, implemented by its settings.
 pub trait Kind {
-    /// Returns the cluster version from which on every node understands these settings.
+    /// Returns the minimum cluster version at which every node understands these settings.
     fn version(&self) -> u16;
 
-    /// Brings the settings into the form in which they are stored. A secret that people write into them by habit, such as
-    /// the password in a URL, moves to the credentials.
+    /// Normalizes the settings for storage. Secrets that users commonly embed in settings, such as a password
+    /// in a URL, are moved to the credentials.
     fn tidy(&mut self, credentials: &mut Option<SinkCredentials>);
 
-    /// Checks the settings.
+    /// Validates the settings.
     fn check(&self, node: &NodeSettings) -> Result<(), Invalid>;
 
-    /// Returns the fields of the credentials that this kind takes, without the TLS fields.
+    /// Returns the credential fields that this sink type accepts, excluding the TLS fields.
     fn credential_fields(&self) -> &'static [&'static str];
 
-    /// Whether certificates in the credentials would be used. Else they are refused, so that nobody takes a plain connection
-    /// for an encrypted one.
+    /// Whether certificates in the credentials would be used. If not, they are rejected, so that a plaintext
+    /// connection isn't mistaken for an encrypted one.
     fn takes_certificates(&self) -> bool;
 
-    /// Tidies and checks credentials whose fields are all among this kind's.
+    /// Normalizes and validates credentials. All of their fields must be ones that this sink type accepts.
     fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid>;
 
-    /// Returns the servers that get the credentials, each with what protects them on the way. A
-    /// sink that gains an entry must be given its credentials again: otherwise an editor of the
-    /// sink could have them sent to another server, or in clear.
+    /// Returns the servers that receive the credentials, each with its transport security settings. If an
+    /// update adds an entry, the credentials must be supplied again. Otherwise, anyone who can edit the sink
+    /// could have them sent to another server, or in plaintext.
     fn servers(&self) -> BTreeSet<String>;
 
-    /// Says what an attempt asks of the destination, for the list of attempts. Holds no secret.
+    /// Describes the request that an attempt sends, for the attempt log. Contains no secrets.
     fn request(&self) -> String;
 }
 
-/// Builds the destination of one kind; implemented by its settings, in builds with the kind's feature.
+/// Builds the destination for one sink type. Implemented by its settings, in builds with the type's feature.
 pub trait Open {
     /// Builds the destination without connecting.
     fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid>;
@@ -53,22 +53,23 @@ pub trait Open {
 
 /// The context for building a destination, besides the sink's settings.
 pub struct Opening<'o> {
-    /// The sink's organisation.
+    /// The sink's organization.
     pub org: &'o OrgId,
-    /// Names the sink and its round. A server that remembers how far a sink got does so under this name, and therefore takes
-    /// events again after a seek.
+    /// Identifies the sink and its round. A server that tracks the sink's position stores it under this name,
+    /// and therefore accepts events again after a seek.
     pub writer: String,
-    /// The sink's credentials, opened.
+    /// The sink's decrypted credentials.
     pub credentials: &'o SinkCredentials,
     /// The epoch of the delivering leader.
     pub epoch: Epoch,
     /// The node's configuration.
     pub node: &'o NodeSettings,
-    /// The organisation's documents.
+    /// The organization's documents.
     pub documents: Documents,
 }
 
-/// Returns a document as it is now, as a snapshot or a tombstone; `None` where its formation is gone. Blocks.
+/// Returns a document's current state as a snapshot or tombstone, or `None` if its formation was deleted.
+/// Blocks the calling thread.
 pub type Documents =
     Arc<dyn Fn(&AppId, &DocumentKey) -> Result<Option<JournalledEvent>, String> + Send + Sync>;
 
@@ -85,46 +86,46 @@ impl<'o> Opening<'o> {
     }
 }
 
-/// The part of the node's configuration that concerns sinks.
+/// The node settings that apply to sinks.
 #[derive(Clone, Debug, Default)]
 pub struct NodeSettings {
     /// The parent of every file sink's directory, `<org>/<name>`.
     pub file_sink_root: PathBuf,
-    /// The brokers of Kafka sinks that name none (`PEAT_CDC_KAFKA_BROKERS`).
+    /// Default brokers for Kafka sinks (`PEAT_CDC_KAFKA_BROKERS`).
     pub kafka_brokers: Option<String>,
-    /// The server of NATS sinks that name none (`PEAT_CDC_NATS_URL`).
+    /// Default server for NATS sinks (`PEAT_CDC_NATS_URL`).
     pub nats_url: Option<String>,
-    /// Replicas of a JetStream stream that delivery creates; an existing stream is never changed.
+    /// Number of replicas for JetStream streams that the gateway creates. Existing streams are never modified.
     pub nats_stream_replicas: usize,
-    /// Whether webhooks may go to loopback and private addresses.
+    /// Whether webhooks may target loopback and private addresses.
     pub webhook_allow_private: bool,
-    /// The proxy that webhooks go through (`PEAT_WEBHOOK_PROXY`).
+    /// The proxy for webhook requests (`PEAT_WEBHOOK_PROXY`).
     pub webhook_proxy: Option<Secret>,
 }
 
-/// A setting or a credential can't be used.
+/// A setting or credential is invalid.
 #[derive(Debug, Error)]
 #[error("{why}")]
 pub struct Invalid {
-    /// The field's name in the API; empty where no single field is at fault.
+    /// The field's name in the API; empty if no single field is at fault.
     pub field: &'static str,
-    /// What is wrong and what to do; never shows a secret.
+    /// What is wrong and how to fix it. Never contains a secret.
     pub why: String,
 }
 
 impl Invalid {
-    /// Builds the error from a whole sentence.
+    /// Builds the error from a complete message.
     pub fn new(field: &'static str, why: impl Into<String>) -> Self {
         Self { field, why: why.into() }
     }
 
-    /// Builds the error from a sentence whose subject is the field.
+    /// Builds the error with a message that starts with the field name, followed by `predicate`.
     pub fn of(field: &'static str, predicate: &str) -> Self {
         Self::new(field, format!("{field} {predicate}"))
     }
 }
 
-/// Refuses a number that is given and lies outside a range.
+/// Rejects an optional number that is out of range.
 pub(super) fn check_range(
     field: &'static str,
     given: Option<u64>,
@@ -133,7 +134,7 @@ pub(super) fn check_range(
     match given.filter(|number| !range.contains(number)) {
         Some(number) => Err(Invalid::of(
             field,
-            &format!("must be {} to {}, not {number}", range.start(), range.end()),
+            &format!("must be between {} and {}, got {number}", range.start(), range.end()),
         )),
         None => Ok(()),
     }

@@ -1,18 +1,18 @@
-//! The kinds of sinks. A kind is one folder here and one line in the table below.
+//! Sink types. Each type has a directory here and a line in the table below.
 //!
 //! ```text
-//!   <kind>/config.rs   its settings as the API shows them, and the rules of `Kind`: in every build
-//!   <kind>/client.rs   `Open` and `Destination`: only in builds with the kind's feature
+//!   <kind>/config.rs   its API settings and its `Kind` implementation: in every build
+//!   <kind>/client.rs   `Open` and `Destination`: only in builds with the type's feature
 //! ```
 //!
-//! The replicated state keeps a kind's settings as JSON (`stored`), so a new kind changes no stored format.
+//! The replicated state stores sink settings as JSON (`stored`), so adding a type changes no storage format.
 
 #![cfg_attr(
     not(feature = "full"),
     allow(
         dead_code,
         unused_imports,
-        reason = "each kind uses only a part of what all kinds share"
+        reason = "each sink type uses only part of the shared code"
     )
 )]
 
@@ -51,28 +51,28 @@ pub use webhook::fresh_signing_secret;
 
 macro_rules! kinds {
     ($($name:ident($folder:ident::$settings:ident) $(needs $feature:literal)?;)*) => {
-        /// Where a sink's events go, and how.
+        /// The type of a sink and its destination settings.
         #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
         #[expect(missing_docs, reason = "the settings of each variant are documented")]
         pub enum SinkType { $($name($folder::$settings),)* }
 
         impl SinkType {
-            /// Returns the kind's name in the API.
+            /// Returns the sink type's name in the API.
             pub(crate) fn name(&self) -> &'static str {
                 match self { $(Self::$name(_) => stringify!($name),)* }
             }
 
-            /// Returns the kind's rules.
+            /// Returns the sink type's rules.
             pub fn kind(&self) -> &dyn Kind {
                 match self { $(Self::$name(settings) => settings,)* }
             }
 
-            /// Returns the kind's rules mutably, for the rules that change settings.
+            /// Returns the sink type's rules mutably, for those that modify settings.
             pub fn kind_mut(&mut self) -> &mut dyn Kind {
                 match self { $(Self::$name(settings) => settings,)* }
             }
 
-            /// Returns the kind's client, or the feature that this build lacks for it.
+            /// Returns the sink type's client, or the name of the required feature if this build lacks it.
             fn client(&self) -> Result<&dyn Open, &'static str> {
                 match self {
                     $(
@@ -96,26 +96,26 @@ kinds! {
 }
 
 impl SinkType {
-    /// Checks the settings before they are saved; connects to nothing.
+    /// Validates the settings before they are saved, without connecting.
     ///
     /// # Errors
-    /// A setting is wrong, or this build lacks the kind's feature.
+    /// A setting is invalid, or this build lacks the sink type's feature.
     pub fn check(&self, node: &NodeSettings) -> Result<(), Invalid> {
         self.client().map_err(missing_feature)?;
         self.kind().check(node)
     }
 
-    /// Builds the destination. Connects to nothing yet: a server may be down at the start.
+    /// Builds the destination without connecting, because the server may be down at startup.
     ///
     /// # Errors
-    /// The settings or credentials can't be used, or this build lacks the kind's feature.
+    /// The settings or credentials are invalid, or this build lacks the sink type's feature.
     pub fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        // Some client libraries take the process' provider; another part of the process may have installed it already.
+        // Some client libraries use the process-wide crypto provider. It may already be installed.
         rustls::crypto::ring::default_provider().install_default().ok();
         self.client().map_err(missing_feature)?.open(opening)
     }
 
-    /// Whether these settings send credentials only to servers that got them under the `old` ones.
+    /// Whether these settings send credentials only to servers that received them under the `old` settings.
     pub fn stays_with_servers_of(&self, old: &Self) -> bool {
         self.name() == old.name() && self.kind().servers().is_subset(&old.kind().servers())
     }
@@ -123,7 +123,7 @@ impl SinkType {
 
 fn missing_feature(feature: &str) -> Invalid {
     let why = format!(
-        "this build of peat-gateway has no '{feature}' sinks; build it with --features {feature}"
+        "this build of peat-gateway does not support '{feature}' sinks; build it with --features {feature}"
     );
     Invalid::new("", why)
 }

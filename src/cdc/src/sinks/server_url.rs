@@ -1,4 +1,4 @@
-//! The setting `url` of a sink.
+//! Parsing and validation of a sink's `url` setting.
 
 use peat_gateway_cluster::saved_text::trim;
 use peat_gateway_state::record::SINK_TEXT_BYTES_MAX;
@@ -8,16 +8,16 @@ use reqwest::Url;
 use super::Invalid;
 use super::credentials::{SecretText, SinkCredentials};
 
-/// Reads an absolute URL of one of these schemes, with a host and without a password.
+/// Parses an absolute URL that has one of these schemes, a host, and no password.
 pub(super) fn parse_with_user(text: &str, schemes: &[&str]) -> Result<Url, Invalid> {
     check_length(text)?;
     let url = Url::parse(text).map_err(|error| refuse(&format!("must be absolute: {error}")))?;
     if !schemes.contains(&url.scheme()) {
         return Err(refuse(&format!("must begin with {}://", schemes.join(":// or "))));
     }
-    // An encoded host would be the path of a socket on the gateway's own machine.
+    // A percent-encoded host would be the path of a socket on the gateway's own machine.
     if url.host_str().is_none_or(|host| host.is_empty() || host.contains(['%', ','])) {
-        return Err(refuse("must name one host"));
+        return Err(refuse("must specify exactly one host"));
     }
     match (url.password(), url.fragment()) {
         (Some(_), _) => Err(holds_credentials()),
@@ -26,21 +26,21 @@ pub(super) fn parse_with_user(text: &str, schemes: &[&str]) -> Result<Url, Inval
     }
 }
 
-/// As [`parse_with_user`], but refuses a user name too, because some servers read it as a token.
+/// Like [`parse_with_user`], but also rejects a username, because some servers treat it as a token.
 pub(super) fn parse(text: &str, schemes: &[&str]) -> Result<Url, Invalid> {
     let url = parse_with_user(text, schemes)?;
     if url.username().is_empty() { Ok(url) } else { Err(holds_credentials()) }
 }
 
-/// Refuses a URL, or a list of them, that is too long to be stored.
+/// Rejects a URL or list of URLs that is too long to store.
 pub(super) fn check_length(text: &str) -> Result<(), Invalid> {
     match text.len() <= SINK_TEXT_BYTES_MAX {
         true => Ok(()),
-        false => Err(refuse(&format!("must have at most {SINK_TEXT_BYTES_MAX} bytes"))),
+        false => Err(refuse(&format!("must be at most {SINK_TEXT_BYTES_MAX} bytes"))),
     }
 }
 
-/// Returns a URL without its password, which moves to the credentials unless they have one.
+/// Returns a URL without its password, which is moved to the credentials unless they already have one.
 pub(super) fn without_password(text: &str, credentials: &mut Option<SinkCredentials>) -> String {
     if let Ok(mut url) = Url::parse(trim(text))
         && let Some(password) = url.password().map(decoded).map(SecretText::new)
@@ -52,7 +52,7 @@ pub(super) fn without_password(text: &str, credentials: &mut Option<SinkCredenti
     trim(text).to_owned()
 }
 
-/// Returns the user that the credentials name, else the URL's.
+/// Returns the user from the credentials, falling back to the one in the URL.
 pub(super) fn user(url: &Url, credentials: &SinkCredentials) -> Option<String> {
     let given = credentials.user.as_ref().map(|user| user.expose().to_owned());
     given.or_else(|| Some(decoded(url.username())).filter(|user| !user.is_empty()))
@@ -63,12 +63,12 @@ pub(super) fn decoded(part: &str) -> String {
     percent_decode_str(part).decode_utf8_lossy().into_owned()
 }
 
-/// Returns a URL's host, an IPv6 address without its brackets.
+/// Returns a URL's host. IPv6 addresses are returned without brackets.
 pub(super) fn host(url: &Url) -> &str {
     url.host_str().unwrap_or_default().trim_matches(['[', ']'])
 }
 
-/// Returns scheme, host and port of a URL; a text that is no URL stands for itself.
+/// Returns a URL's scheme, host and port. Text that isn't a valid URL is returned unchanged.
 pub(super) fn origin(text: &str) -> String {
     Url::parse(text.trim()).map_or_else(
         |_| text.to_owned(),
@@ -76,12 +76,12 @@ pub(super) fn origin(text: &str) -> String {
     )
 }
 
-/// Builds an error about the field `url`.
+/// Builds an error for the `url` field.
 pub(super) fn refuse(predicate: &str) -> Invalid {
     Invalid::new("url", format!("the URL {predicate}"))
 }
 
-/// Builds the error for credentials in a URL, which is stored and shown unsealed.
+/// Builds the error for credentials in a URL, which is stored and displayed in plaintext.
 fn holds_credentials() -> Invalid {
-    refuse("must not hold credentials; use the field credentials")
+    refuse("must not contain credentials; use the credentials field")
 }

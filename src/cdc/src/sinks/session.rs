@@ -1,4 +1,4 @@
-//! Destinations with one lane and one connection, which is made anew after every failure.
+//! Destinations with one lane and one connection, which is reestablished after every failure.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -9,15 +9,15 @@ use tokio::sync::Mutex;
 use super::destination::ANSWER_TIMEOUT;
 use super::{Delivery, Destination, Failure, Receipt, Shape};
 
-/// A server that takes batches over one connection.
+/// A server that accepts batches over one connection.
 pub(super) trait Server: Send + Sync + Sized + 'static {
-    /// Most events of one batch.
+    /// Maximum number of events per batch.
     const BATCH_EVENTS_MAX: usize;
 
     /// The connection that is reused from one successful batch to the next.
     type Connection: Send;
 
-    /// Connects and signs in.
+    /// Connects and authenticates.
     fn connect(&self) -> impl Future<Output = Result<Self::Connection, Failure>> + Send;
 
     /// Stores a batch.
@@ -33,7 +33,7 @@ pub(super) trait Server: Send + Sync + Sized + 'static {
     }
 }
 
-/// Most bytes of one batch.
+/// Maximum bytes per batch.
 const BATCH_BYTES_MAX: usize = 4 << 20;
 
 struct Session<S: Server> {
@@ -53,8 +53,7 @@ impl<S: Server> Destination for Session<S> {
 
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
         Box::pin(async move {
-            // A failed or cancelled attempt drops the connection, so that none of its data is sent
-            // later.
+            // A failed or canceled attempt drops the connection, so that none of its data is sent later.
             let kept = self.connection.lock().await.take();
             let mut connection = match kept {
                 Some(connection) => connection,
@@ -67,7 +66,7 @@ impl<S: Server> Destination for Session<S> {
     }
 }
 
-/// Waits for a server's answer, for [`ANSWER_TIMEOUT`] at most.
+/// Waits up to [`ANSWER_TIMEOUT`] for a server's response.
 pub(super) async fn in_time<T>(
     answer: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {

@@ -1,4 +1,4 @@
-//! A sink's settings as the replicated state keeps them.
+//! The representation of a sink's settings in the replicated state.
 
 use peat_gateway_state::command::FIRST_VERSION;
 use peat_gateway_state::record::SinkKind;
@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use super::{Invalid, SinkType};
 
 impl SinkType {
-    /// Returns the stored form. What the first release understands keeps that release's form, so that such sinks can be made
-    /// while an upgrade is under way.
+    /// Returns the stored form. Settings that the first release understands use that release's format, so
+    /// that such sinks can be created during an upgrade.
     pub fn stored(&self) -> SinkKind {
         match (self.clone(), self.kind().version()) {
             (Self::File(file), FIRST_VERSION) => SinkKind::File { name: file.name },
@@ -23,7 +23,7 @@ impl SinkType {
         }
     }
 
-    /// Returns a stored form as the API shows it.
+    /// Converts a stored form to its API representation.
     pub fn shown(stored: &SinkKind) -> Value {
         match stored {
             SinkKind::Described { kind, settings, .. } => {
@@ -38,7 +38,7 @@ impl SinkType {
         }
     }
 
-    /// Reads a stored form.
+    /// Parses a stored form.
     ///
     /// # Errors
     /// This build doesn't understand the settings.

@@ -1,4 +1,4 @@
-//! Tests of the kinds' rules; no server takes part.
+//! Tests of sink settings validation. They don't need a server.
 
 use peat_gateway_state::record::SinkKind;
 use serde_json::{Value, json};
@@ -34,7 +34,7 @@ fn webhook(url: &str) -> SinkKind {
 }
 
 #[test]
-fn webhooks_may_not_name_the_gateways_own_surroundings() {
+fn webhooks_to_private_addresses_are_rejected_unless_allowed() {
     let allowed = NodeSettings { webhook_allow_private: true, ..NodeSettings::default() };
     for url in [
         "http://127.0.0.1/",
@@ -72,7 +72,7 @@ fn webhooks_may_not_name_the_gateways_own_surroundings() {
 }
 
 #[test]
-fn malformed_destinations_are_refused_whatever_is_allowed() {
+fn malformed_destinations_are_always_rejected() {
     let nats = |url: &str, prefix: &str| SinkKind::Nats {
         url: url.to_owned(),
         subject_prefix: prefix.to_owned(),
@@ -128,7 +128,7 @@ fn malformed_destinations_are_refused_whatever_is_allowed() {
 }
 
 #[test]
-fn credentials_stay_with_the_servers_that_have_them() {
+fn credentials_are_reused_only_for_the_same_servers() {
     let nats = |url: &str| SinkKind::Nats { url: url.to_owned(), subject_prefix: "cdc".to_owned() };
     let file = || SinkKind::File { name: "out".to_owned() };
     for (new, old) in [
@@ -163,7 +163,7 @@ fn credentials_stay_with_the_servers_that_have_them() {
 }
 
 #[test]
-fn settings_are_stored_tidy_and_a_password_in_a_url_moves_to_the_credentials() {
+fn settings_are_normalized_and_a_password_in_a_url_moves_to_the_credentials() {
     for (given, stored, password) in [
         (postgres(" postgres://u:p%40ss@a/d\r\n"), postgres("postgres://u@a/d"), Some("p@ss")),
         (redis("redis://:pass@a:1"), redis("redis://a:1"), Some("pass")),

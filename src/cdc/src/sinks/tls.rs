@@ -1,4 +1,4 @@
-//! A sink's own authorities and client certificate, in the forms that the client libraries want.
+//! A sink's CA bundle and client certificate, in the formats that the client libraries require.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 use super::Invalid;
 use super::credentials::{SecretText, SinkCredentials};
 
-/// Bytes that one line of PEM encodes. (RFC 7468)
+/// Number of bytes encoded per PEM line. (RFC 7468)
 const PEM_LINE_BYTES: usize = 48;
 
 /// The certificates in a sink's credentials.
@@ -24,7 +24,7 @@ pub(super) struct Tls {
 }
 
 impl Tls {
-    /// Reads the certificates, however an editor saved them.
+    /// Parses the certificates, tolerating formatting changes made by editors.
     pub(super) fn read(credentials: &SinkCredentials) -> Result<Self, Invalid> {
         let authorities = credentials.ca.as_ref().map(|ca| certificates("ca", ca)).transpose()?;
         let identity = match (&credentials.client_certificate, &credentials.client_key) {
@@ -38,7 +38,7 @@ impl Tls {
                     CertifiedKey::from_der(chain, key.clone_key(), &provider).map_err(|error| {
                         Invalid::of(
                             "client_key",
-                            &format!("doesn't work with client_certificate: {error}"),
+                            &format!("cannot be used with client_certificate: {error}"),
                         )
                     })?;
                 Some((Arc::new(certified), key))
@@ -46,14 +46,14 @@ impl Tls {
             _ => {
                 return Err(Invalid::of(
                     "client_certificate",
-                    "and client_key must be given together",
+                    "and client_key must be set together",
                 ));
             }
         };
         Ok(Self { authorities, identity })
     }
 
-    /// Whether the credentials hold any certificate.
+    /// Whether the credentials include any certificate.
     pub(super) fn is_given(&self) -> bool {
         self.authorities.is_some() || self.identity.is_some()
     }
@@ -69,7 +69,7 @@ impl Tls {
         settings
     }
 
-    /// Returns the authorities as strict PEM.
+    /// Returns the CA bundle as strict PEM.
     pub(super) fn authorities_pem(&self) -> Option<String> {
         self.authorities.as_deref().map(chain_pem)
     }
@@ -94,7 +94,7 @@ fn certificates(
 }
 
 fn unusable(field: &'static str, why: &str) -> Invalid {
-    Invalid::of(field, &format!("must be the text of a PEM file: {why}"))
+    Invalid::of(field, &format!("must be the contents of a PEM file: {why}"))
 }
 
 fn chain_pem(chain: &[CertificateDer<'_>]) -> String {

@@ -1,4 +1,4 @@
-//! What every destination promises, checked through the real worker. Each kind of sink passes it.
+//! The contract that every sink type must satisfy, tested through the real worker.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,18 +35,18 @@ impl Received {
     }
 }
 
-/// A kind of sink with its receiver.
+/// A sink type under test, with its receiver.
 pub(crate) trait Target: Send + Sync {
-    /// A destination as a leader of this epoch builds it.
+    /// Builds a destination as the leader of this epoch would.
     fn destination(&self, epoch: Epoch) -> Arc<dyn Destination>;
 
-    /// Everything that was received so far, in order of arrival, repetitions included.
+    /// Returns everything received so far, in order of arrival, including duplicates.
     fn received(&self) -> BoxFuture<'_, Vec<Received>>;
 }
 
 const DOCUMENTS: u64 = 12;
 
-/// Checks all promises on fresh targets.
+/// Checks every guarantee of the contract, each on a fresh target.
 pub(crate) async fn check_contract<T: Target>(name: &str, mut fresh: impl AsyncFnMut() -> T) {
     everything_arrives_in_order_despite_failures_and_crashes(name, &fresh().await).await;
     acknowledged_ranges_are_not_repeated(&fresh().await).await;
@@ -57,7 +57,7 @@ fn random_documents(random: &mut Random, count: u64) -> Vec<String> {
     (0..count).map(|_| format!("units:{}", random.below(DOCUMENTS))).collect()
 }
 
-/// Sequences in order of first arrival, and each event's only body.
+/// Returns the events in order of first arrival, and asserts that each redelivery has the same body.
 fn first_arrivals(received: &[Received]) -> Vec<Received> {
     let mut bodies: BTreeMap<&str, &[u8]> = BTreeMap::new();
     let mut first = Vec::new();
@@ -88,7 +88,7 @@ async fn everything_arrives_in_order_despite_failures_and_crashes<T: Target>(
     journal.state.lock().unwrap().acknowledged = Some(std::collections::BTreeSet::new());
     let sink = journal.put_sink(SinkKind::File { name: "unused".into() }, true, 1);
     journal.append(&random_documents(&mut random, EVENTS / 2));
-    // Three leaders crash, the fourth ends the work; half of the events come while they run.
+    // Three leaders crash and the fourth finishes. Half of the events are appended while they run.
     for leader in 0..4 {
         journal.state.lock().unwrap().commit_failures = random.below(3) as u32;
         let shared = Arc::new(journal);
@@ -102,7 +102,7 @@ async fn everything_arrives_in_order_despite_failures_and_crashes<T: Target>(
         if leader < 3 {
             shared.append(&random_documents(&mut random, EVENTS / 6));
             let goal = random.below(EVENTS / 3);
-            eventually("the leader gets somewhere before it crashes", async || {
+            eventually("the leader makes progress before it crashes", async || {
                 let count = first_arrivals(&target.received().await).len() as u64;
                 if count >= goal { Ok(()) } else { Err(format!("{count} of {goal}")) }
             })
@@ -132,7 +132,7 @@ async fn everything_arrives_in_order_despite_failures_and_crashes<T: Target>(
                 break;
             }
         }
-        journal = owned.ok().expect("the crashed leader lets go of the journal").next_epoch();
+        journal = owned.ok().expect("the crashed leader releases the journal").next_epoch();
     }
     let arrivals = first_arrivals(&target.received().await);
     assert_document_order(&arrivals);
@@ -183,7 +183,7 @@ async fn refused_documents_wait_and_arrive_when_they_are_redriven<T: Target>(tar
         }),
     );
     let settled = async |letters: usize| {
-        eventually("everything is delivered or a letter", async || {
+        eventually("everything is delivered or dead-lettered", async || {
             let cursor = journal.committed().acknowledged;
             let found = journal.state.lock().unwrap().letters.len();
             if (cursor, found) == (60, letters) { Ok(()) } else { Err(format!("{cursor} {found}")) }

@@ -1,4 +1,4 @@
-//! Destinations that fail on purpose.
+//! Destinations that inject failures.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,13 +10,13 @@ use tokio::time::Instant;
 use super::{MemoryJournal, Random};
 use crate::sinks::{Delivery, Destination, Failure, FailureClass, Receipt, Shape};
 
-/// Fails some attempts before and some after the real destination took them, and tells the journal
-/// what really was acknowledged.
+/// Fails some attempts before and some after the real destination receives them, and records in the journal
+/// which events were actually acknowledged.
 pub(crate) struct Flaky {
     pub(crate) inner: Arc<dyn Destination>,
     pub(crate) journal: Arc<MemoryJournal>,
     pub(crate) random: Mutex<Random>,
-    /// Per cent of attempts that fail before delivery; the same share fails after delivery.
+    /// Percentage of attempts that fail before delivery. The same percentage fails after delivery.
     pub(crate) per_cent: u64,
 }
 
@@ -47,7 +47,7 @@ impl Destination for Flaky {
     }
 }
 
-/// Refuses the events of one document for as long as the test wants; the real destination gets all others.
+/// Rejects one document's events while `refuses` is set, and passes all other batches to the real destination.
 pub(crate) struct Refusing {
     pub(crate) inner: Arc<dyn Destination>,
     pub(crate) document: String,
@@ -73,15 +73,15 @@ impl Destination for Refusing {
 type Script =
     Box<dyn Fn(&Delivery, usize) -> BoxFuture<'static, Result<(), Failure>> + Send + Sync>;
 
-/// Answers as a script says, and records what arrived.
+/// Responds according to a script, and records what it receives.
 pub(crate) struct Scripted {
     shape: Shape,
-    /// Gets the delivery and how often it was tried before.
+    /// Called with the delivery and the number of previous attempts for it.
     script: Script,
     tries: Mutex<BTreeMap<u64, usize>>,
-    /// Every attempt, and when it began.
+    /// The sequence and start time of every attempt.
     pub(crate) attempts: Mutex<Vec<(u64, Instant)>>,
-    /// The acknowledged sequences, in order of acknowledgement.
+    /// The acknowledged sequences, in order of acknowledgment.
     pub(crate) delivered: Mutex<Vec<u64>>,
     pub(crate) running: Mutex<(usize, usize)>,
 }

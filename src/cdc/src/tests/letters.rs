@@ -1,4 +1,4 @@
-//! Dead letters: a refused event blocks no other document, and no event is lost or overtaken.
+//! Dead letter tests: a rejected event blocks no other document, and no event is lost or reordered.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,7 +25,7 @@ fn journal() -> (Arc<MemoryJournal>, Sink) {
     (Arc::new(journal), sink)
 }
 
-/// Fails with the document `bad` while the switch is on.
+/// Returns a destination that fails the document `bad` while the returned flag is set.
 fn fails_with_bad(class: FailureClass) -> (Arc<Scripted>, Arc<AtomicBool>) {
     let switch = Arc::new(AtomicBool::new(true));
     let fails = Arc::clone(&switch);
@@ -40,9 +40,9 @@ fn documents(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
 
-/// Waits until the cursor is at the end and the letters are these.
+/// Waits until the cursor reaches the end and the dead letters match `letters`.
 async fn settles(journal: &MemoryJournal, letters: &[(u64, LetterState)]) {
-    eventually("the letters are these", async || {
+    eventually("the dead letters match", async || {
         let cursor = journal.committed();
         let state = journal.state.lock().unwrap();
         let found: Vec<_> =
@@ -54,7 +54,7 @@ async fn settles(journal: &MemoryJournal, letters: &[(u64, LetterState)]) {
 }
 
 #[tokio::test]
-async fn later_events_wait_behind_a_refused_one_and_follow_it_in_order() {
+async fn later_events_are_blocked_by_a_rejected_one_and_follow_it_in_order() {
     use LetterState::{Due, Refused};
     let (journal, sink) = journal();
     let (scripted, switch) = fails_with_bad(FailureClass::Rejected);
@@ -63,9 +63,9 @@ async fn later_events_wait_behind_a_refused_one_and_follow_it_in_order() {
     settles(&journal, &[(2, Refused), (4, Due)]).await;
     journal.append(&documents(&["bad", "b"]));
     settles(&journal, &[(2, Refused), (4, Due), (6, Due)]).await;
-    // The first letter is refused again, so the later letters aren't tried.
+    // The first dead letter is rejected again, so the later ones aren't attempted.
     journal.redrive(&[]);
-    eventually("the first is tried again", async || {
+    eventually("the first dead letter is retried", async || {
         let attempts = journal.state.lock().unwrap().letters[&2].0.attempts;
         if attempts == 2 { Ok(()) } else { Err(format!("{attempts}")) }
     })
@@ -74,7 +74,7 @@ async fn later_events_wait_behind_a_refused_one_and_follow_it_in_order() {
     let run = Run::start(&journal, &sink, Arc::clone(&scripted) as _);
     journal.append(&documents(&["bad"]));
     settles(&journal, &[(2, Refused), (4, Due), (6, Due), (8, Due)]).await;
-    // Discarding the first letter releases the later letters, which the destination now accepts.
+    // Discarding the first dead letter unblocks the later ones, which the destination accepts.
     switch.store(false, Ordering::SeqCst);
     journal.discard(2);
     settles(&journal, &[]).await;
@@ -90,7 +90,7 @@ async fn later_events_wait_behind_a_refused_one_and_follow_it_in_order() {
 }
 
 #[tokio::test]
-async fn with_relaxed_order_only_the_refused_event_stays_behind() {
+async fn with_relaxed_order_only_the_rejected_event_is_dead_lettered() {
     let (journal, mut sink) = journal();
     sink.order = Some(DeliveryOrder::Relaxed);
     let scripted = Arc::new(Scripted::new(|delivery, before| {
@@ -108,13 +108,13 @@ async fn with_relaxed_order_only_the_refused_event_stays_behind() {
 }
 
 #[tokio::test]
-async fn an_event_that_fails_while_others_get_through_is_set_aside_in_the_end() {
+async fn event_that_keeps_failing_while_others_succeed_is_dead_lettered() {
     let (journal, sink) = journal();
     let (scripted, _switch) = fails_with_bad(FailureClass::Transient);
     journal.append(&documents(&["bad"]));
     let run = Run::start(&journal, &sink, Arc::clone(&scripted) as _);
-    // As long as nothing gets through, the destination may be the cause.
-    eventually("it is tried more often than that", async || {
+    // As long as no event succeeds, the destination may be at fault.
+    eventually("retries continue past the limit", async || {
         let tries = scripted.attempts.lock().unwrap().len();
         if tries > 2 * TRIES_MAX as usize { Ok(()) } else { Err(format!("{tries}")) }
     })
@@ -126,7 +126,7 @@ async fn an_event_that_fails_while_others_get_through_is_set_aside_in_the_end() 
 }
 
 #[test]
-fn what_was_delivered_is_told_before_anything_is_set_aside() {
+fn redrive_results_are_reported_before_new_dead_letters() {
     let (journal, _) = journal();
     journal.append(&documents(&["a", "b"]));
     let events = journal.events(&super::memory::org(), 0).unwrap();
@@ -134,7 +134,7 @@ fn what_was_delivered_is_told_before_anything_is_set_aside() {
     let mut letters = Letters::default();
     letters.set_aside(&new, 1, None);
     letters.delivered(old.sequence);
-    // The cluster may have room for the new letter only after deleting the delivered letter.
+    // The cluster may have room for the new dead letter only after deleting the delivered one.
     let first = letters.take_news().unwrap();
     assert_eq!((first.delivered, first.set_aside.len()), (vec![1], 0));
     assert_eq!(letters.take_news().unwrap().set_aside[0].sequence, 2);
@@ -142,7 +142,7 @@ fn what_was_delivered_is_told_before_anything_is_set_aside() {
 }
 
 #[tokio::test]
-async fn letters_survive_a_cluster_that_can_not_be_told_at_first() {
+async fn dead_letters_survive_failed_reports_to_the_cluster() {
     let (journal, sink) = journal();
     let (scripted, _switch) = fails_with_bad(FailureClass::Rejected);
     journal.state.lock().unwrap().commit_failures = 2;
@@ -153,7 +153,7 @@ async fn letters_survive_a_cluster_that_can_not_be_told_at_first() {
 }
 
 #[tokio::test]
-async fn an_event_is_set_aside_after_the_sinks_own_number_of_tries() {
+async fn event_is_dead_lettered_after_the_configured_number_of_attempts() {
     let (journal, sink) = journal();
     let (scripted, _switch) = fails_with_bad(FailureClass::Transient);
     journal.append(&documents(&["bad"]));
@@ -177,7 +177,7 @@ async fn is_halted(journal: &MemoryJournal, cause: HaltCause) {
 }
 
 #[tokio::test]
-async fn a_sink_without_room_for_letters_is_suspended_and_its_cursor_passes_nothing() {
+async fn full_dead_letter_queue_suspends_the_sink_without_skipping_events() {
     let (journal, sink) = journal();
     journal.append(&vec!["bad".to_owned(); LETTERS_MAX as usize + 5]);
     let run = Run::start(&journal, &sink, fails_with_bad(FailureClass::Rejected).0);
@@ -186,7 +186,7 @@ async fn a_sink_without_room_for_letters_is_suspended_and_its_cursor_passes_noth
 }
 
 #[tokio::test]
-async fn five_days_of_failures_under_any_leaders_switch_a_sink_off() {
+async fn five_days_of_failures_across_leaders_disable_a_sink() {
     let (journal, sink) = journal();
     journal.append(&documents(&["bad"]));
     let trouble = Trouble {

@@ -1,4 +1,5 @@
-//! A journal in memory. It refuses cursors that pass what the destination acknowledged.
+//! An in-memory journal. It records a violation if a cursor passes an event that the destination hasn't
+//! acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -26,7 +27,7 @@ pub(crate) fn sink_id() -> SinkId {
     SinkId::from_trusted("01SINK")
 }
 
-/// One organisation's journal and its sinks.
+/// One organization's journal and its sinks.
 pub(crate) struct MemoryJournal {
     epoch: Epoch,
     changes: watch::Sender<Changes>,
@@ -42,22 +43,22 @@ pub(crate) struct State {
     pub(crate) sinks: BTreeMap<SinkId, Sink>,
     pub(crate) cursors: BTreeMap<SinkId, Cursor>,
     pub(crate) credentials: Option<Vec<u8>>,
-    /// What destinations acknowledged; `None` where the test doesn't record it.
+    /// The sequences that destinations acknowledged; `None` if the test doesn't record them.
     pub(crate) acknowledged: Option<BTreeSet<u64>>,
-    /// Whether refused events may become dead letters.
+    /// Whether failed events can be dead-lettered.
     pub(crate) keeps_letters: bool,
     /// The dead letters, each with its event.
     pub(crate) letters: BTreeMap<u64, (DeadLetter, JournalledEvent)>,
     pub(crate) retention_ms: u64,
-    /// Rows above which the journal counts as nearly full.
+    /// The number of rows above which the journal is considered nearly full.
     pub(crate) rows_max: u64,
     /// How many of the next commits fail.
     pub(crate) commit_failures: u32,
     pub(crate) is_fenced: bool,
     pub(crate) commits: u64,
-    /// How often events were read.
+    /// The number of event reads.
     pub(crate) reads: u64,
-    /// What was reported of sinks.
+    /// The sink reports received.
     pub(crate) news: Vec<SinkNews>,
     pub(crate) violations: Vec<String>,
 }
@@ -71,7 +72,7 @@ impl MemoryJournal {
         }
     }
 
-    /// The same cluster under the next leader.
+    /// Returns the same journal in the next leader's epoch.
     pub(crate) fn next_epoch(self) -> Self {
         let changes = watch::channel(*self.changes.borrow()).0;
         Self { epoch: Epoch(self.epoch.0 + 10), changes, state: self.state }
@@ -102,7 +103,7 @@ impl MemoryJournal {
         sink
     }
 
-    /// Journals one event of each document; returns the last sequence.
+    /// Appends one event for each document. Returns the last sequence.
     pub(crate) fn append(&self, documents: &[String]) -> u64 {
         let mut state = self.state.lock().unwrap();
         for document in documents {
@@ -135,7 +136,7 @@ impl MemoryJournal {
         last
     }
 
-    /// Marks letters as due, as `redrive` does; all of them where none is named.
+    /// Marks dead letters as due, as `redrive` does. An empty list selects all of them.
     pub(crate) fn redrive(&self, sequences: &[u64]) {
         let mut state = self.state.lock().unwrap();
         for (sequence, (letter, _)) in &mut state.letters {
@@ -147,7 +148,7 @@ impl MemoryJournal {
         self.changes.send_modify(|changes| changes.letters += 1);
     }
 
-    /// Deletes letters, as `discard` does.
+    /// Deletes a dead letter, as `discard` does.
     pub(crate) fn discard(&self, sequence: u64) {
         self.state.lock().unwrap().letters.remove(&sequence);
         self.changes.send_modify(|changes| changes.letters += 1);
@@ -174,7 +175,7 @@ impl State {
         for refused in report.set_aside {
             let found = self.events.iter().find(|event| event.sequence == refused.sequence);
             let Some(event) = found.cloned() else {
-                self.violations.push(format!("{refused:?} is not in the journal any more"));
+                self.violations.push(format!("{refused:?} is no longer in the journal"));
                 continue;
             };
             let was_tried = refused.attempts > 0;
@@ -215,7 +216,7 @@ impl State {
         let mut above = acknowledged + 1;
         for (first, last) in &ahead {
             if *first <= above || last < first || *last > self.last {
-                complaints.push(format!("range {first}..={last} behind {above}"));
+                complaints.push(format!("range {first}..={last} after {above}"));
             }
             above = *last;
         }
@@ -364,7 +365,7 @@ impl Journal for MemoryJournal {
                 "in use",
             )));
         }
-        // At most 8 events a command, as the real state deletes a limited number of rows.
+        // Trim at most 8 events per command, because the real state machine also limits the rows it deletes.
         let target = through.min(state.trimmed + 8);
         state.events.retain(|event| event.sequence > target);
         state.trimmed = target;

@@ -1,4 +1,4 @@
-//! Tests of delivery without a cluster: a journal in memory that checks every promise as it is used.
+//! Delivery tests without a cluster. They use an in-memory journal that checks the guarantees as it is used.
 
 mod contract;
 mod faults;
@@ -23,7 +23,7 @@ pub(crate) use faults::{Flaky, Refusing, Scripted};
 pub(crate) use memory::MemoryJournal;
 pub(crate) use run::{Run, quick_retries};
 
-/// Builds a destination from a `sink_type` and sealed credentials, as the supervisor does.
+/// Builds a destination from a `sink_type` and encoded credentials, as the supervisor does.
 pub(crate) fn open(
     sink_type: Value,
     credentials: Option<&[u8]>,
@@ -39,10 +39,10 @@ pub(crate) fn open(
         .map_err(|invalid| invalid.why)
 }
 
-/// How long a test waits for something that must happen.
+/// Timeout for a condition that a test waits for.
 const PATIENCE: Duration = Duration::from_secs(40);
 
-/// Waits until `check` is fine; panics with its last complaint when patience ends.
+/// Polls until `check` succeeds. On timeout, panics with its last error.
 pub(crate) async fn eventually<F>(what: &str, mut check: impl FnMut() -> F)
 where
     F: Future<Output = Result<(), String>>,
@@ -55,11 +55,11 @@ where
     }
 }
 
-/// A small random generator, so that a printed seed repeats a test's choices. (SplitMix64)
+/// A small pseudorandom number generator (SplitMix64). The printed seed reproduces a test's choices.
 pub(crate) struct Random(u64);
 
 impl Random {
-    /// Begins with a fresh seed, and prints it; `PEAT_TEST_SEED` repeats an earlier one.
+    /// Creates a generator and prints its seed. Set `PEAT_TEST_SEED` to reuse an earlier seed.
     pub(crate) fn new(test: &str) -> Self {
         let given = std::env::var("PEAT_TEST_SEED").ok().and_then(|text| text.parse().ok());
         let seed = given.unwrap_or_else(|| getrandom::u64().unwrap());
@@ -75,7 +75,7 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// A number below `end`.
+    /// Returns a number less than `end`.
     pub(crate) fn below(&mut self, end: u64) -> u64 {
         self.next() % end
     }

@@ -1,4 +1,4 @@
-//! Tests of the worker's parts and of the worker over scripted destinations.
+//! Tests of the worker's components, and of the worker with scripted destinations.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ fn event_json_has_the_documented_fields_in_one_line() {
 }
 
 #[test]
-fn patches_that_are_no_json_are_sent_as_text() {
+fn patches_that_are_not_json_are_sent_as_a_string() {
     let journal = MemoryJournal::new();
     journal.append(&["units:7".into(), "units:8".into()]);
     let mut events = journal.events(&org(), 0).unwrap();
@@ -91,7 +91,7 @@ fn circuit_breaker_admits_one_probe_until_the_destination_responds() {
 }
 
 proptest! {
-    /// Takes, passes and acknowledges in any order, against a plain set.
+    /// Takes, skips and acknowledges events in random order, and compares the result with a plain set.
     #[test]
     fn progress_never_covers_an_outstanding_event(
         steps in prop::collection::vec((0u8..4, 0usize..40), 1..300),
@@ -137,7 +137,7 @@ proptest! {
             for one in &outstanding {
                 prop_assert!(!progress.is_acknowledged(*one));
             }
-            // A successor that goes on from the snapshot agrees.
+            // A worker that resumes from the snapshot has the same progress.
             let cursor = Cursor { acknowledged, ahead, ..Cursor::default() };
             prop_assert_eq!(Progress::resume(&cursor).snapshot(), progress.snapshot());
         }
@@ -171,7 +171,7 @@ async fn failing_document_parks_only_its_lane() {
     })
     .await;
     healed.store(true, Ordering::SeqCst);
-    eventually("the document goes on", async || {
+    eventually("delivery of the document resumes", async || {
         let cursor = journal.committed();
         if cursor.acknowledged == last { Ok(()) } else { Err(format!("{cursor:?}")) }
     })
@@ -182,7 +182,7 @@ async fn failing_document_parks_only_its_lane() {
     assert!(position(2) < position(last - 1), "in order");
 }
 
-/// A destination that refuses one document until it is healed.
+/// Returns a destination that fails one document until it is healed.
 fn refuses_bad(healed: &Arc<AtomicBool>) -> Arc<Scripted> {
     let healed = Arc::clone(healed);
     Arc::new(Scripted::new(move |delivery, _| {
@@ -192,18 +192,18 @@ fn refuses_bad(healed: &Arc<AtomicBool>) -> Arc<Scripted> {
     }))
 }
 
-/// Delivers until the cursor holds as many ranges as it can; returns the last event's sequence.
+/// Delivers until the cursor has the maximum number of ranges. Returns the last event's sequence.
 async fn fill_the_cursor(
     journal: &Arc<MemoryJournal>,
     sink: &Sink,
     scripted: &Arc<Scripted>,
 ) -> u64 {
-    // Every other event is of the failing document: each good one is a range of its own.
+    // Every other event belongs to the failing document, so each successful event forms its own range.
     let documents: Vec<String> =
         (0..4000).map(|n| if n % 2 == 0 { "bad:1".into() } else { format!("good:{n}") }).collect();
     let last = journal.append(&documents);
     let run = Run::start(journal, sink, Arc::clone(scripted) as _);
-    eventually("as many ranges as a cursor holds", async || {
+    eventually("the cursor has the maximum number of ranges", async || {
         let ranges = journal.committed().ahead.len();
         if ranges == CURSOR_RANGES_MAX { Ok(()) } else { Err(format!("{ranges}")) }
     })
@@ -230,7 +230,7 @@ async fn reading_stops_when_the_cursor_can_hold_no_more_ranges() {
     let healed = Arc::new(AtomicBool::new(false));
     let scripted = refuses_bad(&healed);
     let last = fill_the_cursor(&journal, &sink, &scripted).await;
-    // A successor has the fullest possible cursor, and must still go on.
+    // The next worker starts with a full cursor and must still make progress.
     let run = Run::start(&journal, &sink, Arc::clone(&scripted) as _);
     healed.store(true, Ordering::SeqCst);
     reaches(&journal, last).await;
@@ -239,7 +239,7 @@ async fn reading_stops_when_the_cursor_can_hold_no_more_ranges() {
 }
 
 #[tokio::test]
-async fn a_full_cursor_goes_on_where_what_was_refused_is_not_wanted_any_more() {
+async fn full_cursor_advances_once_the_failing_events_are_filtered_out() {
     let journal = Arc::new(MemoryJournal::new());
     let mut sink = journal.put_sink(any_kind(), true, 1);
     let scripted = refuses_bad(&Arc::default());
@@ -251,7 +251,7 @@ async fn a_full_cursor_goes_on_where_what_was_refused_is_not_wanted_any_more() {
 }
 
 #[tokio::test]
-async fn retry_after_is_honoured() {
+async fn retry_after_is_honored() {
     const ASKED: Duration = Duration::from_millis(400);
     let journal = Arc::new(MemoryJournal::new());
     let sink = journal.put_sink(any_kind(), true, 1);
@@ -301,7 +301,7 @@ async fn destination_that_is_down_gets_one_probe_at_a_time() {
         if count >= 5 { Ok(()) } else { Err(format!("{count}")) }
     })
     .await;
-    assert_eq!(scripted.running.lock().unwrap().1, 1, "never two attempts at once");
+    assert_eq!(scripted.running.lock().unwrap().1, 1, "attempts must not overlap");
     healed.store(true, Ordering::SeqCst);
     eventually("everything is delivered", async || {
         let cursor = journal.committed();
@@ -322,7 +322,7 @@ async fn cursor_does_not_pass_an_event_while_the_destination_is_down() {
             let sequence = delivery.sequence;
             let fails = sequence == 2 && !healed.load(Ordering::SeqCst);
             async move {
-                // Event 3 is under way when event 2 finds the destination down.
+                // Event 3 is in flight when event 2 finds the destination down.
                 if sequence == 3 {
                     tokio::time::sleep(Duration::from_millis(200)).await;
                 }
@@ -349,7 +349,7 @@ async fn cursor_does_not_pass_an_event_while_the_destination_is_down() {
 }
 
 #[tokio::test]
-async fn events_that_the_filter_leaves_out_count_as_acknowledged() {
+async fn filtered_out_events_count_as_acknowledged() {
     let journal = Arc::new(MemoryJournal::new());
     let mut sink = journal.put_sink(any_kind(), true, 1);
     sink.filter.collections = vec!["wanted".into()];
@@ -396,7 +396,7 @@ async fn worker_stops_in_time_while_the_destination_hangs() {
 }
 
 #[tokio::test]
-async fn journal_is_trimmed_behind_the_slowest_sink_and_the_retention() {
+async fn trimming_respects_the_slowest_sink_and_the_retention_period() {
     let journal = Arc::new(MemoryJournal::new());
     journal.put_sink(any_kind(), true, 1);
     journal.append(&(0..40).map(|n| format!("a:{n}")).collect::<Vec<_>>());
@@ -409,17 +409,17 @@ async fn journal_is_trimmed_behind_the_slowest_sink_and_the_retention() {
     let cursor = Cursor { acknowledged: 30, ..Cursor::default() };
     journal.state.lock().unwrap().cursors.insert(super::memory::sink_id(), cursor);
     journal.state.lock().unwrap().retention_ms = u64::MAX;
-    assert_eq!(trimmed().await, 0, "the retention keeps everything");
-    // The events are of November 2023: older than a day, younger than a century.
+    assert_eq!(trimmed().await, 0, "everything is within the retention period");
+    // The events date from November 2023, so they are more than a day old but less than a century.
     journal.state.lock().unwrap().retention_ms = 86_400_000;
     assert_eq!(trimmed().await, 30);
     journal.state.lock().unwrap().retention_ms = 0;
     journal.put_sink(any_kind(), false, 2);
-    assert_eq!(trimmed().await, 40, "a disabled sink holds nothing");
+    assert_eq!(trimmed().await, 40, "a disabled sink doesn't block trimming");
 }
 
 #[tokio::test]
-async fn what_the_retention_keeps_is_read_once_and_not_in_every_round() {
+async fn retained_events_are_read_once_and_not_in_every_round() {
     let journal = Arc::new(MemoryJournal::new());
     journal.append(&["a:1".to_owned(), "a:2".to_owned()]);
     journal.state.lock().unwrap().retention_ms = u64::MAX;
@@ -432,7 +432,7 @@ async fn what_the_retention_keeps_is_read_once_and_not_in_every_round() {
 }
 
 #[tokio::test]
-async fn retention_gives_way_to_the_quota_and_what_is_not_delivered_never_does() {
+async fn quota_overrides_retention_but_never_trims_undelivered_events() {
     let journal = Arc::new(MemoryJournal::new());
     journal.put_sink(any_kind(), true, 1);
     journal.append(&(0..40).map(|n| format!("a:{n}")).collect::<Vec<_>>());
@@ -448,9 +448,9 @@ async fn retention_gives_way_to_the_quota_and_what_is_not_delivered_never_does()
         trimmer::round(&journal, &mut known).await.unwrap();
         journal.state.lock().unwrap().trimmed
     };
-    assert_eq!(trimmed(40).await, 0, "there is room: the retention keeps everything");
-    assert_eq!(trimmed(35).await, 8, "the oldest that are delivered go until there is room");
-    assert_eq!(trimmed(5).await, 30, "what isn't stays, whatever the quota says");
+    assert_eq!(trimmed(40).await, 0, "below the quota, everything is retained");
+    assert_eq!(trimmed(35).await, 8, "the oldest delivered events are trimmed to make room");
+    assert_eq!(trimmed(5).await, 30, "undelivered events are kept regardless of the quota");
     for (mib, quota_mib, expected) in
         [(80, 100, true), (79, 100, false), (3, 4, true), (2, 4, false)]
     {

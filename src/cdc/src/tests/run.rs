@@ -17,7 +17,7 @@ use crate::retry::{Backoff, RetryPolicy};
 use crate::sinks::Destination;
 use crate::worker::{self, Assignment};
 
-/// Delays that keep tests quick.
+/// Returns short delays that keep tests fast.
 pub(crate) fn quick_retries() -> RetryPolicy {
     let quick = Backoff {
         least: Duration::ZERO,
@@ -90,7 +90,7 @@ impl Run {
         cursor
     }
 
-    /// Ends as a killed process does: nothing more is committed.
+    /// Simulates a killed process: nothing more is committed.
     pub(crate) async fn crash(self) {
         self.committer.abort();
         self.worker.abort();

@@ -1,4 +1,4 @@
-//! Tests of the whole of delivery, from the supervisor down to files.
+//! End-to-end delivery tests, from the supervisor to file sinks.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -61,7 +61,7 @@ async fn sinks_follow_their_configuration_and_the_journal_is_trimmed() {
     journal.append(&["a:1".into(), "a:2".into()]);
     journal.put_sink(file("first"), true, 1);
     cursor_reaches(&journal, 2).await;
-    // Another directory: the worker is replaced and goes on where the old one stopped.
+    // Changing the directory replaces the worker. The new one resumes where the old one stopped.
     journal.put_sink(file("second"), true, 2);
     eventually("the worker is replaced", async || {
         let last = journal.append(&["a:1".into()]);
@@ -86,10 +86,10 @@ async fn sinks_follow_their_configuration_and_the_journal_is_trimmed() {
         delivery.registry.gather().iter().map(|family| family.name().to_owned()).collect();
     assert!(names.contains(&"peat_cdc_delivered_total".to_owned()), "{names:?}");
     journal.put_sink(file("second"), false, 3);
-    eventually("the worker of a disabled sink ends", async || {
+    eventually("the worker of a disabled sink stops", async || {
         let families = delivery.registry.gather();
         let shown = families.iter().find(|family| family.name() == "peat_cdc_cursor");
-        if shown.is_none() { Ok(()) } else { Err("its metrics are still shown".into()) }
+        if shown.is_none() { Ok(()) } else { Err("its metrics are still exported".into()) }
     })
     .await;
     delivery.shutdown.cancel();
@@ -97,7 +97,7 @@ async fn sinks_follow_their_configuration_and_the_journal_is_trimmed() {
 }
 
 #[tokio::test]
-async fn delivery_ends_by_itself_when_another_leader_took_over() {
+async fn delivery_stops_when_another_leader_takes_over() {
     let directory = tempfile::tempdir().unwrap();
     let journal = Arc::new(MemoryJournal::new());
     let delivery = start(&journal, directory.path());
@@ -128,7 +128,7 @@ async fn progress_made_right_before_shutdown_is_committed() {
 }
 
 #[tokio::test]
-async fn sink_that_cannot_start_begins_when_its_cause_is_gone() {
+async fn sink_that_fails_to_start_recovers_once_the_cause_is_fixed() {
     let directory = tempfile::tempdir().unwrap();
     let journal = Arc::new(MemoryJournal::new());
     journal.append(&["a:1".into()]);

@@ -1,4 +1,4 @@
-//! Handles a worker's failed attempts: waits, splits the batch, or sets the event aside.
+//! Handles failed delivery attempts by backing off, splitting the batch, or dead-lettering the event.
 
 use std::time::Duration;
 
@@ -9,17 +9,18 @@ use super::Worker;
 use crate::journal::Journal;
 use crate::sinks::{Delivery, Failure, FailureClass};
 
-/// Where a sink has no `attempts_max`, an event that failed this often while others got through is set aside.
+/// If a sink has no `attempts_max`, an event is dead-lettered after this many failed attempts, provided that
+/// other events were delivered in the meantime.
 pub(crate) const TRIES_MAX: u32 = 16;
 
 impl<J: Journal> Worker<J> {
-    /// Decides whether a failed batch is retried, split or set aside.
+    /// Decides whether a failed batch is retried, split or dead-lettered.
     pub(super) fn fail(&mut self, lane: usize, batch: Vec<Delivery>, failure: &Failure) {
         let now = Instant::now();
         let delay = if failure.class == FailureClass::Down {
             if let Some(delay) = self.breaker.trip(&self.policy, now) {
                 let (org, sink) = (&self.sink.org_id, &self.sink.sink_id);
-                tracing::warn!(%org, %sink, ?delay, %failure, "the sink takes nothing");
+                tracing::warn!(%org, %sink, ?delay, %failure, "sink is unavailable; retrying");
             }
             self.lanes.returned(lane, batch);
             Some(Duration::ZERO)
@@ -40,7 +41,8 @@ impl<J: Journal> Worker<J> {
         }
     }
 
-    /// Handles a failure that says nothing about other lanes. Returns how long the lane waits; `None` where it goes on.
+    /// Handles a failure that affects only this lane. Returns the lane's backoff delay, or `None` if the lane
+    /// continues immediately.
     fn fail_in_lane(
         &mut self,
         lane: usize,
@@ -66,12 +68,12 @@ impl<J: Journal> Worker<J> {
             FailureClass::Transient | FailureClass::Down => self.policy.transient.delay(failures),
             FailureClass::Rejected | FailureClass::Gone => self.policy.rejected.delay(failures),
         };
-        // Log at doubling intervals, so that a long outage doesn't flood the log.
+        // Log at exponentially growing intervals, so that a long outage doesn't flood the log.
         if failures.is_power_of_two() {
             let (org, sink, class) = (&self.sink.org_id, &self.sink.sink_id, failure.class.word());
             tracing::warn!(
                 %org, %sink, sequence, %event_id, class, failures, ?delay, %failure,
-                "could not deliver, will try again"
+                "delivery failed; retrying"
             );
         }
         self.parked.push(Box::pin(async move {
@@ -99,18 +101,18 @@ impl<J: Journal> Worker<J> {
         if !is_for_good || delivery.is_letter {
             return is_for_good;
         }
-        // Without room among the letters, the event stays where it is and holds its lane.
+        // If the dead-letter queue is full, the event stays in its lane and blocks it.
         if !self.desk.letters.has_room(delivery.body.len()) {
             self.wanted_room = Some(delivery.body.len());
             return false;
         }
         self.journal.keeps_letters().unwrap_or_else(|error| {
-            tracing::error!(%error, "could not read the cluster's version");
+            tracing::error!(%error, "failed to read the cluster version");
             false
         })
     }
 
-    /// Makes dead letters of a refused event and of the same document's waiting events.
+    /// Dead-letters a failed event and, in strict order, the queued events of the same document.
     fn set_aside(&mut self, lane: usize, delivery: &Delivery, failure: &Failure) {
         let attempts = self.lanes.failures(lane).0 + 1;
         let letters = &mut self.desk.letters;
@@ -127,7 +129,7 @@ impl<J: Journal> Worker<J> {
         let (app, document) = (&delivery.app, &delivery.document);
         tracing::warn!(
             %org, %sink, sequence, %app, %document, attempts, %failure,
-            "the sink refuses this event: it is a dead letter until somebody redrives or discards it"
+            "event moved to the dead-letter queue; redrive or discard it"
         );
     }
 }

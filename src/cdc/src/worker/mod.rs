@@ -1,10 +1,10 @@
-//! One sink's worker: a single loop that owns the lanes, the circuit breaker and the progress.
+//! The delivery worker of one sink: a single loop that owns the lanes, circuit breaker and progress.
 //!
 //! ```text
 //!   feed ──batch──► pending ──take──► lanes ──start──► attempts (futures, bounded)
 //!                                       ▲                  │
 //!                          parked ◄─────┼──── failed ──────┤
-//!                                       │                  ├── refused for good ──► desk (dead letters)
+//!                                       │                  ├── failed permanently ──► dead-letter sync
 //!                    dead letters ──────┘                  └── delivered ──► progress ──► committer
 //! ```
 
@@ -40,26 +40,26 @@ use super::progress::Progress;
 use super::retry::RetryPolicy;
 use super::sinks::{Delivery, Destination, Failure, Receipt, Shape};
 
-/// Progress is handed to the committer at most this often; building it costs more than an
-/// acknowledgement.
+/// Minimum interval between progress submissions to the committer. Building a submission costs more than
+/// recording an acknowledgment.
 const SUBMIT_INTERVAL: Duration = Duration::from_millis(20);
-/// How long attempts that run may go on after the worker was told to stop. Attempts that don't end
-/// in time are repeated by the next worker.
+/// Grace period for in-flight attempts when the worker stops. The next worker retries any attempts that don't
+/// finish in time.
 pub(crate) const DRAIN_TIME: Duration = Duration::from_millis(1000);
-/// How often the lag is measured.
+/// Interval between lag measurements.
 const LAG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Everything that a worker needs to deliver to one sink.
 pub(crate) struct Assignment<J> {
     /// The worker's access to the journal and to the cluster's commands.
     pub(crate) journal: Arc<J>,
-    /// The sink as it was configured when the worker began.
+    /// The sink's configuration when the worker started.
     pub(crate) sink: Sink,
     /// Where the sink's events are sent.
     pub(crate) destination: Arc<dyn Destination>,
-    /// The committed cursor from which the worker goes on.
+    /// The committed cursor from which the worker resumes.
     pub(crate) cursor: Cursor,
-    /// The sink's dead letters at the worker's start.
+    /// The sink's dead letters when the worker started.
     pub(crate) letters: Vec<DeadLetter>,
     /// The committer's queue, to which the worker submits its progress.
     pub(crate) commits: Arc<Pending>,
@@ -67,13 +67,13 @@ pub(crate) struct Assignment<J> {
     pub(crate) policy: RetryPolicy,
     /// The sink's counters and gauges.
     pub(crate) metrics: SinkMetrics,
-    /// Where attempts and failures are noted.
+    /// The attempt log, which records attempts and failures.
     pub(crate) logbook: Arc<Logbook>,
-    /// The documents that the sink gets first, where it catches up by content.
+    /// The document snapshots to deliver first, if the sink is catching up from current content.
     pub(crate) contents: Option<Contents>,
 }
 
-/// An attempt that ended.
+/// A completed delivery attempt.
 struct Attempt {
     lane: usize,
     batch: Vec<Delivery>,
@@ -81,8 +81,8 @@ struct Attempt {
     took: Duration,
 }
 
-/// Delivers until `stop`, then lets running attempts end for [`DRAIN_TIME`]. Returns how far it got,
-/// for a successor in the same process; the same was handed to the committer.
+/// Delivers until `stop` is canceled, then drains in-flight attempts for up to [`DRAIN_TIME`]. Returns the
+/// final cursor, for the next worker in this process. The same progress is submitted to the committer.
 pub(crate) async fn run<J: Journal>(
     mut assignment: Assignment<J>,
     stop: CancellationToken,
@@ -114,9 +114,9 @@ struct Worker<J> {
     policy: RetryPolicy,
     metrics: SinkMetrics,
     logbook: Arc<Logbook>,
-    /// The cursor's round in which this worker began.
+    /// The cursor's round when this worker started.
     round: Option<u64>,
-    /// Bytes of a refused event for which the letters had no room.
+    /// Size in bytes of an event that could not be dead-lettered because the dead-letter queue was full.
     wanted_room: Option<usize>,
     /// Events from the feed that aren't in a lane yet.
     pending: VecDeque<Delivery>,
@@ -130,7 +130,7 @@ struct Worker<J> {
     delivered_at: Option<Instant>,
     attempts: FuturesUnordered<BoxFuture<'static, Attempt>>,
     parked: FuturesUnordered<BoxFuture<'static, usize>>,
-    /// When progress is handed in next; `None` while there is none.
+    /// When to submit progress next; `None` if there is nothing to submit.
     submit_at: Option<Instant>,
     submitted_at: Option<Instant>,
 }
@@ -171,8 +171,8 @@ impl<J: Journal> Worker<J> {
         let mut lag = tokio::time::interval(LAG_INTERVAL);
         lag.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut changes = self.journal.changes();
-        // The letters were read before the watch began, so they are read again to catch changes in
-        // between.
+        // The dead letters were read before the watch started, so reload them to pick up any changes made
+        // in between.
         self.desk.mark_stale();
         let mut seen = changes.borrow().letters;
         loop {
@@ -192,9 +192,9 @@ impl<J: Journal> Worker<J> {
                 batch = batches.recv(), if self.pending.is_empty() => match batch {
                     Some(batch) => self.accept(batch),
                     None => {
-                        // The feed ends only with its receiver, unless it panicked: the supervisor
-                        // starts this sink anew.
-                        tracing::error!(sink = %self.sink.sink_id, "the feed ended");
+                        // The feed runs until its receiver is dropped, so it must have panicked. The
+                        // supervisor restarts this sink.
+                        tracing::error!(sink = %self.sink.sink_id, "the feed exited unexpectedly");
                         return;
                     }
                 },
@@ -205,7 +205,7 @@ impl<J: Journal> Worker<J> {
         }
     }
 
-    /// Lets running attempts end, for a while, and hands in the final progress.
+    /// Waits a limited time for in-flight attempts, then submits the final progress.
     async fn drain(&mut self) {
         let deadline = Instant::now() + DRAIN_TIME;
         while let Ok(Some(attempt)) = tokio::time::timeout_at(deadline, self.attempts.next()).await
@@ -231,8 +231,8 @@ impl<J: Journal> Worker<J> {
     /// Moves pending events into the lanes while there is room.
     fn take(&mut self) {
         while let Some(next) = self.pending.front() {
-            // Every earlier event was taken or isn't for this sink: a full cursor may have room
-            // then.
+            // Every earlier event was either taken or filtered out. Advancing past them may free a range in
+            // a full cursor.
             self.progress.pass(next.sequence.saturating_sub(1));
             let letters = &mut self.desk.letters;
             let (is_held, bytes) = (letters.holds(next), next.body.len());
@@ -258,7 +258,7 @@ impl<J: Journal> Worker<J> {
         }
     }
 
-    /// Begins attempts, as many as the destination and the circuit breaker allow.
+    /// Starts as many attempts as the destination and the circuit breaker allow.
     fn start(&mut self) {
         let now = Instant::now();
         while self.lanes.has_ready()
@@ -318,7 +318,7 @@ impl<J: Journal> Worker<J> {
         }
     }
 
-    /// Carries out a task from the dead-letter desk.
+    /// Executes a task from the dead-letter sync.
     fn follow(&mut self, task: Task) {
         match task {
             Task::Acknowledge(sequences) => {
@@ -332,7 +332,7 @@ impl<J: Journal> Worker<J> {
         }
     }
 
-    /// Notes that there is progress to hand in.
+    /// Schedules a progress submission.
     fn mark_dirty(&mut self) {
         if self.submit_at.is_none() {
             let now = Instant::now();
@@ -369,7 +369,7 @@ impl<J: Journal> Worker<J> {
                 }
                 self.metrics.lag_events.set(i64::try_from(lag).unwrap_or(i64::MAX));
             }
-            Err(error) => tracing::error!(%error, "could not read the journal's extent"),
+            Err(error) => tracing::error!(%error, "failed to read the journal bounds"),
         }
         let held = self.pending.front().filter(|next| self.desk.letters.holds(next));
         if self.desk.is_full(held.map(|next| next.body.len()).or(self.wanted_room)) {
@@ -385,12 +385,12 @@ impl<J: Journal> Worker<J> {
     }
 }
 
-/// Waits for a redrive or a discard and returns its time; `None` once the channel is closed.
+/// Waits for a redrive or discard and returns its log index, or `None` once the channel is closed.
 async fn letters_changed(changes: &mut watch::Receiver<Changes>, seen: u64) -> Option<u64> {
     changes.wait_for(|now| now.letters != seen).await.ok().map(|now| now.letters)
 }
 
-/// Waits until a moment, for ever where there is none.
+/// Sleeps until `moment`, or indefinitely if it is `None`.
 async fn until(moment: Option<Instant>) {
     match moment {
         Some(moment) => tokio::time::sleep_until(moment).await,

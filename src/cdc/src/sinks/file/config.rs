@@ -1,4 +1,4 @@
-//! The settings and rules of file sinks.
+//! Settings and validation for file sinks.
 
 use std::collections::BTreeSet;
 
@@ -12,16 +12,16 @@ use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::kind::check_range;
 use crate::sinks::{Invalid, Kind, NodeSettings};
 
-/// NDJSON files on the leader.
+/// Writes events to NDJSON files on the leader.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FileSink {
-    /// Name of the directory: 1 to 128 letters, digits, `_` and `-`.
+    /// Directory name: 1 to 128 letters, digits, `_` and `-`.
     pub(crate) name: String,
-    /// A file that would grow beyond this is followed by a new one: 4 KiB to 1 TiB; 256 MiB by default.
+    /// Rotates the file before it exceeds this size in bytes (4 KiB to 1 TiB). Defaults to 256 MiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) rotate_bytes: Option<u64>,
-    /// A file that is this old gets no further events: a second to a year; no limit by default.
+    /// Rotates the file once it reaches this age in milliseconds (1 second to 1 year). No limit by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) rotate_ms: Option<u64>,
 }
@@ -59,6 +59,6 @@ impl Kind for FileSink {
     }
 
     fn request(&self) -> String {
-        format!("append to the files of {}", self.name)
+        format!("append to files in {}", self.name)
     }
 }

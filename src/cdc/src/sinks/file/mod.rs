@@ -2,13 +2,14 @@
 //!
 //! ```text
 //!  <root>/<org>/<name>/00000000000000000042-00000000.ndjson    the epoch's first file
-//!                      00000000000000000042-00000001.ndjson    when the first is large or old, after a failed write, or
-//!                                                              when the first was moved or removed
+//!                      00000000000000000042-00000001.ndjson    after rotation by size or age, a failed write,
+//!                                                              or the first file being moved or removed
 //! ```
 //!
-//! One lane keeps the organisation's sequence. A batch is acknowledged after `fdatasync`, and a new
-//! file's directory is synced before its first batch. The epoch in the name keeps leaders apart, even
-//! where several nodes share a directory. Readers take whole lines and deduplicate by `event_id`.
+//! A single lane preserves the organization's event order. A batch is acknowledged after `fdatasync`, and a
+//! new file's directory is synced before its first batch. The epoch in the file name keeps leaders from
+//! writing to the same file, even if several nodes share a directory. Readers should consume only complete
+//! lines and deduplicate by `event_id`.
 
 mod config;
 mod writer;
@@ -27,9 +28,9 @@ use super::{Delivery, Destination, Failure, Invalid, Open, Opening, Receipt, Sha
 pub(crate) use config::FileSink;
 use writer::Writer;
 
-/// Most events that are written before one `fdatasync`.
+/// Maximum number of events written per `fdatasync`.
 const BATCH_EVENTS_MAX: usize = 4096;
-/// Most bytes that are written before one `fdatasync`.
+/// Maximum bytes written per `fdatasync`.
 const BATCH_BYTES_MAX: usize = 4 << 20;
 
 /// A directory of NDJSON files.
@@ -41,7 +42,8 @@ impl Open for FileSink {
     fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         let mut directory = opening.node.file_sink_root.clone();
         for component in [opening.org.as_str(), &self.name] {
-            // The rules of ids exclude separators and dots. They also reserve the name of the cluster's audit chain.
+            // Valid IDs contain no path separators or dots. The name of the cluster's audit chain is
+            // reserved, so it would fail validation.
             if component != CLUSTER_CHAIN {
                 OrgId::parse(component)
                     .map_err(|error| Invalid::new("name", format!("file sink name: {error}")))?;
@@ -79,15 +81,15 @@ impl Destination for FileDestination {
         let writer = Arc::clone(&self.writer);
         Box::pin(async move {
             let writing = tokio::task::spawn_blocking(move || {
-                // A writer that panicked holds no file, so its next append opens one anew.
+                // A writer that panicked has no open file, so its next append opens one.
                 writer.lock().unwrap_or_else(PoisonError::into_inner).append(&lines)
             });
             let reason = match writing.await {
-                Ok(Ok(file)) => return Ok(Receipt::new(0, format!("synced in {file}"))),
+                Ok(Ok(file)) => return Ok(Receipt::new(0, format!("synced to {file}"))),
                 Ok(Err(error)) => error.to_string(),
                 Err(error) => error.to_string(),
             };
-            // A disk error affects all events alike.
+            // A disk error isn't specific to any event.
             Err(Failure::down(reason))
         })
     }

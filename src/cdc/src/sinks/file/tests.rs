@@ -17,7 +17,7 @@ use super::{Delivery, Destination, FileDestination};
 use crate::sinks::NodeSettings;
 use crate::tests::{Received, Target, check_contract, open};
 
-/// All whole lines of a directory, file by file in the order in which they were begun.
+/// Returns all complete lines in a directory, reading its files in creation order.
 pub(crate) fn read_lines(directory: &Path) -> Vec<Received> {
     let Ok(entries) = fs::read_dir(directory) else { return Vec::new() };
     let mut files: Vec<_> = entries
@@ -50,7 +50,7 @@ impl Target for Files {
 }
 
 #[tokio::test]
-async fn file_sink_honours_the_contract() {
+async fn file_sink_honors_the_contract() {
     check_contract("file", async || Files(tempfile::tempdir().unwrap())).await;
 }
 
@@ -77,7 +77,7 @@ fn path(directory: &TempDir, epoch: u64, number: u64) -> PathBuf {
 }
 
 #[test]
-fn torn_last_lines_are_cut_and_whole_ones_survive() {
+fn partial_last_lines_are_truncated_and_complete_ones_survive() {
     let directory = tempfile::tempdir().unwrap();
     writer(&directory, 5).append(b"one\ntwo\n").unwrap();
     writer(&directory, 6).append(b"three\n").unwrap();
@@ -87,27 +87,27 @@ fn torn_last_lines_are_cut_and_whole_ones_survive() {
     }
     writer(&directory, 6).append(b"four\n").unwrap();
     assert_eq!(fs::read(path(&directory, 6, 0)).unwrap(), b"three\nfour\n");
-    assert_eq!(fs::read(path(&directory, 5, 0)).unwrap(), b"one\ntwo\n", "an earlier epoch's too");
+    assert_eq!(fs::read(path(&directory, 5, 0)).unwrap(), b"one\ntwo\n", "earlier epoch's file");
     fs::write(path(&directory, 6, 0), "no line at all").unwrap();
     writer(&directory, 6).append(b"five\n").unwrap();
     assert_eq!(fs::read(path(&directory, 6, 0)).unwrap(), b"five\n");
 }
 
 #[test]
-fn file_that_another_writer_holds_is_neither_cut_nor_written() {
+fn file_locked_by_another_writer_is_neither_truncated_nor_written() {
     let directory = tempfile::tempdir().unwrap();
     let mut first = writer(&directory, 5);
     first.append(b"one\n").unwrap();
     let refused = writer(&directory, 5).append(b"two\n").unwrap_err();
     assert!(refused.to_string().contains("another sink writes to it"), "{refused}");
-    // A deposed leader in the middle of a line, as a shared directory shows it.
+    // Simulate a deposed leader that is partway through writing a line in a shared directory.
     fs::write(path(&directory, 5, 0), "one\nhalf").unwrap();
     writer(&directory, 6).append(b"three\n").unwrap();
     assert_eq!(fs::read(path(&directory, 5, 0)).unwrap(), b"one\nhalf");
 }
 
 #[test]
-fn full_file_is_left_for_the_next() {
+fn full_file_is_rotated() {
     let directory = tempfile::tempdir().unwrap();
     let mut writer = writer(&directory, 5).rotating(Some(10), None);
     for line in ["12345\n", "1234567890123\n", "1\n", "2\n"] {
@@ -117,11 +117,11 @@ fn full_file_is_left_for_the_next() {
     assert_eq!([read(0), read(1), read(2)], ["12345\n", "1234567890123\n", "1\n2\n"]);
     drop(writer);
     self::writer(&directory, 5).append(b"3\n").unwrap();
-    assert_eq!(read(2), "1\n2\n3\n", "a reopened epoch goes on with its newest file");
+    assert_eq!(read(2), "1\n2\n3\n", "a reopened epoch continues with its newest file");
 }
 
 #[test]
-fn failed_sync_leaves_the_file_and_its_lines_count_as_not_written() {
+fn failed_sync_rotates_the_file_and_discards_its_unsynced_lines() {
     let directory = tempfile::tempdir().unwrap();
     let fails = Arc::new(AtomicBool::new(false));
     let asked = Arc::clone(&fails);
@@ -136,11 +136,11 @@ fn failed_sync_leaves_the_file_and_its_lines_count_as_not_written() {
     writer.append(b"two\n").unwrap_err();
     writer.append(b"two\n").unwrap();
     assert_eq!(fs::read(path(&directory, 5, 0)).unwrap(), b"one\n");
-    assert_eq!(fs::read(path(&directory, 5, 1)).unwrap(), b"two\n", "never the doubtful file");
+    assert_eq!(fs::read(path(&directory, 5, 1)).unwrap(), b"two\n", "the retry uses a new file");
 }
 
 #[test]
-fn removed_or_renamed_file_is_followed_by_a_new_one() {
+fn removed_or_renamed_file_is_replaced_by_a_new_one() {
     let directory = tempfile::tempdir().unwrap();
     let mut writer = writer(&directory, 5);
     writer.append(b"one\n").unwrap();
@@ -158,7 +158,7 @@ fn removed_or_renamed_file_is_followed_by_a_new_one() {
 }
 
 #[test]
-fn lines_written_to_a_file_that_is_removed_meanwhile_are_written_again() {
+fn lines_are_rewritten_if_the_file_is_removed_during_the_write() {
     let directory = tempfile::tempdir().unwrap();
     let mut removals = vec![path(&directory, 5, 0)];
     let mut writer = writer(&directory, 5).with_sync(Box::new(move |file| {
@@ -170,7 +170,7 @@ fn lines_written_to_a_file_that_is_removed_meanwhile_are_written_again() {
 }
 
 #[test]
-fn names_sort_in_the_order_of_their_files() {
+fn file_names_sort_in_creation_order() {
     let begun = [(4, 0), (5, 0), (5, 1), (5, 2), (5, 10), (6, 0), (10, 0)];
     let names = begun.map(|(epoch, number)| file_name(Epoch(epoch), number));
     assert!(names.is_sorted(), "{names:?}");
@@ -205,7 +205,7 @@ async fn batch_is_acknowledged_only_after_its_sync() {
 }
 
 #[test]
-fn names_that_leave_the_directory_are_refused() {
+fn names_that_escape_the_directory_are_rejected() {
     for name in ["..", "a/b", "", "a.b", "/tmp"] {
         assert!(
             open(json!({ "File": { "name": name } }), None, Epoch(1), &NodeSettings::default())
@@ -216,7 +216,7 @@ fn names_that_leave_the_directory_are_refused() {
 }
 
 #[tokio::test]
-async fn files_are_rotated_at_the_size_and_age_that_the_sink_names() {
+async fn files_are_rotated_at_the_configured_size_and_age() {
     let directory = tempfile::tempdir().unwrap();
     let node =
         NodeSettings { file_sink_root: directory.path().to_owned(), ..NodeSettings::default() };

@@ -1,4 +1,4 @@
-//! Appends lines to the newest file of an epoch, durably.
+//! Durably appends lines to an epoch's newest file.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -9,17 +9,17 @@ use std::time::{Duration, Instant};
 use peat_gateway_state::ids::Epoch;
 use thiserror::Error;
 
-/// A file that would grow beyond this is left, and the next one begun.
+/// Default maximum file size. A file is rotated before it would exceed the limit.
 const FILE_BYTES_MAX: u64 = 256 << 20;
-/// How many files in a row may be moved away while the same lines are written to them.
+/// Maximum number of times the same lines are written if each file is moved or removed during the write.
 const MOVES_MAX: usize = 3;
-/// How much is read at a time in search of the last line's end.
+/// Chunk size for scanning backward to the last line break.
 const TAIL_STEP_BYTES: u64 = 64 << 10;
 
 /// Lines could not be written durably.
 #[derive(Debug, Error)]
 pub(crate) enum WriteError {
-    /// The file system refused.
+    /// A file system operation failed.
     #[error("could not {action} {path}: {reason}")]
     Io {
         /// The operation that failed, worded to fit into the error's message.
@@ -31,17 +31,17 @@ pub(crate) enum WriteError {
     },
     /// Each file was moved or removed while lines were written to it.
     #[error(
-        "could not write to {directory}: each new file there is moved or removed at once; \
-         let whoever does so leave the newest file alone"
+        "could not write to {directory}: each new file is moved or removed immediately; \
+         configure the process that does this to skip the newest file"
     )]
     Moved {
         /// The sink's directory.
         directory: String,
     },
-    /// Another sink of this organisation has the same name.
-    #[error("could not use {path}: another sink writes to it; give one of them another name")]
+    /// Another sink in this organization has the same name.
+    #[error("could not use {path}: another sink writes to it; rename one of the sinks")]
     InUse {
-        /// The file that the other sink holds.
+        /// The file that the other sink has locked.
         path: String,
     },
 }
@@ -49,11 +49,11 @@ pub(crate) enum WriteError {
 /// Makes a file's data durable; `fdatasync` outside tests.
 type Sync = Box<dyn FnMut(&File) -> io::Result<()> + Send>;
 
-/// The writer of one epoch in one directory.
+/// Writes one epoch's files in one directory.
 pub(crate) struct Writer {
     directory: PathBuf,
     epoch: Epoch,
-    /// Number of the file to write to; `None` until the directory was looked at.
+    /// Number of the file to write to; `None` until the directory has been scanned.
     number: Option<u64>,
     open: Option<Open>,
     file_bytes_max: u64,
@@ -61,17 +61,17 @@ pub(crate) struct Writer {
     sync: Sync,
 }
 
-/// The file that is written to.
+/// The file currently open for writing.
 struct Open {
     file: File,
     path: PathBuf,
-    /// Bytes of whole lines.
+    /// Total size of the complete lines, in bytes.
     bytes: u64,
     opened: Instant,
 }
 
 impl Open {
-    /// Whether the directory still has this file under its name.
+    /// Whether the path still refers to this file.
     fn is_in_place(&self) -> bool {
         match (self.file.metadata(), std::fs::metadata(&self.path)) {
             (Ok(open), Ok(named)) => (open.dev(), open.ino()) == (named.dev(), named.ino()),
@@ -100,18 +100,18 @@ impl Writer {
         self
     }
 
-    /// Sets at which size and age a file is followed by a new one.
+    /// Sets the size and age at which files are rotated.
     pub(crate) fn rotating(self, bytes: Option<u64>, file_age_max: Option<Duration>) -> Self {
         Self { file_bytes_max: bytes.unwrap_or(FILE_BYTES_MAX), file_age_max, ..self }
     }
 
-    /// Appends whole lines and syncs them; returns the file's name.
+    /// Appends complete lines and syncs them. Returns the file's name.
     ///
-    /// A file that somebody moved or removed is left for a new one, and lines that went into such a
-    /// file meanwhile are written again: the program that moved the file may have finished reading.
+    /// If the file was moved or removed, the writer rotates to a new one. Lines being written at the time are
+    /// written again, because the program that moved the file may have already finished reading it.
     ///
     /// # Errors
-    /// The lines count as not written.
+    /// On error, the lines must be treated as not written.
     pub(crate) fn append(&mut self, lines: &[u8]) -> Result<String, WriteError> {
         for _ in 0..MOVES_MAX {
             let is_over = |open: &Open| open.bytes + lines.len() as u64 > self.file_bytes_max;
@@ -129,10 +129,10 @@ impl Writer {
         Err(WriteError::Moved { directory: self.directory.display().to_string() })
     }
 
-    /// Appends to the open file, or to the one that comes next.
+    /// Appends to the open file, opening the next one if necessary.
     ///
-    /// After a failure the file is left for a new one: once a sync has failed, a later one that
-    /// succeeds says nothing about the data before it.
+    /// A failure rotates the file: once a sync has failed, a later successful sync guarantees nothing about
+    /// the earlier data.
     fn append_once(&mut self, lines: &[u8]) -> Result<(), WriteError> {
         let mut open = match self.open.take() {
             Some(open) => open,
@@ -142,10 +142,10 @@ impl Writer {
         let synced = written
             .and_then(|()| (self.sync)(&open.file).map_err(|e| failed("sync", &open.path, e)));
         if let Err(error) = synced {
-            // Best effort: without it readers see an unfinished line, or lines that come again.
+            // Best effort. If truncation fails, readers see a partial line or duplicate lines.
             if let Err(reason) = open.file.set_len(open.bytes) {
                 let path = open.path.display();
-                tracing::warn!(%path, %reason, "could not cut off a failed write");
+                tracing::warn!(%path, %reason, "failed to truncate the file after a failed write");
             }
             self.leave_file();
             return Err(error);
@@ -155,7 +155,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Goes on with the next file.
+    /// Rotates to the next file.
     fn leave_file(&mut self) {
         self.open = None;
         self.number = self.number.map(|number| number + 1);
@@ -172,7 +172,7 @@ impl Writer {
         let file = open_for_append(&path, true)?;
         lock(&file, &path)?;
         let bytes =
-            cut_torn_tail(&file).map_err(|e| failed("cut the torn last line of", &path, e))?;
+            cut_torn_tail(&file).map_err(|e| failed("truncate the partial last line of", &path, e))?;
         if is_new {
             sync_directory(&self.directory)?;
         }
@@ -180,7 +180,7 @@ impl Writer {
         Ok(Open { file, path, bytes, opened: Instant::now() })
     }
 
-    /// Finds the newest file of this epoch, and cuts torn lines that crashed leaders left.
+    /// Finds this epoch's newest file, and truncates partial lines left by crashed leaders.
     fn look_around(&self) -> Result<u64, WriteError> {
         let listing = |error| failed("list", &self.directory, error);
         let mut newest = 0;
@@ -196,20 +196,20 @@ impl Writer {
     }
 }
 
-/// Cuts the torn last line of an earlier epoch's file, unless a writer still holds the file.
+/// Truncates the partial last line of an earlier epoch's file, unless a writer still has the file locked.
 fn cut_left_behind(path: &Path) -> Result<(), WriteError> {
     let file = open_for_append(path, false)?;
     match lock(&file, path) {
         Ok(()) => {
             let cut = cut_torn_tail(&file);
-            cut.map(drop).map_err(|error| failed("cut the torn last line of", path, error))
+            cut.map(drop).map_err(|error| failed("truncate the partial last line of", path, error))
         }
         Err(WriteError::InUse { .. }) => Ok(()),
         Err(error) => Err(error),
     }
 }
 
-/// Cuts what follows the last line break; returns the bytes that are left.
+/// Truncates the file after its last line break. Returns the new length.
 fn cut_torn_tail(mut file: &File) -> io::Result<u64> {
     let length = file.metadata()?.len();
     let mut end = length;
@@ -247,7 +247,7 @@ fn lock(file: &File, path: &Path) -> Result<(), WriteError> {
     })
 }
 
-/// Creates a directory with its parents, each made durable in its own parent.
+/// Creates a directory and any missing parents, syncing the parent of each.
 fn create_directory(directory: &Path) -> Result<(), WriteError> {
     if directory.is_dir() {
         return Ok(());
@@ -258,7 +258,7 @@ fn create_directory(directory: &Path) -> Result<(), WriteError> {
     }
     match std::fs::create_dir(directory) {
         Ok(()) => sync_directory(parent.unwrap_or_else(|| Path::new("."))),
-        // Another sink of this node was faster.
+        // Another sink on this node created it first.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
         Err(error) => Err(failed("create", directory, error)),
     }
@@ -269,14 +269,14 @@ fn sync_directory(directory: &Path) -> Result<(), WriteError> {
     synced.map_err(|error| failed("sync", directory, error))
 }
 
-/// `<epoch>-<number>.ndjson`: names sort in the order in which the files were begun.
+/// Returns `<epoch>-<number>.ndjson`. The names sort in creation order.
 pub(crate) fn file_name(epoch: Epoch, number: u64) -> String {
     format!("{:020}-{number:08}.ndjson", epoch.0)
 }
 
-/// The reverse of [`file_name`]; `None` for files of others.
+/// The inverse of [`file_name`]. Returns `None` for unrelated files.
 ///
-/// Earlier releases called an epoch's files `<epoch>.ndjson`, `<epoch>-1.ndjson` and so on.
+/// Earlier releases named an epoch's files `<epoch>.ndjson`, `<epoch>-1.ndjson` and so on.
 pub(crate) fn parse_file_name(name: &str) -> Option<(Epoch, u64)> {
     let stem = name.strip_suffix(".ndjson")?;
     let (epoch, number) = stem.split_once('-').unwrap_or((stem, "0"));

@@ -1,4 +1,4 @@
-//! Produces batches and waits for the brokers' acknowledgements.
+//! Produces batches and waits for the brokers' acknowledgments.
 
 use std::sync::Arc;
 
@@ -57,7 +57,8 @@ impl Brokers {
         for (delivery, report) in batch.iter().zip(reports) {
             match report.await.map_err(|_| producer.failure())? {
                 Ok(stored) => last = Some((delivery, stored)),
-                // One refusal ends the producer and fails all records that wait. Only the refused ones name the cause.
+                // One rejection is fatal to the producer and fails all queued records. Only the rejected
+                // records report the cause.
                 Err((error, _)) if is_given_up(&error) => {
                     failure.get_or_insert_with(|| producer.failure());
                 }

@@ -1,4 +1,4 @@
-//! The settings and rules of Kafka sinks.
+//! Settings and validation for Kafka sinks.
 
 use std::collections::BTreeSet;
 
@@ -12,49 +12,49 @@ use utoipa::ToSchema;
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::{Invalid, Kind, NodeSettings};
 
-/// Stands for the event's formation in a topic.
+/// Placeholder for the event's formation in a topic name.
 pub(super) const FORMATION: &str = "{app_id}";
-/// Most bytes of a topic's name that brokers allow.
+/// Maximum length of a topic name that brokers allow, in bytes.
 const TOPIC_BYTES_MAX: usize = 249;
 
-/// A Kafka topic; the key of a record is the document's.
+/// Produces events to a Kafka topic. The record key is the document key.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KafkaSink {
-    /// The topic for events: letters, digits, `.`, `_` and `-`. `{app_id}` in the name gives each formation a topic of its own.
+    /// Topic name: letters, digits, `.`, `_` and `-`. Include `{app_id}` to use a separate topic per formation.
     pub(super) topic: String,
-    /// `host:port`, or several separated by commas; without it, the brokers of the node's configuration.
+    /// Comma-separated list of `host:port` addresses. Defaults to the brokers in the node's configuration.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) brokers: String,
-    /// Whether the brokers speak TLS. Certificates in the credentials say so too.
+    /// Whether to connect to the brokers over TLS. Implied if the credentials include certificates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) tls: bool,
-    /// How `user` and `password` of the credentials sign in.
+    /// The SASL mechanism used to authenticate with the `user` and `password` from the credentials.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) sasl: Option<SaslMechanism>,
 }
 
-/// How a user signs in at Kafka.
+/// The SASL mechanism for authenticating to Kafka.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) enum SaslMechanism {
-    /// The password itself is sent.
+    /// Sends the password itself.
     #[serde(rename = "PLAIN", alias = "plain")]
     Plain,
-    /// The password is proved with SHA-256.
+    /// Challenge-response authentication with SHA-256.
     #[serde(rename = "SCRAM-SHA-256", alias = "scram-sha-256")]
     ScramSha256,
-    /// The password is proved with SHA-512.
+    /// Challenge-response authentication with SHA-512.
     #[serde(rename = "SCRAM-SHA-512", alias = "scram-sha-512")]
     ScramSha512,
 }
 
 impl KafkaSink {
-    /// Returns the sink's brokers, else the node's, separated by commas.
+    /// Returns the sink's brokers, falling back to the node's, as a comma-separated list.
     pub(super) fn brokers(&self, node: &NodeSettings) -> Result<String, Invalid> {
         let given = Some(&self.brokers)
             .filter(|brokers| !brokers.is_empty())
             .or(node.kafka_brokers.as_ref());
-        let why = "the sink names no brokers and the node has none; set the sink's brokers or PEAT_CDC_KAFKA_BROKERS";
+        let why = "no Kafka brokers are configured; set the sink's brokers or PEAT_CDC_KAFKA_BROKERS";
         Ok(listed(given.ok_or_else(|| Invalid::new("brokers", why))?).join(","))
     }
 }
@@ -67,7 +67,7 @@ impl Kind for KafkaSink {
     fn tidy(&mut self, credentials: &mut Option<SinkCredentials>) {
         self.topic = trim(&self.topic).to_owned();
         self.brokers = listed(&self.brokers).join(",");
-        // Stored, so that later credentials without certificates don't travel in clear.
+        // Persist the TLS requirement, so that later credentials without certificates aren't sent in plaintext.
         self.tls |= credentials.as_ref().is_some_and(SinkCredentials::have_certificates);
     }
 
@@ -79,7 +79,7 @@ impl Kind for KafkaSink {
             || matches!(longest.as_str(), "" | "." | "..")
         {
             let why = format!(
-                "must have 1 to {TOPIC_BYTES_MAX} letters, digits, '.', '_' and '-'; {FORMATION} counts as {NAME_BYTES_MAX}"
+                "must be 1 to {TOPIC_BYTES_MAX} letters, digits, '.', '_' and '-'; {FORMATION} counts as {NAME_BYTES_MAX}"
             );
             return Err(Invalid::of("topic", &why));
         }
@@ -98,9 +98,9 @@ impl Kind for KafkaSink {
         match (credentials.login()?, self.sasl) {
             (Some(_), None) => Err(Invalid::of(
                 "user",
-                "needs the sink's setting sasl: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512",
+                "requires the sink's sasl setting: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512",
             )),
-            (None, Some(_)) => Err(Invalid::of("user", "and password are needed for sasl")),
+            (None, Some(_)) => Err(Invalid::of("user", "and password are required when sasl is set")),
             _ => Ok(()),
         }
     }

@@ -1,11 +1,13 @@
-//! The Kafka sink: one record per event, from an idempotent producer, acknowledged by all replicas in sync.
+//! The Kafka sink: one record per event, sent by an idempotent producer and acknowledged by all in-sync
+//! replicas.
 //!
 //! ```text
 //!  topic  as set, `{app_id}` replaced      key      the document's key
 //!  value  the event's JSON                 headers  event_id, sequence, content-type
 //! ```
 //!
-//! The broker drops what one producer repeats. A new leader is a new producer, so consumers deduplicate by `event_id`.
+//! The broker deduplicates retries from the same producer. A new leader uses a new producer, so consumers must
+//! deduplicate by `event_id`.
 
 #[cfg(feature = "kafka")]
 mod client;

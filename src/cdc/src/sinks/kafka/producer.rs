@@ -1,4 +1,4 @@
-//! One producer of librdkafka: its settings, and the errors reported outside delivery results.
+//! A librdkafka producer: its settings, and the errors that it reports outside of delivery results.
 
 use std::ops::Deref;
 
@@ -16,20 +16,21 @@ use crate::sinks::{Failure, Invalid, Opening};
 const SETTINGS: &[(&str, &str)] = &[
     ("enable.idempotence", "true"),
     ("acks", "all"),
-    // No record may be stored behind one that failed, or a document's order would break. So a refusal ends the producer, no
-    // second request is under way meanwhile, and no record times out by itself.
+    // No record may be stored after one that failed, or a document's events would be reordered. So a
+    // rejection is fatal to the producer, only one request is in flight at a time, and records never time out
+    // individually.
     ("enable.gapless.guarantee", "true"),
     ("max.in.flight.requests.per.connection", "1"),
     ("message.timeout.ms", "0"),
     ("compression.type", "lz4"),
-    // The worker has gathered the batch already.
+    // The worker has already assembled the batch.
     ("linger.ms", "2"),
     ("batch.size", "524288"),
-    // Above the largest event: the topic's own limit decides.
+    // Larger than any event, so that the topic's own limit applies.
     ("message.max.bytes", "67108864"),
-    // The partitions that Java's clients choose for the same keys.
+    // Maps keys to the same partitions as the Java client.
     ("partitioner", "murmur2_random"),
-    // A missing topic is named before the attempt's time is over.
+    // Reports a missing topic before the attempt times out.
     ("topic.metadata.propagation.max.ms", "5000"),
     ("socket.keepalive.enable", "true"),
     ("socket.nagle.disable", "true"),
@@ -70,14 +71,14 @@ pub(super) fn settings(sink: &KafkaSink, opening: &Opening<'_>) -> Result<Client
     Ok(settings)
 }
 
-/// A running producer. Dropping it gives up all records that aren't acknowledged.
+/// A running producer. Dropping it discards all unacknowledged records.
 pub(super) struct Producer {
     /// `None` only while the producer is being dropped.
     client: Option<FutureProducer<Listener>>,
     complaints: watch::Sender<Complaint>,
 }
 
-/// The library's latest connection error. A waiting record reports no cause of its own.
+/// The library's latest connection error. Queued records don't report why they are stuck.
 #[derive(Default)]
 struct Complaint {
     reason: String,
@@ -85,21 +86,21 @@ struct Complaint {
 }
 
 impl Producer {
-    /// Starts a producer, which connects by itself.
+    /// Starts a producer, which connects in the background.
     pub(super) fn start(settings: &ClientConfig) -> Result<Self, Failure> {
         let complaints = watch::Sender::default();
         let client = settings.create_with_context(Listener(complaints.clone()));
         let client = client.map_err(|error| match error {
-            // The library's message repeats the value, which may be a key.
+            // The library's message includes the value, which may be a key.
             KafkaError::ClientConfig(_, _, name, _) => {
-                Failure::down(format!("could not set {name} of the producer"))
+                Failure::down(format!("could not set producer property {name}"))
             }
             error => Failure::down(format!("could not start a producer: {error}")),
         })?;
         Ok(Self { client: Some(client), complaints })
     }
 
-    /// Forgets earlier complaints, and waits until no broker lets the producer in.
+    /// Resets the all-brokers-down flag, and waits until the producer can't connect to any broker.
     pub(super) async fn shut_out(&self) {
         self.complaints.send_modify(|complaint| complaint.has_no_broker = false);
         let mut complaints = self.complaints.subscribe();
@@ -109,7 +110,7 @@ impl Producer {
         complaints.wait_for(is_shut_out).await.ok();
     }
 
-    /// Returns why records aren't acknowledged.
+    /// Returns the reason that records aren't being acknowledged.
     pub(super) fn failure(&self) -> Failure {
         match self.complaints.borrow().reason.as_str() {
             "" => Failure::silence(),
@@ -122,13 +123,13 @@ impl Deref for Producer {
     type Target = FutureProducer<Listener>;
 
     fn deref(&self) -> &Self::Target {
-        self.client.as_ref().expect("only dropping takes the client")
+        self.client.as_ref().expect("the client is only taken on drop")
     }
 }
 
 impl Drop for Producer {
     fn drop(&mut self) {
-        // The library waits for its threads, which may be resolving a name.
+        // Dropping the client joins the library's threads, which may be blocked in a DNS lookup.
         let client = self.client.take();
         std::thread::spawn(move || drop(client));
     }

@@ -1,4 +1,4 @@
-//! Publishes events and waits for the stream's acknowledgements.
+//! Publishes events and waits for the stream's acknowledgments.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -23,14 +23,14 @@ struct NatsDestination {
     target: Target,
     credentials: SinkCredentials,
     cloudevents: bool,
-    /// Made by the first attempt that reaches the server; it reconnects by itself from then on.
+    /// Established by the first attempt that reaches the server. Reconnects automatically after that.
     connection: OnceCell<Connection>,
 }
 
 impl Open for NatsSink {
     fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         let url = Some(&self.url).filter(|url| !url.is_empty()).or(opening.node.nats_url.as_ref());
-        let why = "the sink names no NATS server and the node has none; set the sink's url or PEAT_CDC_NATS_URL";
+        let why = "no NATS server is configured; set the sink's url or PEAT_CDC_NATS_URL";
         let target = Target {
             url: url.ok_or_else(|| Invalid::new("url", why))?.clone(),
             org: opening.org.clone(),
@@ -50,7 +50,7 @@ impl Open for NatsSink {
 
 impl NatsDestination {
     async fn publish(&self, delivery: &Delivery) -> Result<Receipt, Failure> {
-        // Boxed, so that each event's future doesn't carry the room for connecting.
+        // Boxed, so that the connect future doesn't add to the size of every event's future.
         let connect = || Box::pin(Connection::open(&self.target, &self.credentials));
         let connection = self.connection.get_or_try_init(connect).await.map_err(Failure::down)?;
         let lost = connection.lost();
@@ -69,13 +69,13 @@ impl NatsDestination {
         tokio::select! {
             ack = acknowledged => match ack {
                 Ok(ack) => {
-                    let answer = format!("message {} of the stream {}", ack.sequence, ack.stream);
+                    let answer = format!("message {} in stream {}", ack.sequence, ack.stream);
                     Ok(Receipt::new(u64::from(ack.duplicate), answer))
                 }
                 Err(error) => Err(publish_failure(connection, &error)),
             },
-            // No ack can come over a lost connection; waiting for the timeout would only cost time.
-            () = lost => Err(Failure::down("the connection was lost before the ack came")),
+            // An ack can't arrive over a lost connection, so don't wait for the timeout.
+            () = lost => Err(Failure::down("the connection was lost before the ack arrived")),
         }
     }
 }
@@ -105,7 +105,7 @@ fn publish_failure(connection: &Connection, error: &PublishError) -> Failure {
     let class = match error.kind() {
         _ if exceeds_stream => FailureClass::Rejected,
         PublishErrorKind::MaxPayloadExceeded => FailureClass::Rejected,
-        // The stream may have been deleted; it is looked for again before the next attempt.
+        // The stream may have been deleted, so check it again before the next attempt.
         PublishErrorKind::StreamNotFound => {
             connection.forget_stream();
             FailureClass::Down

@@ -1,4 +1,4 @@
-//! The settings and rules of NATS sinks.
+//! Settings and validation for NATS sinks.
 
 use std::collections::BTreeSet;
 
@@ -12,17 +12,17 @@ use super::creds_file;
 use crate::sinks::credentials::{SecretText, SinkCredentials, check_token};
 use crate::sinks::{Invalid, Kind, NodeSettings, server_url};
 
-/// A NATS JetStream stream; subject `{org}.{prefix}.{app}.{document}`.
+/// Publishes events to a NATS JetStream stream, on the subject `{org}.{prefix}.{app}.{document}`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NatsSink {
-    /// The beginning of every subject: tokens of letters, digits, `_` and `-`, joined by dots.
+    /// The `{prefix}` part of every subject: dot-separated tokens of letters, digits, `_` and `-`.
     pub(crate) subject_prefix: String,
-    /// `nats://host:port` or `tls://host:port`, or several servers of one cluster, separated by commas; without it, the
-    /// server of the node's configuration.
+    /// `nats://host:port` or `tls://host:port`, or a comma-separated list of servers in one cluster. Defaults
+    /// to the server in the node's configuration.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) url: String,
-    /// Whether messages carry the `ce-` headers of CloudEvents 1.0.
+    /// Whether to add CloudEvents 1.0 `ce-` headers to messages.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) cloudevents: bool,
 }
@@ -41,7 +41,7 @@ impl Kind for NatsSink {
         for server in self.url.split_terminator(',') {
             let url = server_url::parse(server.trim(), &["nats", "tls"])?;
             if !matches!(url.path(), "" | "/") || url.query().is_some() {
-                let why = "must be only nats://host:port or tls://host:port, or several with commas between";
+                let why = "must be nats://host:port or tls://host:port, or a comma-separated list of these";
                 return Err(server_url::refuse(why));
             }
         }
@@ -52,7 +52,7 @@ impl Kind for NatsSink {
         if self.subject_prefix.len() > SINK_TEXT_BYTES_MAX
             || !self.subject_prefix.split('.').all(is_token)
         {
-            let why = "must be tokens of letters, digits, '_' and '-', joined by dots";
+            let why = "must be dot-separated tokens of letters, digits, '_' and '-'";
             return Err(Invalid::of("subject_prefix", why));
         }
         Ok(())
@@ -76,12 +76,12 @@ impl Kind for NatsSink {
         if ways.into_iter().filter(|given| *given).count() > 1 {
             return Err(Invalid::new(
                 "",
-                "credentials must name one way: user and password, token, or creds",
+                "credentials must use only one authentication method: user and password, token, or creds",
             ));
         }
         if let Some(creds) = &mut credentials.creds {
             let why =
-                "must be the text of a .creds file, with a user's JWT and the seed of its key";
+                "must be the contents of a .creds file, with a user JWT and an nkey seed";
             let tidied =
                 creds_file::tidied(creds.expose()).ok_or_else(|| Invalid::of("creds", why))?;
             *creds = SecretText::new(tidied.as_str());
@@ -94,6 +94,6 @@ impl Kind for NatsSink {
     }
 
     fn request(&self) -> String {
-        format!("publish under the prefix {}", self.subject_prefix)
+        format!("publish with subject prefix {}", self.subject_prefix)
     }
 }

@@ -1,4 +1,4 @@
-//! The connection to a NATS server, and the stream behind it.
+//! The connection to a NATS server, and the setup of its stream.
 
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,35 +22,35 @@ use crate::sinks::tls::Tls;
 
 /// The description of the streams that a gateway creates.
 const DESCRIPTION: &str = "Document changes of Peat meshes";
-/// How long a stream that we create remembers message ids; covers a failover with a long outage.
+/// Deduplication window of streams that the gateway creates. It covers a failover with a long outage.
 const DUPLICATE_WINDOW: Duration = Duration::from_secs(10 * 60);
 
-/// The start of the server's message about a denied operation, in lower case.
+/// The prefix of the server's message about a denied operation, in lowercase.
 const DENIAL: &str = "permissions violation";
-/// Most distinct denials that are remembered per connection.
+/// Maximum number of distinct permission violations recorded per connection.
 const DENIALS_MAX: usize = 4;
 /// The subject prefix of requests that manage streams.
 const STREAM_REQUESTS: &str = "$JS.API";
 
-/// An open connection. The client reconnects by itself for as long as this exists.
+/// An open connection. The client reconnects automatically for as long as this value exists.
 pub(super) struct Connection {
     client: Client,
-    /// Publishes, and talks to the JetStream API.
+    /// The context for publishing and for JetStream API calls.
     pub(super) context: Context,
     /// Counts lost connections.
     losses: watch::Receiver<u64>,
-    /// The server's reports of permission violations. These arrive separately, and the denied
-    /// request stays unanswered.
+    /// Permission violations reported by the server. They arrive asynchronously, and the denied request never
+    /// gets a response.
     denied: watch::Receiver<Vec<String>>,
     /// Whether the stream has passed its check since the last reset.
     stream_checked: AtomicBool,
 }
 
 impl Connection {
-    /// Connects. The stream is looked at by [`Connection::check`].
+    /// Connects to the server. The stream is verified separately, by [`Connection::check`].
     ///
     /// # Errors
-    /// Says why, for people; without credentials.
+    /// Returns a human-readable reason that contains no credentials.
     pub(super) async fn open(
         target: &Target,
         credentials: &SinkCredentials,
@@ -98,52 +98,53 @@ impl Connection {
         self.client.connection_state() == State::Connected
     }
 
-    /// Returns a future that ends when the connection is lost after this call.
+    /// Returns a future that resolves the next time the connection is lost.
     pub(super) fn lost(&self) -> impl Future<Output = ()> + use<> {
         let mut losses = self.losses.clone();
         losses.mark_unchanged();
         async move {
             if losses.changed().await.is_err() {
-                // The client and its callback have ended, so no acknowledgement can arrive.
-                tracing::debug!("the NATS client ended");
+                // The client and its callback were dropped, so no acknowledgment can arrive.
+                tracing::debug!("the NATS client stopped");
             }
         }
     }
 
-    /// Returns the reported permission violations as the end of a message; empty if there are none.
+    /// Returns the reported permission violations as a suffix for an error message; empty if there are none.
     pub(super) fn denial(&self) -> String {
         match self.denied.borrow().join(", ") {
             said if said.is_empty() => said,
-            said => format!("; the server says: {said}"),
+            said => format!("; the server reported: {said}"),
         }
     }
 
-    /// Waits until the server says that this user may not manage streams.
+    /// Waits until the server reports that this user isn't permitted to manage streams.
     async fn denied_to_manage(&self) {
         let mut denied = self.denied.clone();
         let is_about_streams =
             |denied: &Vec<String>| denied.iter().any(|said| said.contains(STREAM_REQUESTS));
         if denied.wait_for(is_about_streams).await.is_err() {
-            // The client has ended, which the concurrent request reports.
+            // The client has stopped, which the concurrent request reports.
             std::future::pending::<()>().await;
         }
     }
 
-    /// Makes the next [`Connection::check`] look at the stream again.
+    /// Makes the next [`Connection::check`] verify the stream again.
     pub(super) fn forget_stream(&self) {
         self.stream_checked.store(false, Ordering::Relaxed);
     }
 
-    /// Checks that the server is there and that its stream takes our subjects; creates a missing one.
+    /// Checks that the client is connected and that the stream captures the sink's subjects. Creates the
+    /// stream if it is missing.
     ///
     /// # Errors
-    /// Says what is wrong and what to do, for people. An existing stream is never changed.
+    /// Returns a human-readable description of the problem and its fix. An existing stream is never modified.
     pub(super) async fn check(&self, target: &Target) -> Result<(), String> {
         if !self.is_connected() {
             return Err(format!("not connected to {}", shown(&target.url)));
         }
         if !self.stream_checked.load(Ordering::Relaxed) {
-            // Lanes that come here side by side do the same harmless check.
+            // Several lanes may run this check concurrently, which is harmless.
             Box::pin(self.find_or_create_stream(target)).await?;
             self.stream_checked.store(true, Ordering::Relaxed);
         }
@@ -156,8 +157,8 @@ impl Connection {
         let found = tokio::select! {
             found = self.context.get_stream(&name) => found,
             () = self.denied_to_manage() => {
-                // An operator's own stream, into which this user may only publish: its acks say whether it is there.
-                tracing::info!(stream = name, "may not look at the stream, and publishes into it as it is");
+                // The operator manages the stream, and this user may only publish. Acks will show whether it exists.
+                tracing::info!(stream = name, "no permission to inspect the stream; publishing without verifying it");
                 return Ok(());
             }
         };
@@ -168,14 +169,14 @@ impl Connection {
                     return Ok(());
                 }
                 if stream.cached_info().config.description.as_deref() == Some(DESCRIPTION) {
-                    // The usual name belongs to another organisation or prefix.
+                    // The default name is taken by another organization or prefix.
                     return self
                         .create_stream(target, subject::own_stream_name(target), wanted)
                         .await;
                 }
                 Err(format!(
-                    "the stream {name} holds the subjects {subjects:?}, not {wanted}; add it to the \
-                     stream, or give the sink another prefix"
+                    "the stream {name} captures the subjects {subjects:?}, not {wanted}; add that subject to \
+                     the stream, or change the sink's prefix"
                 ))
             }
             Err(error) => match error.kind() {
@@ -184,7 +185,7 @@ impl Connection {
                 {
                     self.create_stream(target, name, wanted).await
                 }
-                _ => Err(format!("could not look at the stream {name}: {error}{}", self.denial())),
+                _ => Err(format!("could not look up the stream {name}: {error}{}", self.denial())),
             },
         }
     }
@@ -209,7 +210,7 @@ impl Connection {
             return Ok(());
         };
         match error.kind() {
-            // An operator's own stream has these subjects, under a name of theirs.
+            // An operator-managed stream with a different name already captures these subjects.
             CreateStreamErrorKind::JetStream(answer)
                 if [ErrorCode::STREAM_SUBJECT_OVERLAP, ErrorCode::STREAM_NAME_EXIST]
                     .contains(&answer.error_code()) =>
@@ -220,7 +221,7 @@ impl Connection {
                 if answer.error_code() == ErrorCode::STREAM_MAX_BYTES_REQUIRED =>
             {
                 Err(format!(
-                    "could not create the stream {name}: the account wants to know how large it may get; create it \
+                    "could not create the stream {name}: the account requires a maximum stream size; create it \
                      yourself: nats stream add {name} --subjects '{wanted}' --storage file --max-bytes 10GB --defaults"
                 ))
             }
@@ -228,24 +229,24 @@ impl Connection {
         }
     }
 
-    /// Accepts an existing stream under another name where it takes all our subjects.
+    /// Accepts an existing stream with a different name if it captures all of the sink's subjects.
     async fn accept_stream_of_subject(&self, name: &str, wanted: &str) -> Result<(), String> {
         let found = self.context.stream_by_subject(wanted).await;
         let found = found.map_err(|error| format!("could not find the stream: {error}"))?;
         let stream = self.context.get_stream(&found).await;
-        let stream = stream.map_err(|error| format!("could not look at {found}: {error}"))?;
+        let stream = stream.map_err(|error| format!("could not look up {found}: {error}"))?;
         let subjects = &stream.cached_info().config.subjects;
         if subjects.iter().any(|pattern| subject::covers(pattern, wanted)) {
             return Ok(());
         }
         Err(format!(
-            "the stream {name} can't be created: {found} holds {subjects:?}, which overlaps with \
+            "could not create the stream {name}: {found} captures {subjects:?}, which overlaps with \
              {wanted} without covering it; change one of them"
         ))
     }
 }
 
-/// Returns the options of a connection with these credentials. Certificates make TLS a must.
+/// Returns the connection options for these credentials. TLS is required if they include certificates.
 pub(super) fn options(credentials: &SinkCredentials) -> Result<ConnectOptions, Invalid> {
     let mut options = ConnectOptions::new();
     let tls = Tls::read(credentials)?;
@@ -259,10 +260,10 @@ pub(super) fn options(credentials: &SinkCredentials) -> Result<ConnectOptions, I
         options = options.token(token.expose().to_owned());
     }
     match &credentials.creds {
-        // The library's own message may quote the text.
+        // The library's own error message may include the secret.
         Some(creds) => options
             .credentials(creds.expose())
-            .map_err(|_| Invalid::of("creds", "must hold a JWT and an nkey seed")),
+            .map_err(|_| Invalid::of("creds", "must contain a JWT and an nkey seed")),
         None => Ok(options),
     }
 }

@@ -1,10 +1,10 @@
-//! The text of a NATS `.creds` file: a JWT and the seed of its key.
+//! Normalizes the contents of a NATS `.creds` file: a JWT and the seed of its key.
 
 use peat_gateway_cluster::saved_text::is_invisible;
 use zeroize::Zeroizing;
 
-/// Restores the layout that NATS' own tools write, the only one that the client reads: variables,
-/// JSON and `$(cat …)` damage line breaks. `None` where the JWT or the seed is missing.
+/// Restores the layout that the NATS tools write, which is the only one that the client accepts. Variables,
+/// JSON and `$(cat …)` can mangle line breaks. Returns `None` if the JWT or the seed is missing.
 pub(super) fn tidied(text: &str) -> Option<Zeroizing<String>> {
     let text = Zeroizing::new(text.replace("\\n", "\n"));
     let (jwt, seed) = (part(&text, "NATS USER JWT")?, part(&text, "USER NKEY SEED")?);
@@ -16,11 +16,11 @@ pub(super) fn tidied(text: &str) -> Option<Zeroizing<String>> {
     )))
 }
 
-/// Returns the text between the BEGIN and END marks of a part.
+/// Returns the text between a section's BEGIN and END markers.
 fn part(text: &str, name: &str) -> Option<Zeroizing<String>> {
     let (_, begun) = text.split_once(&format!("-----BEGIN {name}-----"))?;
     let (content, _) = begun.split_once("-----END ")?;
-    // The mark of the end has one dash more than that of the beginning, and neither a JWT nor a seed ends with one.
+    // The END marker has one more dash than the BEGIN marker, and neither a JWT nor a seed ends with a dash.
     let content = content.trim_end_matches('-').chars().filter(|c| !is_invisible(*c));
     let content: Zeroizing<String> = Zeroizing::new(content.collect());
     (!content.is_empty()).then_some(content)
@@ -34,7 +34,7 @@ mod tests {
                         -----BEGIN USER NKEY SEED-----\nSUAAAB\n------END USER NKEY SEED------\n";
 
     #[test]
-    fn a_creds_file_is_the_same_whatever_became_of_its_line_breaks() {
+    fn creds_file_is_normalized_regardless_of_line_breaks() {
         for text in [
             FILE.to_owned(),
             FILE.trim_end().to_owned(),

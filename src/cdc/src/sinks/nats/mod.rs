@@ -5,10 +5,9 @@
 //!  stream   peat-gw-cdc-{org}-{prefix}          subjects {org}.{prefix}.>
 //! ```
 //!
-//! An event is acknowledged by the stream's publish ack. Lanes publish side by side over one
-//! connection; within a lane the next event waits for the ack of the one before, so a document's
-//! order holds whatever is lost. Repetitions carry the same id, and the stream drops them within its
-//! duplicate window.
+//! An event is acknowledged by the stream's publish ack. Lanes publish concurrently over one connection.
+//! Within a lane, each event waits for the previous one's ack, so a document's events stay in order even if
+//! messages are lost. Redeliveries have the same ID, and the stream drops them within its duplicate window.
 
 #[cfg(feature = "nats")]
 mod client;

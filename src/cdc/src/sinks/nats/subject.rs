@@ -1,4 +1,4 @@
-//! Subjects and the stream's name.
+//! Subject and stream names.
 
 use std::fmt::Write;
 
@@ -7,33 +7,34 @@ use sha2::{Digest, Sha256};
 
 use super::target::Target;
 
-/// Returns the subject of a document's events. The document's key is one token.
+/// Returns the subject for a document's events. The document key is a single token.
 pub(super) fn subject(target: &Target, app: &AppId, document: &DocumentKey) -> String {
     let Target { org, prefix, .. } = target;
     format!("{}.{prefix}.{}.{}", token(org.as_str()), token(app.as_str()), token(document.as_str()))
 }
 
-/// Returns the subjects that the stream must hold.
+/// Returns the subject wildcard that the stream must capture.
 pub(super) fn wildcard(target: &Target) -> String {
     format!("{}.{}.>", token(target.org.as_str()), target.prefix)
 }
 
-/// Returns the stream's name: dots of the prefix become dashes, since names may hold none.
+/// Returns the stream's name. Dots in the prefix become dashes, because stream names can't contain dots.
 pub(super) fn stream_name(target: &Target) -> String {
     let clean = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
     let text = format!("peat-gw-cdc-{}-{}", target.org, target.prefix);
     text.chars().map(clean).collect()
 }
 
-/// Returns a name that no other organisation or prefix has. The usual name is the same for `a-b` with the prefix `c` and for
-/// `a` with `b-c`, and stays the first choice because consumers know their streams by that name.
+/// Returns a stream name that is unique to this organization and prefix. The default name can collide, as for
+/// `a-b` with prefix `c` and `a` with prefix `b-c`, but remains preferred because consumers refer to their
+/// streams by it.
 pub(super) fn own_stream_name(target: &Target) -> String {
     let digest = Sha256::digest(wildcard(target));
     format!("peat-gw-cdc_{}_{}", target.org, hex::encode(&digest[..8]))
 }
 
-/// Writes text as one subject token, reversibly: what may not stand in a token, and `%` itself, as
-/// `%` and two hex digits per byte.
+/// Reversibly encodes text as a single subject token. Bytes that aren't allowed in a token, and `%` itself,
+/// are percent-encoded.
 pub(super) fn token(text: &str) -> String {
     let mut token = String::with_capacity(text.len());
     for byte in text.bytes() {
@@ -41,7 +42,7 @@ pub(super) fn token(text: &str) -> String {
         if is_plain {
             token.push(char::from(byte));
         } else {
-            write!(token, "%{byte:02X}").expect("writing to a string has no failure");
+            write!(token, "%{byte:02X}").expect("writing to a string cannot fail");
         }
     }
     token

@@ -17,7 +17,7 @@ use crate::sinks::credentials::{SecretText, SinkCredentials};
 use crate::sinks::{Delivery, Destination, FailureClass, NodeSettings};
 use crate::tests::{MemoryJournal, Received, Run, Target, check_contract, eventually, open};
 
-/// A `nats-server` with JetStream on a free port; its data outlives a restart.
+/// A `nats-server` with JetStream on a free port. Its data persists across restarts.
 pub(crate) struct Server {
     process: Option<Child>,
     directory: TempDir,
@@ -42,7 +42,7 @@ impl Server {
         format!("nats://127.0.0.1:{}", self.port)
     }
 
-    /// Ends the server at once, as a crash does.
+    /// Kills the server, simulating a crash.
     pub(crate) fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             process.kill().unwrap();
@@ -50,7 +50,7 @@ impl Server {
         }
     }
 
-    /// Starts the server again on the same port and data.
+    /// Restarts the server with the same port and data.
     pub(crate) async fn restart(&mut self) {
         self.kill();
         let process = Command::new("nats-server")
@@ -64,7 +64,7 @@ impl Server {
             .expect("these tests need a nats-server: apt-get install nats-server");
         self.process = Some(process);
         let port = self.port;
-        eventually("nats-server answers", async || {
+        eventually("nats-server accepts connections", async || {
             let connected = tokio::net::TcpStream::connect(("127.0.0.1", port)).await;
             connected.map(drop).map_err(|error| error.to_string())
         })
@@ -75,7 +75,7 @@ impl Server {
         jetstream::new(async_nats::connect(self.url()).await.unwrap())
     }
 
-    /// All messages of a stream, in order, with subject.
+    /// Returns all messages in a stream, in order, with their subjects.
     pub(crate) async fn messages(&self, stream: &str) -> Vec<(String, Received)> {
         let Ok(stream) = self.context().await.get_stream(stream).await else {
             return Vec::new();
@@ -152,7 +152,7 @@ fn delivery(document: &str) -> Delivery {
 }
 
 #[tokio::test]
-async fn nats_sink_honours_the_contract() {
+async fn nats_sink_honors_the_contract() {
     check_contract("nats", async || Server::start(&[]).await).await;
 }
 
@@ -165,7 +165,7 @@ async fn redelivery_after_a_failover_leaves_no_duplicate_in_the_stream() {
     let run = Run::start(&journal, &sink, destination(&server));
     cursor_reaches(&journal, last).await;
     run.crash().await;
-    // The new leader knows an old cursor only.
+    // The new leader has only a stale cursor.
     journal.state.lock().unwrap().cursors.clear();
     let run = Run::start(&journal, &sink, destination(&server));
     let last = journal.append(&documents(10));
@@ -177,7 +177,7 @@ async fn redelivery_after_a_failover_leaves_no_duplicate_in_the_stream() {
     let receipt = destination(&server).deliver(&[delivery("a:1")]).await.unwrap();
     assert_eq!(receipt.duplicates, 0);
     let receipt = destination(&server).deliver(&[delivery("a:1")]).await.unwrap();
-    assert_eq!(receipt.duplicates, 1, "a recognised repetition is a success");
+    assert_eq!(receipt.duplicates, 1, "a recognized duplicate counts as a success");
 }
 
 #[tokio::test]
@@ -243,7 +243,7 @@ async fn stream_is_created_as_documented_and_again_when_it_was_deleted() {
 }
 
 #[tokio::test]
-async fn streams_of_operators_are_used_or_refused_but_never_changed() {
+async fn operator_managed_streams_are_used_or_rejected_but_never_modified() {
     let server = Server::start(&[]).await;
     let context = server.context().await;
     let create = async |name: &str, subject: &str| {
@@ -305,7 +305,7 @@ async fn message_over_the_servers_limit_is_rejected_alone() {
 }
 
 #[test]
-fn subject_patterns_cover_what_they_take() {
+fn subject_patterns_cover_the_subjects_they_match() {
     for (pattern, wanted, covers) in [
         ("acme.changes.>", "acme.changes.>", true),
         ("acme.>", "acme.changes.>", true),
@@ -322,7 +322,7 @@ fn subject_patterns_cover_what_they_take() {
     assert_eq!(subject::token("ü\n"), "%C3%BC%0A");
 }
 
-/// A server with these rules, and a sink that signs in as `peat`.
+/// Starts a server with this configuration, and builds a sink that authenticates as `peat`.
 async fn with_rules(rules: &str) -> (Server, Arc<dyn Destination>, TempDir) {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("rules.conf");
@@ -353,7 +353,7 @@ async fn user_who_may_only_publish_delivers_into_the_operators_stream() {
     destination.deliver(&[delivery("units:1")]).await.unwrap();
     let state = admin.get_stream(STREAM).await.unwrap().cached_info().state.clone();
     assert_eq!(state.messages, 1);
-    // Without the right to hear answers nothing works, and the reason names the right.
+    // Without permission to subscribe to replies, delivery fails and the error names the permission.
     let deaf = br#"{"user":"deaf","password":"deaf"}"#;
     let deaf = signing_in(&server, Some(deaf)).unwrap();
     let failure = deaf.deliver(&[delivery("units:1")]).await.unwrap_err();
@@ -361,7 +361,7 @@ async fn user_who_may_only_publish_delivers_into_the_operators_stream() {
 }
 
 #[tokio::test]
-async fn account_that_wants_sizes_is_answered_with_the_command_that_creates_the_stream() {
+async fn error_includes_the_create_command_if_the_account_requires_a_stream_size() {
     let rules = r#"accounts {
         A { users: [{ user: peat, password: peat }], jetstream: { max_store: 1G, max_bytes_required: true } }
         SYS { users: [{ user: sys, password: sys }] }
@@ -373,7 +373,7 @@ async fn account_that_wants_sizes_is_answered_with_the_command_that_creates_the_
 }
 
 #[tokio::test]
-async fn sinks_whose_usual_stream_names_are_equal_get_a_stream_each_with_cloudevents_headers() {
+async fn sinks_with_colliding_default_names_get_separate_streams_with_cloudevents_headers() {
     let server = Server::start(&[]).await;
     let context = server.context().await;
     for prefix in ["a.b", "a-b", "a-b"] {

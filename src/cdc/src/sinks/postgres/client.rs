@@ -25,11 +25,11 @@ use crate::sinks::{
 };
 
 const DEFAULT_PORT: u16 = 5432;
-/// A statement takes no more documents once it has this many bytes. The rest follows in the same
+/// No more documents are added to a statement once it reaches this size. The rest are written in the same
 /// transaction.
 const CONTENT_BYTES_MAX: usize = 4 << 20;
-/// Begins a transaction. A leader that freezes must not keep the position's lock from its successor, and an acknowledged batch
-/// must be on disk even where the server's default says otherwise.
+/// Begins a transaction. A stalled leader must not block its successor by holding the position lock, and an
+/// acknowledged batch must be durable even if the server defaults to asynchronous commit.
 const BEGIN: &str = "
     BEGIN ISOLATION LEVEL READ COMMITTED;
     SET LOCAL idle_in_transaction_session_timeout = '60s';
@@ -45,7 +45,7 @@ struct Database {
     documents: Documents,
 }
 
-/// Dropping a connection rolls its transaction back.
+/// Dropping a connection rolls back its transaction.
 struct Connection {
     client: Client,
     statements: Statements,
@@ -96,7 +96,7 @@ impl Server for Database {
         let _socket = AbortOnDropHandle::new(tokio::spawn(socket));
         let statements = Statements::prepare(&client, schema).await.map_err(|error| {
             Failure::down(format!(
-                "could not make or use the tables in the schema {schema}: {}",
+                "could not create or use the tables in schema {schema}: {}",
                 said(&error)
             ))
         })?;
@@ -136,7 +136,8 @@ impl Database {
         Ok(row.try_get::<_, i64>(0).map_err(failure)?.try_into().unwrap_or(0))
     }
 
-    /// Brings the rows of the events' documents up to date. A backlog loads each document once, not once for each batch.
+    /// Updates the rows of the events' documents. With a backlog, each document is loaded once rather than
+    /// once per batch.
     async fn write_documents(
         &self,
         connection: &Connection,
@@ -170,7 +171,7 @@ impl Database {
     }
 }
 
-/// Returns the columns that name an event and its document.
+/// Returns the columns that identify an event and its document.
 fn names(org: &OrgId, event: &Delivery) -> Value {
     json!({
         "org_id": org, "app_id": event.app, "document_id": event.document,
@@ -178,7 +179,7 @@ fn names(org: &OrgId, event: &Delivery) -> Value {
     })
 }
 
-/// Takes events out of a list and returns their documents' rows, until [`CONTENT_BYTES_MAX`] are reached.
+/// Pops events from a list and returns their documents' rows, stopping at [`CONTENT_BYTES_MAX`].
 fn load(org: &OrgId, documents: &Documents, events: &mut Vec<Delivery>) -> Result<String, String> {
     let (mut rows, mut bytes) = (Vec::new(), 0);
     while bytes < CONTENT_BYTES_MAX
@@ -195,22 +196,23 @@ fn load(org: &OrgId, documents: &Documents, events: &mut Vec<Delivery>) -> Resul
     Ok(Value::from(rows).to_string())
 }
 
-/// A document after one event or a later one.
+/// A document's state as of a given event or later.
 struct State {
     sequence: u64,
     modified_ms: u64,
-    /// JSON; `None` where the document is deleted.
+    /// The content as JSON; `None` if the document is deleted.
     content: Option<String>,
 }
 
-/// A snapshot's content as its text, so that no number is rounded on the way.
+/// A snapshot's content as raw JSON, so that numbers don't lose precision.
 #[derive(serde::Deserialize)]
 struct Snapshot {
     patches: Box<serde_json::value::RawValue>,
 }
 
 impl State {
-    /// Takes the content from a snapshot itself. For a change the document is loaded, which costs as much as its history is long.
+    /// Uses a snapshot's content directly. For a change, loads the document, at a cost proportional to the
+    /// length of its history.
     fn of(event: &Delivery, documents: &Documents) -> Result<Option<Self>, String> {
         if event.kind == EventKind::Snapshot.word()
             && let Ok(body) = serde_json::from_slice::<Snapshot>(&event.body)
@@ -236,7 +238,8 @@ async fn ask<T>(answer: impl Future<Output = Result<T, Error>>) -> Result<T, Fai
 }
 
 fn failure(error: Error) -> Failure {
-    // The classes of SQLSTATE that are about one row: its data, a constraint, a limit of size, a trigger's exception.
+    // SQLSTATE classes that are specific to a row: invalid data, a constraint violation, a size limit, or an
+    // exception raised by a trigger.
     let class = match error.code().and_then(|state| state.code().get(..2)) {
         Some("22" | "23" | "54" | "P0") => FailureClass::Rejected,
         _ => FailureClass::Down,

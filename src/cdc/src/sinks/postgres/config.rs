@@ -1,4 +1,4 @@
-//! The settings and rules of Postgres sinks.
+//! Settings and validation for Postgres sinks.
 
 use std::collections::BTreeSet;
 
@@ -11,16 +11,17 @@ use utoipa::ToSchema;
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::{Invalid, Kind, NodeSettings, server_url};
 
-/// Most bytes of a name in Postgres; the server would cut a longer one without a word.
+/// Maximum length of a Postgres identifier, in bytes. The server silently truncates longer ones.
 const NAME_BYTES_MAX: usize = 63;
 
-/// The tables `documents` and `events` in a Postgres database.
+/// Writes to the `documents` and `events` tables in a Postgres database.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PostgresSink {
-    /// `postgres://user@host[:port]/database`, with `?sslmode=verify-full` for TLS. A password in it moves to the credentials.
+    /// `postgres://user@host[:port]/database`, with `?sslmode=verify-full` for TLS. A password in the URL is
+    /// moved to the credentials.
     pub(super) url: String,
-    /// The schema of the tables: small letters, digits and `_`; `peat` by default.
+    /// The schema that contains the tables: lowercase letters, digits and `_`. Defaults to `peat`.
     #[serde(default = "default_schema")]
     pub(super) schema: String,
 }
@@ -30,7 +31,7 @@ fn default_schema() -> String {
 }
 
 impl PostgresSink {
-    /// Returns the URL, and whether it asks for TLS. TLS always verifies the server.
+    /// Returns the URL and whether it requires TLS. With TLS, the server's certificate is always verified.
     pub(super) fn address(&self) -> Result<(Url, bool), Invalid> {
         let url = server_url::parse_with_user(&self.url, &["postgres", "postgresql"])?;
         let mut wants_tls = false;
@@ -40,11 +41,11 @@ impl PostgresSink {
                 ("sslmode", "disable") => false,
                 ("sslmode", _) => {
                     return Err(server_url::refuse(
-                        "must say sslmode=verify-full or sslmode=disable",
+                        "must specify sslmode=verify-full or sslmode=disable",
                     ));
                 }
                 _ => {
-                    let why = "may have no parameter but sslmode; password and certificates belong to the credentials";
+                    let why = "must not have parameters other than sslmode; put the password and certificates in the credentials";
                     return Err(server_url::refuse(why));
                 }
             };
@@ -52,10 +53,10 @@ impl PostgresSink {
         Ok((url, wants_tls))
     }
 
-    /// Returns the user that signs in.
+    /// Returns the user to authenticate as.
     pub(super) fn user(&self, credentials: &SinkCredentials) -> Result<String, Invalid> {
         server_url::user(&self.address()?.0, credentials)
-            .ok_or_else(|| Invalid::of("user", "must be named, in the URL or in the credentials"))
+            .ok_or_else(|| Invalid::of("user", "must be specified in the URL or in the credentials"))
     }
 }
 
@@ -66,13 +67,13 @@ impl Kind for PostgresSink {
 
     fn tidy(&mut self, credentials: &mut Option<SinkCredentials>) {
         self.url = server_url::without_password(&self.url, credentials);
-        // Stored, so that later credentials without certificates don't travel in clear.
+        // Persist the TLS requirement, so that later credentials without certificates aren't sent in plaintext.
         if !self.url.contains('?')
             && credentials.as_ref().is_some_and(SinkCredentials::have_certificates)
         {
             self.url.push_str("?sslmode=verify-full");
         }
-        // As Postgres reads a name without quotes.
+        // Fold to lowercase, as Postgres does with unquoted identifiers.
         self.schema = trim(&self.schema).to_ascii_lowercase();
     }
 
@@ -85,7 +86,7 @@ impl Kind for PostgresSink {
             || self.schema.starts_with("pg_")
         {
             let why = format!(
-                "must have 1 to {NAME_BYTES_MAX} letters, digits and '_', and not begin with pg_"
+                "must be 1 to {NAME_BYTES_MAX} letters, digits and '_', and must not begin with pg_"
             );
             return Err(Invalid::of("schema", &why));
         }

@@ -1,4 +1,4 @@
-//! The sink's tables (`tables.sql`) and the statements on them. Rows travel as one JSON array per statement.
+//! The sink's tables (`tables.sql`) and SQL statements. Rows are sent as one JSON array per statement.
 
 use tokio_postgres::{Client, Error, Statement};
 
@@ -70,24 +70,25 @@ const NEWEST_EVENTS: &str = "
 
 /// The statements, prepared on one connection.
 pub(super) struct Statements {
-    /// Finds the documents whose rows don't contain the given events yet.
+    /// Finds the documents whose rows don't reflect the given events yet.
     pub(super) outdated: Statement,
-    /// Raises a writer's position, locks its row until the transaction ends, and returns the position.
+    /// Advances a writer's position, locks its row until the transaction ends, and returns the position.
     pub(super) position: Statement,
-    /// Inserts a batch into the table of events.
+    /// Inserts a batch into the events table.
     pub(super) events: Statement,
     /// Writes the current content of a batch's documents.
     pub(super) contents: Statement,
-    /// Notes the newest event of documents whose content was there already.
+    /// Records the latest event for documents whose content was already up to date.
     pub(super) newest_events: Statement,
 }
 
 impl Statements {
-    /// Creates what is missing, and prepares the statements: that fails where a table lacks a column.
+    /// Creates the schema and tables if they are missing, and prepares the statements. Fails if a table lacks
+    /// a required column.
     pub(super) async fn prepare(client: &Client, schema: &str) -> Result<Self, Error> {
         let quoted = format!("\"{}\"", schema.replace('"', "\"\""));
         let in_schema = |sql: &str| sql.replace("{schema}", &quoted);
-        // `IF NOT EXISTS` needs the right to create even where nothing is missing.
+        // `IF NOT EXISTS` requires the CREATE privilege even if the object already exists.
         let found = client.query_one(FOUND, &[&schema]).await?;
         if !found.try_get::<_, bool>(0)? {
             client.batch_execute(&in_schema("CREATE SCHEMA IF NOT EXISTS {schema}")).await?;

@@ -1,9 +1,9 @@
--- Appends a batch of events to the stream KEYS[1], without those that the stream has already.
+-- Appends a batch of events to the stream KEYS[1], skipping those that the stream already has.
 --
 -- ARGV: the writer, MAXLEN or 0, then for each event: sequence, event id, 1 for a dead letter or a test, body.
--- Returns how many events were repetitions, and the newest id.
+-- Returns the number of duplicates and the last entry ID.
 
--- A redriven dead letter is looked for among this many entries: twice what the batch before it can have added.
+-- Number of recent entries searched for a redriven dead letter: twice the maximum size of the previous batch.
 local RECENT_ENTRIES = 1024
 
 local stream, writer, maxlen = KEYS[1], ARGV[1], ARGV[2]
@@ -29,7 +29,8 @@ local function recent_entries()
   return recent
 end
 
--- Only the writer's own entries say how far the writer got: a high id may be another program's, and must cost no event.
+-- Only this writer's entries determine its position. A high ID may come from another program, and must not
+-- cause events to be skipped.
 local top, part, position = '0', 0, 0
 if redis.call('EXISTS', stream) == 1 then
   local info = as_table(redis.call('XINFO', 'STREAM', stream))
@@ -38,7 +39,7 @@ if redis.call('EXISTS', stream) == 1 then
   position = last.writer == writer and tonumber(last.position) or recent_entries().position
 end
 
--- Numbers are passed on as the texts that they came as: formatting them is slow.
+-- Numbers are passed through as the original strings, because formatting them is slow.
 local repetitions, top_number, position_text = 0, tonumber(top), string.format('%d', position)
 for at = 3, #ARGV, 4 do
   local sequence, event_id, is_letter = ARGV[at], ARGV[at + 1], ARGV[at + 2] == '1'
@@ -50,7 +51,7 @@ for at = 3, #ARGV, 4 do
     if not is_letter and number > top_number then
       top, top_number, part = sequence, number, '0'
     else
-      -- A late event gets the next free id. An id by the clock would lie above every sequence to come.
+      -- A late event gets the next free ID. A timestamp-based ID would exceed every future sequence.
       part = string.format('%d', part + 1)
     end
     redis.call('XADD', stream, top .. '-' .. part, 'event_id', event_id, 'sequence', sequence, 'event', ARGV[at + 3],

@@ -1,4 +1,4 @@
-//! Runs the script that appends a batch, on one server or in a cluster.
+//! Runs the script that appends a batch, on a single server or a cluster.
 
 use std::sync::Arc;
 
@@ -22,9 +22,9 @@ use crate::sinks::{
 
 /// Sent with every batch; the server compiles it once.
 const SCRIPT: &str = include_str!("append.lua");
-/// The least that a server's `proto-max-bulk-len` can be; for a larger event the server is asked for its limit.
+/// The lowest possible value of `proto-max-bulk-len`. For larger events, the server's actual limit is queried.
 const BULK_BYTES_MIN: usize = 1 << 20;
-/// How often the client follows a cluster's redirections before the attempt has failed.
+/// Maximum number of cluster redirections that the client follows before the attempt fails.
 const REDIRECTIONS_MAX: u32 = 3;
 
 struct Stream {
@@ -57,7 +57,7 @@ impl Open for RedisSink {
             self.urls()?.iter().map(|url| node(url, opening.credentials)).collect();
         let servers = nodes.and_then(|nodes| Servers::new(nodes, self.cluster, certificates));
         let servers =
-            servers.map_err(|error| server_url::refuse(&format!("can't be used: {error}")))?;
+            servers.map_err(|error| server_url::refuse(&format!("is invalid: {error}")))?;
         Ok(Stream { settings: self.clone(), writer: opening.writer.clone(), servers }
             .into_destination())
     }
@@ -105,7 +105,7 @@ impl Servers {
 }
 
 impl Server for Stream {
-    /// The server does nothing else while the script runs: a few milliseconds for such a batch.
+    /// The script blocks the server while it runs, which takes a few milliseconds for a batch of this size.
     const BATCH_EVENTS_MAX: usize = 512;
 
     type Connection = Connection;
@@ -161,7 +161,8 @@ impl Connection {
         .await
     }
 
-    /// Refuses an event above the server's limit. The server would close the connection, which looks like an outage.
+    /// Rejects an event that exceeds the server's limit. Otherwise, the server would close the connection,
+    /// which looks like an outage.
     async fn check_size(&mut self, bytes: usize) -> Result<(), Failure> {
         match self
             .ask::<(String, usize)>(redis::cmd("CONFIG").arg("GET").arg("proto-max-bulk-len"))
@@ -169,20 +170,20 @@ impl Connection {
         {
             Ok((setting, most)) if bytes > most => {
                 let reason = format!(
-                    "the event has {bytes} bytes and the server takes {most}; raise its {setting}"
+                    "the event is {bytes} bytes, but the server's limit is {most}; raise its {setting}"
                 );
                 Err(Failure::new(FailureClass::Rejected, reason))
             }
-            // Hosted servers don't show their settings. The default of 512 MiB takes every event.
+            // Hosted servers don't expose their settings. The default of 512 MiB fits any event.
             _ => Ok(()),
         }
     }
 }
 
-/// A server's refusal (out of memory, no permission, a read-only replica) affects all events alike.
+/// Classifies an error. Server errors (out of memory, permission denied, read-only replica) affect all events.
 fn failure(attempted: &str, error: &RedisError) -> Failure {
     let advice = match error.code() {
-        Some("MOVED" | "ASK") => "; the server is a node of a cluster: set the sink's cluster",
+        Some("MOVED" | "ASK") => "; the server is part of a cluster: enable the sink's cluster setting",
         Some("NOPERM") => {
             "; the user needs +eval +exists +xinfo +xrevrange +xadd +xtrim on the stream"
         }

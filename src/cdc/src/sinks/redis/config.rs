@@ -1,4 +1,4 @@
-//! The settings and rules of Redis sinks.
+//! Settings and validation for Redis sinks.
 
 use std::collections::BTreeSet;
 
@@ -13,19 +13,20 @@ use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::kind::check_range;
 use crate::sinks::{Invalid, Kind, NodeSettings, server_url};
 
-/// A stream of Redis or Valkey.
+/// Appends events to a Redis or Valkey stream.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RedisSink {
     /// The stream's key.
     pub(super) stream: String,
-    /// `redis://[user@]host[:port][/database]`, or `rediss://` for TLS; for a cluster, any of its nodes, separated by commas. A
-    /// password in it moves to the credentials.
+    /// `redis://[user@]host[:port][/database]`, or `rediss://` for TLS. For a cluster, a comma-separated list
+    /// of any of its nodes. A password in the URL is moved to the credentials.
     pub(super) url: String,
     /// Whether the servers are a Redis Cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) cluster: bool,
-    /// The stream keeps about this many entries (`MAXLEN ~`), read or not; all of them by default.
+    /// Trims the stream to approximately this many entries (`MAXLEN ~`), whether or not they have been read.
+    /// No limit by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) maxlen: Option<u64>,
 }
@@ -55,13 +56,13 @@ impl Kind for RedisSink {
         server_url::check_length(&self.url)?;
         let urls = self.urls()?;
         if urls.len() > 1 && !self.cluster {
-            return Err(server_url::refuse("may name several servers only where cluster is set"));
+            return Err(server_url::refuse("may list multiple servers only if cluster is set"));
         }
         for url in &urls {
             let database = url.path().trim_start_matches('/');
             if url.query().is_some() || !(database.is_empty() || database.parse::<u16>().is_ok()) {
                 return Err(server_url::refuse(
-                    "may have only the number of a database behind the host",
+                    "may contain only a database number after the host",
                 ));
             }
             if url.scheme() != urls[0].scheme() {
@@ -71,7 +72,7 @@ impl Kind for RedisSink {
         if !(1..=SINK_TEXT_BYTES_MAX).contains(&self.stream.len()) {
             return Err(Invalid::of(
                 "stream",
-                &format!("must have 1 to {SINK_TEXT_BYTES_MAX} bytes"),
+                &format!("must be 1 to {SINK_TEXT_BYTES_MAX} bytes long"),
             ));
         }
         check_range("maxlen", self.maxlen, 1..=u64::from(u32::MAX))
@@ -86,10 +87,10 @@ impl Kind for RedisSink {
     }
 
     fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid> {
-        // The client would sign in as the default user without a word.
+        // Without a password, the client would silently connect as the default user.
         let has_user = self.urls()?.iter().any(|url| server_url::user(url, credentials).is_some());
         match has_user && credentials.password.is_none() {
-            true => Err(Invalid::of("password", "is needed where a user is named")),
+            true => Err(Invalid::of("password", "is required when a user is specified")),
             false => Ok(()),
         }
     }

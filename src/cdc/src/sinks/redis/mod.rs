@@ -4,8 +4,8 @@
 //!  id <sequence>-0    event_id <hex>    sequence <n>    event <JSON>    writer <sink and round>    position <n>
 //! ```
 //!
-//! A script (`append.lua`) adds a whole batch in one step. The stream's newest entry says how far the sink got, so the server
-//! itself drops what a new leader repeats.
+//! A script (`append.lua`) appends a whole batch atomically. The stream's newest entry records the sink's
+//! position, so the server itself drops events that a new leader redelivers.
 
 #[cfg(feature = "redis")]
 mod client;

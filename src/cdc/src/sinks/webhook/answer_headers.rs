@@ -1,14 +1,14 @@
-//! Chooses the headers of a refusing response that its dead letter keeps.
+//! Selects which headers of an error response are stored with the dead letter.
 //!
-//! Dead letters are stored unsealed, and an endpoint may put a secret into a header of any name. So
-//! only headers that are known to be harmless keep their values.
+//! Dead letters are stored unencrypted, and an endpoint may put a secret in any header. Values are therefore
+//! kept only for headers that are known to be safe.
 
 use peat_gateway_state::record::AnswerHeader;
 use reqwest::header::HeaderMap;
 
 use crate::sinks::credentials::SinkCredentials;
 
-/// Headers that describe the response or the server. `location` is missing because URLs carry tokens.
+/// Headers that describe the response or the server. `location` is excluded because URLs can contain tokens.
 const HARMLESS_NAMES: &[&str] = &[
     "accept",
     "accept-post",
@@ -26,7 +26,7 @@ const HARMLESS_NAMES: &[&str] = &[
     "transfer-encoding",
     "via",
 ];
-/// Endings of the names that vendors give to request ids and rate limits.
+/// Suffixes of vendor-specific header names for request IDs and rate limits.
 const HARMLESS_ENDINGS: &[&str] = &[
     "correlation-id",
     "ratelimit-limit",
@@ -37,7 +37,7 @@ const HARMLESS_ENDINGS: &[&str] = &[
     "trace-id",
 ];
 
-/// Returns the headers to keep. Headers with values come first, so that the bound drops them last.
+/// Returns the headers to keep. Headers with values come first, so that truncation drops them last.
 pub(super) fn kept(headers: &HeaderMap, credentials: &SinkCredentials) -> Vec<AnswerHeader> {
     let mut kept: Vec<_> = headers
         .iter()

@@ -11,16 +11,16 @@ const JSON: &str = "application/json";
 
 /// The content of one request.
 pub(super) struct Body {
-    /// The `webhook-id`: the event's id, and for a batch the SHA-256 of its events' ids.
+    /// The `webhook-id`: the event ID or, for a batch, the SHA-256 of its event IDs.
     pub(super) id: String,
     pub(super) content_type: &'static str,
-    /// Headers that belong to the content.
+    /// Headers that describe the content.
     pub(super) headers: Vec<(String, String)>,
     pub(super) bytes: Bytes,
 }
 
 impl Body {
-    /// Writes events as a sink's settings say.
+    /// Encodes events in the format specified by the sink's settings.
     pub(super) fn of(settings: &WebhookSink, org: &OrgId, events: &[Delivery]) -> Self {
         let format = settings.format.unwrap_or_default();
         let is_structured = format == WebhookFormat::Cloudevents;

@@ -1,4 +1,4 @@
-//! Posts events, and decides what an answer means.
+//! Posts events and classifies the responses.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -22,25 +22,27 @@ use crate::sinks::{
     server_url,
 };
 
-/// How long the rest of an answer is waited for: the reason of a refusal, and what is left to read before the connection
-/// serves the next event. Endpoints may keep an answer open for ever.
+/// Timeouts for reading a response body: to get the reason for an error, and to drain a successful response so
+/// that the connection can be reused. Endpoints may keep a response open indefinitely.
 const REFUSAL_TIME: Duration = Duration::from_secs(1);
 const REST_TIME: Duration = Duration::from_millis(50);
-/// Most bytes of a response's body that are read; then the connection is closed.
+/// Maximum bytes read from a response body, after which the connection is closed.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
-/// Most characters of a refusing response's body that are shown in the log.
+/// Maximum number of characters logged from an error response body.
 const EXCERPT_CHARACTERS: usize = 200;
-/// Requests that run at the same time where the sink doesn't say, with single events and with batches.
+/// Default number of concurrent requests, without and with batching.
 const REQUESTS: u64 = 16;
 const BATCH_REQUESTS: u64 = 4;
-/// Most bytes of events in one batch. With the envelopes of CloudEvents a body stays below 1 MiB, a usual limit of servers.
+/// Maximum bytes of events per batch. Even with CloudEvents envelopes, the body stays below 1 MiB, a common
+/// server limit.
 const BATCH_BYTES_MAX: usize = 512 << 10;
-/// Lanes for single events; more than requests, so that parked ones take no request's place.
+/// Number of lanes without batching. It exceeds the default number of concurrent requests, so that parked
+/// lanes don't reduce concurrency.
 const LANES: usize = 256;
-/// How long a connection is kept open without a request.
+/// How long an idle connection is kept open.
 const IDLE_CONNECTION_TIME: Duration = Duration::from_secs(60);
 
-/// The variable that lets webhooks go to private addresses.
+/// The environment variable that allows webhooks to target private addresses.
 const ALLOW_PRIVATE: &str = "PEAT_WEBHOOK_ALLOW_PRIVATE";
 
 /// An HTTP endpoint.
@@ -84,7 +86,7 @@ impl WebhookDestination {
         let resolver = guard::GuardedResolver {
             setting: ALLOW_PRIVATE,
             allow_private: opening.node.webhook_allow_private,
-            // A sink that names the proxy itself as an endpoint gets no way around the check.
+            // A sink must not be able to bypass the check by using the proxy itself as its endpoint.
             proxy: proxy
                 .as_ref()
                 .map(|(host, _)| host.clone())
@@ -110,7 +112,7 @@ impl WebhookDestination {
 
     async fn post(&self, events: &[Delivery]) -> Result<Receipt, Failure> {
         if !self.allow_private {
-            // A literal address is never resolved, so the resolver can't refuse it.
+            // An IP literal is never resolved, so the resolver can't reject it.
             guard::check_host(&self.url, ALLOW_PRIVATE).map_err(Failure::down)?;
         }
         let body = Body::of(&self.settings, &self.org, events);
@@ -140,7 +142,7 @@ impl Destination for WebhookDestination {
         let WebhookSink { batch_max, requests_max, .. } = self.settings;
         let attempts_max =
             requests_max.unwrap_or_else(|| batch_max.map_or(REQUESTS, |_| BATCH_REQUESTS)) as usize;
-        // A batch holds events of one lane, so further lanes would only make batches smaller.
+        // A batch contains events from one lane, so additional lanes would only make batches smaller.
         let lanes = batch_max.map_or(LANES, |_| attempts_max);
         Shape {
             lanes,
@@ -155,7 +157,7 @@ impl Destination for WebhookDestination {
     }
 }
 
-/// Reads a bounded part of the response and decides what it means.
+/// Reads a bounded part of the response and classifies it.
 async fn answer(mut response: Response, credentials: &SinkCredentials) -> Result<Receipt, Failure> {
     let status = response.status();
     let asked = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
@@ -181,7 +183,7 @@ async fn answer(mut response: Response, credentials: &SinkCredentials) -> Result
     let what = if status.is_redirection() { " (redirects are not followed)" } else { "" };
     let text = credentials.hidden_in(&String::from_utf8_lossy(&body));
     let said: String = text.chars().take(EXCERPT_CHARACTERS).collect();
-    let reason = format!("the endpoint answered {status}{what}: {said:?}");
+    let reason = format!("the endpoint returned {status}{what}: {said:?}");
     let headers = Some(answer_headers::kept(response.headers(), credentials));
     Err(Failure { class, reason, status: Some(status.as_u16()), headers, retry_after })
 }

@@ -1,4 +1,4 @@
-//! The settings and rules of webhooks.
+//! Settings and validation for webhook sinks.
 
 use std::collections::BTreeSet;
 
@@ -13,36 +13,37 @@ use crate::sinks::credentials::{SecretText, SinkCredentials, check_token};
 use crate::sinks::kind::check_range;
 use crate::sinks::{Invalid, Kind, NodeSettings, server_url};
 
-/// Most events in one request.
+/// Maximum number of events per request.
 const BATCH_EVENTS_MAX: u64 = 1000;
-/// Most requests that a sink may have under way.
+/// Maximum number of in-flight requests per sink.
 const REQUESTS_MAX: u64 = 256;
 
-/// HTTP POST, signed as Standard Webhooks 1.0.0 says.
+/// Sends events by HTTP POST, signed according to Standard Webhooks 1.0.0.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WebhookSink {
     /// Absolute `http` or `https` URL.
     pub(crate) url: String,
-    /// How events are written; `plain` by default.
+    /// Payload format. Defaults to `plain`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) format: Option<WebhookFormat>,
-    /// Makes each body a JSON array of at most this many events: 1 to 1000. No event waits for a batch to fill.
+    /// Enables batching: each request body is a JSON array of at most this many events (1 to 1000). Events are
+    /// never delayed to fill a batch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) batch_max: Option<u64>,
-    /// Most requests under way: 1 to 256; by default 16, and 4 with batches.
+    /// Maximum number of in-flight requests (1 to 256). Defaults to 16, or 4 with batching.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) requests_max: Option<u64>,
 }
 
-/// How a webhook's events are written.
+/// The payload format of a webhook.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum WebhookFormat {
     /// The event's JSON object.
     #[default]
     Plain,
-    /// CloudEvents 1.0 in structured mode, or with `batch_max` in batched mode.
+    /// CloudEvents 1.0 in structured mode, or in batched mode if `batch_max` is set.
     Cloudevents,
     /// CloudEvents 1.0 in binary mode: the plain body, with `ce-` headers.
     CloudeventsBinary,
@@ -60,22 +61,22 @@ impl Kind for WebhookSink {
 
     fn check(&self, node: &NodeSettings) -> Result<(), Invalid> {
         let url = server_url::parse(&self.url, &["http", "https"])?;
-        // The parser has turned every spelling of an address (octal, hexadecimal, short) into one. What a name resolves to is
-        // checked by the client, at each new connection.
+        // The parser has already normalized all IP address notations (octal, hexadecimal, shortened). The
+        // client checks the addresses that a hostname resolves to on each new connection.
         let host = server_url::host(&url).trim_end_matches('.');
         let is_private = host == "localhost"
             || host.ends_with(".localhost")
             || host.parse().is_ok_and(|address| !is_public(address));
         if is_private && !node.webhook_allow_private {
             return Err(server_url::refuse(
-                "must not name a loopback, link-local, private or otherwise special address; \
+                "must not point to a loopback, link-local, private or other special-purpose address; \
                  set PEAT_WEBHOOK_ALLOW_PRIVATE to allow it",
             ));
         }
         if self.batch_max.is_some() && self.format == Some(WebhookFormat::CloudeventsBinary) {
             return Err(Invalid::of(
                 "format",
-                "cloudevents_binary has no batches; use cloudevents",
+                "cloudevents_binary does not support batching; use cloudevents",
             ));
         }
         check_range("batch_max", self.batch_max, 1..=BATCH_EVENTS_MAX)?;
@@ -104,7 +105,7 @@ impl Kind for WebhookSink {
     }
 
     fn request(&self) -> String {
-        // Some endpoints take their key in the query.
+        // Omit the query string, because some endpoints take an API key there.
         format!("POST {}", self.url.split('?').next().unwrap_or_default())
     }
 }

@@ -1,13 +1,13 @@
-//! The headers that a webhook's credentials ask for.
+//! Builds the request headers specified in a webhook's credentials.
 
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 
 use crate::sinks::Invalid;
 use crate::sinks::credentials::SinkCredentials;
 
-/// Most custom headers of a webhook; more are refused.
+/// Maximum number of custom headers per webhook.
 const HEADERS_MAX: usize = 16;
-/// Headers that a webhook can't have as custom ones: the request's own, and the signature's.
+/// Reserved headers that can't be customized, because they belong to the request itself or its signature.
 const HEADERS_OF_THE_REQUEST: &[&str] = &[
     "connection",
     "content-encoding",
@@ -24,25 +24,25 @@ const HEADERS_OF_THE_REQUEST: &[&str] = &[
     "webhook-timestamp",
 ];
 
-/// Returns the custom headers and the bearer token's.
+/// Returns the custom headers and the `Authorization` header for the bearer token.
 pub(super) fn of(credentials: &SinkCredentials) -> Result<HeaderMap, Invalid> {
     let refuse = |predicate: &str| Invalid::of("headers", predicate);
     if credentials.headers.len() > HEADERS_MAX {
-        return Err(refuse(&format!("may be at most {HEADERS_MAX}")));
+        return Err(refuse(&format!("must have at most {HEADERS_MAX} entries")));
     }
     let mut headers = HeaderMap::new();
     for (name, value) in &credentials.headers {
         let name: HeaderName =
-            name.parse().map_err(|_| refuse("must have names that HTTP allows"))?;
+            name.parse().map_err(|_| refuse("must have valid HTTP header names"))?;
         if HEADERS_OF_THE_REQUEST.contains(&name.as_str())
             || (name == AUTHORIZATION && credentials.bearer_token.is_some())
         {
-            return Err(refuse(&format!("may not name '{name}', which the gateway sets itself")));
+            return Err(refuse(&format!("must not include '{name}', which the gateway sets")));
         }
         headers.insert(
             name,
             secret_value(value.expose())
-                .ok_or_else(|| refuse("must have values that HTTP allows"))?,
+                .ok_or_else(|| refuse("must have valid HTTP header values"))?,
         );
     }
     if let Some(token) = &credentials.bearer_token {
@@ -50,13 +50,13 @@ pub(super) fn of(credentials: &SinkCredentials) -> Result<HeaderMap, Invalid> {
         headers.insert(
             AUTHORIZATION,
             value
-                .ok_or_else(|| Invalid::of("bearer_token", "may hold only printable characters"))?,
+                .ok_or_else(|| Invalid::of("bearer_token", "must contain only printable characters"))?,
         );
     }
     Ok(headers)
 }
 
-/// Returns the token of a text that may be the whole header's value, as people copy it.
+/// Strips the `Bearer` scheme if present, because users often paste the whole header value.
 pub(super) fn without_scheme(bearer: &str) -> &str {
     match bearer.split_once(char::is_whitespace) {
         Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token.trim_start(),
@@ -64,7 +64,7 @@ pub(super) fn without_scheme(bearer: &str) -> &str {
     }
 }
 
-/// A header value that is not shown in logs.
+/// Returns a header value that is redacted in logs.
 fn secret_value(text: &str) -> Option<HeaderValue> {
     let mut value = HeaderValue::from_str(text).ok()?;
     value.set_sensitive(true);

@@ -1,4 +1,4 @@
-//! The webhook sink: an HTTP POST per event or batch, signed as Standard Webhooks 1.0.0 says.
+//! The webhook sink: one HTTP POST per event or batch, signed according to Standard Webhooks 1.0.0.
 //!
 //! ```text
 //!  POST <url>
@@ -7,8 +7,9 @@
 //!  user-agent: peat-gateway/<version>        x-peat-epoch: <epoch of the sending leader>
 //! ```
 //!
-//! Only a 2xx acknowledges. Redirects are never followed, since they would lead past the address
-//! check in `http_client::guard`. Receivers deduplicate by `webhook-id`, and may fence by `x-peat-epoch`.
+//! Only a 2xx response counts as an acknowledgment. Redirects are never followed, because they would bypass
+//! the address check in `http_client::guard`. Receivers deduplicate by `webhook-id`, and can use
+//! `x-peat-epoch` as a fencing token.
 
 #[cfg(feature = "webhook")]
 mod answer_headers;

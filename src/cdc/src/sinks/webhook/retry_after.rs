@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
-/// Returns how long to wait from `now`; `None` for what is neither form. A past date is zero.
+/// Returns the delay from `now`, or `None` if the value is in neither format. A past date yields zero.
 pub(super) fn parse(text: &str, now: SystemTime) -> Option<Duration> {
     let text = text.trim();
     if let Ok(seconds) = text.parse::<u64>() {
@@ -15,7 +15,7 @@ pub(super) fn parse(text: &str, now: SystemTime) -> Option<Duration> {
     Some(at.duration_since(now).unwrap_or_default())
 }
 
-/// Reads the form that senders must use, `Sun, 06 Nov 1994 08:49:37 GMT`, as Unix seconds.
+/// Parses the format that senders must use, `Sun, 06 Nov 1994 08:49:37 GMT`, into Unix seconds.
 fn http_date(text: &str) -> Option<u64> {
     let (_, rest) = text.split_once(", ")?;
     let mut words = rest.split(' ');
@@ -35,7 +35,8 @@ fn http_date(text: &str) -> Option<u64> {
         .then(|| days_since_1970(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second)
 }
 
-/// Days from 1970-01-01 in the Gregorian calendar; years begin in March, so that a leap day is last.
+/// Returns the days since 1970-01-01 in the Gregorian calendar. The calculation starts years in March, so that
+/// the leap day comes last.
 fn days_since_1970(year: u64, month: u64, day: u64) -> u64 {
     let shifted = if month > 2 { year } else { year - 1 };
     let (era, year_of_era) = (shifted / 400, shifted % 400);

@@ -11,15 +11,15 @@ use crate::sinks::credentials::{SecretText, SinkCredentials};
 
 /// The prefix of every signing secret.
 const PREFIX: &str = "whsec_";
-/// Bytes that a signing secret may have, decoded.
+/// Allowed length of a decoded signing secret, in bytes.
 const KEY_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
-/// Bytes of a signing secret that the gateway makes.
+/// Length of a generated signing secret, in bytes.
 const FRESH_KEY_BYTES: usize = 32;
 
-/// Makes a signing secret.
+/// Generates a signing secret.
 ///
 /// # Errors
-/// The system has no randomness.
+/// The operating system's random number generator failed.
 pub fn fresh_signing_secret() -> Result<SecretText, getrandom::Error> {
     let mut bytes = Zeroizing::new([0; FRESH_KEY_BYTES]);
     getrandom::fill(bytes.as_mut_slice())?;
@@ -27,7 +27,8 @@ pub fn fresh_signing_secret() -> Result<SecretText, getrandom::Error> {
     Ok(SecretText::new(format!("{PREFIX}{}", *encoded)))
 }
 
-/// Returns the keys of all signing secrets. Each signs, so a receiver that knows either of two goes on while one is replaced.
+/// Returns the keys of all signing secrets. Requests are signed with each, so during a rotation a receiver can
+/// verify them with either the old or the new secret.
 pub(super) fn keys(credentials: &SinkCredentials) -> Result<Vec<Zeroizing<Vec<u8>>>, Invalid> {
     let key = |secret: &SecretText| {
         let key = Zeroizing::new(STANDARD.decode(secret.expose().strip_prefix(PREFIX)?).ok()?);
@@ -37,7 +38,7 @@ pub(super) fn keys(credentials: &SinkCredentials) -> Result<Vec<Zeroizing<Vec<u8
         let (least, most) = (KEY_BYTES.start(), KEY_BYTES.end());
         Invalid::of(
             "signing_secret",
-            &format!("must be '{PREFIX}' and {least} to {most} bytes in base64"),
+            &format!("must be '{PREFIX}' followed by {least} to {most} bytes in base64"),
         )
     })
 }
@@ -53,7 +54,7 @@ pub(super) fn sign(
         .iter()
         .map(|secret| {
             let mut mac =
-                Hmac::<Sha256>::new_from_slice(secret).expect("HMAC takes keys of every length");
+                Hmac::<Sha256>::new_from_slice(secret).expect("HMAC accepts keys of any length");
             mac.update(format!("{id}.{timestamp}.").as_bytes());
             mac.update(body);
             format!("v1,{}", STANDARD.encode(mac.finalize().into_bytes()))

@@ -26,7 +26,7 @@ use crate::tests::{Received, Target, check_contract, open};
 const FIRST_SECRET: &str = "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIz";
 const SECOND_SECRET: &str = "whsec_YWJjZGVmZ2hpamFiY2RlZmdoaWphYmNk";
 
-/// Receivers in tests are on loopback.
+/// Returns settings that allow private addresses, because test receivers listen on loopback.
 fn private() -> NodeSettings {
     NodeSettings { webhook_allow_private: true, ..NodeSettings::default() }
 }
@@ -40,7 +40,7 @@ fn webhook(
     open(json!({ "Webhook": { "url": url } }), credentials, epoch, node)
 }
 
-/// One request as it arrived.
+/// A received request.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub(crate) path: String,
@@ -50,7 +50,7 @@ pub(crate) struct Request {
 
 type Answer = Arc<dyn Fn(&Request) -> Response + Send + Sync>;
 
-/// An HTTP server that records what it gets and answers as told.
+/// An HTTP server that records requests and responds using a callback.
 pub(crate) struct Receiver {
     pub(crate) address: SocketAddr,
     pub(crate) requests: Arc<Mutex<Vec<Request>>>,
@@ -128,7 +128,7 @@ async fn failure(url: &str) -> Failure {
 }
 
 #[tokio::test]
-async fn webhook_sink_honours_the_contract() {
+async fn webhook_sink_honors_the_contract() {
     check_contract("webhook", async || Receiver::start(|_| StatusCode::OK.into_response()).await)
         .await;
 }
@@ -159,7 +159,7 @@ async fn requests_carry_signatures_that_an_independent_verifier_accepts() {
 }
 
 #[tokio::test]
-async fn credentials_as_the_service_seals_them_are_understood() {
+async fn credentials_encoded_by_the_service_are_accepted() {
     let receiver = Receiver::start(|_| StatusCode::OK.into_response()).await;
     let sealed = SinkCredentials {
         signing_secrets: vec![SecretText::new(FIRST_SECRET)],
@@ -182,7 +182,7 @@ async fn credentials_as_the_service_seals_them_are_understood() {
 }
 
 #[test]
-fn credentials_that_cannot_be_used_are_refused_without_showing_them() {
+fn invalid_credentials_are_rejected_without_revealing_them() {
     for credentials in [
         r#"{"signing_secrets":["s3cret"]}"#,
         r#"{"signing_secrets":["whsec_s3cret!"]}"#,
@@ -203,7 +203,7 @@ fn credentials_that_cannot_be_used_are_refused_without_showing_them() {
 }
 
 #[tokio::test]
-async fn answers_are_classified() {
+async fn responses_are_classified() {
     let receiver = Receiver::start(|request| {
         let code: u16 = request.path.trim_start_matches('/').parse().unwrap();
         StatusCode::from_u16(code).unwrap().into_response()
@@ -230,7 +230,7 @@ async fn answers_are_classified() {
 }
 
 #[tokio::test]
-async fn retry_after_is_read_from_the_answer() {
+async fn retry_after_is_read_from_the_response() {
     let receiver = Receiver::start(|_| {
         (StatusCode::TOO_MANY_REQUESTS, [("retry-after", "7")], "slow down").into_response()
     })
@@ -241,7 +241,7 @@ async fn retry_after_is_read_from_the_answer() {
 }
 
 #[tokio::test]
-async fn an_answer_that_repeats_the_credentials_is_not_shown() {
+async fn credentials_echoed_in_a_response_are_masked() {
     let receiver = Receiver::start(|request| {
         let sent = request.headers.get("authorization").or_else(|| request.headers.get("x-key"));
         (StatusCode::UNAUTHORIZED, format!("who is {sent:?}?")).into_response()
@@ -256,7 +256,7 @@ async fn an_answer_that_repeats_the_credentials_is_not_shown() {
 }
 
 #[test]
-fn retry_after_takes_seconds_and_dates() {
+fn retry_after_accepts_seconds_and_dates() {
     let now = UNIX_EPOCH + Duration::from_secs(784_111_770);
     let parse = |text| retry_after::parse(text, now);
     assert_eq!(parse("0"), Some(Duration::ZERO));
@@ -265,7 +265,7 @@ fn retry_after_takes_seconds_and_dates() {
     assert_eq!(parse("Sun, 06 Nov 1994 08:49:30 GMT"), Some(Duration::ZERO));
     let leap = UNIX_EPOCH + Duration::from_secs(1_709_164_800);
     let next = retry_after::parse("Fri, 01 Mar 2024 00:00:00 GMT", leap);
-    assert_eq!(next, Some(Duration::from_secs(86_400)), "2024 has a 29 February");
+    assert_eq!(next, Some(Duration::from_secs(86_400)), "2024 is a leap year");
     for text in ["", "soon", "-1", "Sun, 06 Xyz 1994 08:49:37 GMT", "Sun, 06 Nov 1994"] {
         assert_eq!(retry_after::parse(text, SystemTime::now()), None, "{text}");
     }
@@ -318,7 +318,7 @@ async fn endless_response_body_is_read_only_to_the_limit() {
         }
         stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 999999999999\r\n\r\n").await.unwrap();
         let mut sent = 0;
-        // Ends when the client closes the connection.
+        // The loop exits when the client closes the connection.
         while stream.write_all(&[b'x'; 64 << 10]).await.is_ok() {
             sent += 64 << 10;
         }
@@ -326,11 +326,11 @@ async fn endless_response_body_is_read_only_to_the_limit() {
     });
     destination(&format!("http://{address}/"), None).deliver(&[delivery()]).await.unwrap();
     let sent = tokio::time::timeout(Duration::from_secs(20), server).await.unwrap().unwrap();
-    assert!(sent < 64 << 20, "{sent} bytes, what the buffers between hold");
+    assert!(sent < 64 << 20, "sent {sent} bytes, more than the socket buffers can hold");
 }
 
 #[tokio::test]
-async fn answer_that_stays_open_counts_by_its_status() {
+async fn unfinished_response_is_classified_by_its_status() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let (end, ended) = tokio::sync::oneshot::channel::<()>();
@@ -353,13 +353,13 @@ async fn answer_that_stays_open_counts_by_its_status() {
     let failure = destination.deliver(&[delivery()]).await.unwrap_err();
     assert_eq!(failure.class, FailureClass::Rejected);
     assert!(failure.reason.contains("no such unit"), "{failure}");
-    // Both deliveries ended while the server kept its answers open.
+    // Both deliveries completed while the server kept its responses open.
     end.send(()).unwrap();
     server.await.unwrap();
 }
 
 #[tokio::test]
-async fn webhooks_go_through_the_operators_proxy_and_no_endpoint_is_the_proxy() {
+async fn webhooks_use_the_configured_proxy_and_cannot_target_it() {
     let proxy = Receiver::start(|_| StatusCode::OK.into_response()).await;
     let url = format!("http://localhost:{}", proxy.address.port());
     let through = |proxy: &str| NodeSettings {
