@@ -1,9 +1,9 @@
-//! A cache of unwrapped data keys, which saves a request to the provider at each use.
+//! A cache of unwrapped data keys, which avoids a provider request on every use.
 //!
 //! ```text
 //!   0 ─────────────── 10 min ───────────────────────── 24 h
-//!   │ used            │ used only while the provider    │ gone
-//!   │                 │ doesn't answer                  │
+//!   │ fresh           │ stale: used only while the      │ evicted
+//!   │                 │ provider is unavailable         │
 //! ```
 
 use std::collections::HashMap;
@@ -16,18 +16,18 @@ use zeroize::Zeroizing;
 use super::envelope::KEY_BYTES;
 use super::trouble::Trouble;
 
-/// Most cached data keys. At the limit the oldest is evicted.
+/// Maximum number of cached data keys. At the limit, the oldest is evicted.
 pub(super) const DATA_KEYS_MAX: usize = 4_096;
-/// How long a cached data key is used without asking its provider. A node may take this long to
-/// notice a withdrawn key.
+/// How long a cached data key is used without contacting its provider. A node may take this long to notice
+/// that a key was revoked.
 pub(super) const DATA_KEY_AGE_MAX: Duration = Duration::from_secs(10 * 60);
-/// How long a data key is used while its provider doesn't answer.
+/// How long a cached data key can be used while its provider is unavailable.
 const DATA_KEY_OUTAGE_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// Identifies a data key by a hash of its wrapped form and its binding.
 pub(super) type Id = [u8; 32];
 
-/// A data key, wiped from memory when dropped.
+/// A data key, zeroized on drop.
 pub(super) type DataKey = Zeroizing<[u8; KEY_BYTES]>;
 
 /// The cache of unwrapped data keys.
@@ -37,7 +37,7 @@ pub(super) struct DataKeys {
 }
 
 impl DataKeys {
-    /// Creates an empty cache, whose size the gauge `count` shows.
+    /// Creates an empty cache that reports its size in the `count` gauge.
     pub(super) fn new(count: IntGauge) -> Self {
         Self { entries: Mutex::default(), count }
     }
@@ -49,7 +49,7 @@ impl DataKeys {
         (since.elapsed() <= age_max).then(|| data_key.clone())
     }
 
-    /// Keeps a data key that the provider has just unwrapped.
+    /// Caches a data key that the provider has just unwrapped.
     pub(super) fn keep(&self, id: Id, data_key: DataKey) {
         let mut entries = self.lock();
         if entries.len() >= DATA_KEYS_MAX && !entries.contains_key(&id) {
@@ -60,11 +60,11 @@ impl DataKeys {
         self.show(&entries);
     }
 
-    /// Returns a cached data key, if the kind of the provider's failure allows its use.
+    /// Returns a cached data key as a fallback, if the type of provider failure allows it.
     pub(super) fn during(&self, trouble: &Trouble, id: &Id) -> Option<DataKey> {
         match trouble {
             Trouble::Unavailable(_) => self.get(id, DATA_KEY_OUTAGE_AGE_MAX),
-            // A key that the provider has withdrawn must not live on in cached data keys.
+            // Cached data keys must not keep a revoked key usable.
             Trouble::Denied(_) => None,
             Trouble::Refused(_) => {
                 self.forget(id);
@@ -73,14 +73,14 @@ impl DataKeys {
         }
     }
 
-    /// Forgets a data key that the provider refuses now.
+    /// Evicts a data key that the provider has rejected.
     fn forget(&self, id: &Id) {
         let mut entries = self.lock();
         entries.remove(id);
         self.show(&entries);
     }
 
-    /// Evicts the data keys that are too old even for an outage.
+    /// Evicts the data keys that are too old to use even during an outage.
     pub(super) fn forget_old(&self) {
         let mut entries = self.lock();
         entries.retain(|_, (_, since)| since.elapsed() <= DATA_KEY_OUTAGE_AGE_MAX);
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_data_keys_are_kept_than_allowed_and_the_oldest_goes() {
+    fn oldest_data_key_is_evicted_at_capacity() {
         let count = IntGauge::new("count", "of keys").unwrap();
         let data_keys = DataKeys::new(count.clone());
         for number in 0..=DATA_KEYS_MAX {
@@ -121,13 +121,13 @@ mod tests {
     }
 
     #[test]
-    fn what_was_opened_before_goes_on_in_an_outage_and_not_where_the_key_is_denied() {
+    fn cached_keys_are_used_during_an_outage_but_not_when_access_is_denied() {
         let data_keys = DataKeys::new(IntGauge::new("count", "of keys").unwrap());
         data_keys.keep(id(1), Zeroizing::new([1; KEY_BYTES]));
         assert!(data_keys.during(&Trouble::Denied("disabled".into()), &id(1)).is_none());
         assert!(data_keys.during(&Trouble::Unavailable("down".into()), &id(1)).is_some());
         assert!(data_keys.during(&Trouble::Refused("damaged".into()), &id(1)).is_none());
-        assert!(data_keys.get(&id(1), DATA_KEY_AGE_MAX).is_none(), "what is refused is forgotten");
+        assert!(data_keys.get(&id(1), DATA_KEY_AGE_MAX).is_none(), "a rejected key is evicted");
     }
 
     #[test]

@@ -1,6 +1,6 @@
-//! The cluster's key check: a known text, sealed, that every node opens before it seals anything.
+//! The cluster's key check: an encrypted known plaintext that every node decrypts before it encrypts anything.
 //!
-//! The check shows a wrong key at once. The key that sealed the check is the cluster's sealing key.
+//! The check detects a wrong key immediately. The key that encrypted it is the cluster's active key.
 
 use peat_gateway_state::{ReadError, Reader, keys, query};
 
@@ -10,24 +10,24 @@ use super::{Binding, KeyError, Keyring, SecretKind};
 /// The known plaintext of the key check.
 pub const KEY_CHECK_TEXT: &[u8] = b"peat-gateway key check";
 
-/// Returns the binding under which the key check is sealed.
+/// Returns the binding that the key check is encrypted with.
 pub fn key_check_binding(seal_domain: [u8; 16]) -> Binding<'static> {
     Binding { seal_domain, org: "", kind: SecretKind::KeyCheck, record: "cluster", version: 1 }
 }
 
-/// Secrets that are sealed with a key that a node doesn't have.
+/// A summary of the secrets that are encrypted with keys that a node doesn't have.
 #[derive(Debug)]
 pub struct Lacking {
-    /// The error that opening the first such secret gave.
+    /// The error for the first such secret.
     pub first: KeyError,
-    /// The number of secrets that this node can't open.
+    /// The number of secrets that this node can't decrypt.
     pub secrets: u64,
-    /// Whether a re-wrap has yet to move the secrets to the cluster's key. Until then every node
-    /// needs the old key.
+    /// Whether a rewrap to the cluster's active key is still in progress. Until it finishes, every node needs
+    /// the old key.
     pub is_moving: bool,
 }
 
-/// Looks for secrets that no key of the ring has sealed; `None` where there is none. Reads all sealed secrets.
+/// Scans all encrypted secrets for those whose key isn't in the keyring. Returns `None` if there are none.
 ///
 /// # Errors
 /// The state can't be read.
@@ -54,16 +54,17 @@ pub fn lacking(reader: &dyn Reader, keyring: &Keyring) -> Result<Option<Lacking>
     Ok(first.map(|first| Lacking { first, secrets, is_moving }))
 }
 
-/// Opens a key check, and seals with its key from now on.
+/// Activates the key that encrypted the key check, and verifies the check.
 ///
 /// # Errors
-/// `Unavailable` where the key's provider doesn't answer; anything else: this node doesn't have the key.
+/// `Unavailable` if the key's provider is unreachable. Any other error means that this node doesn't have the
+/// key.
 pub async fn pass(
     keyring: &Keyring,
     seal_domain: [u8; 16],
     key_check: &[u8],
 ) -> Result<(), KeyError> {
-    // Activate the key even if its provider is down, so that nothing is sealed with another key.
+    // Activate the key even if its provider is down, so that nothing is encrypted with another key.
     keyring.activate(key_check);
     let binding = key_check_binding(seal_domain);
     if keyring.open(&binding, key_check).await?.as_slice() == KEY_CHECK_TEXT {
@@ -72,6 +73,6 @@ pub async fn pass(
     Err(KeyError::Refused {
         kind: SecretKind::KeyCheck.name(),
         record: binding.record.to_owned(),
-        reason: "it holds another text".to_owned(),
+        reason: "its plaintext is not the expected value".to_owned(),
     })
 }

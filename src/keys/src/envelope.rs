@@ -1,15 +1,15 @@
-//! The envelope's bytes, and AES-256-GCM over them.
+//! The envelope's binary format and its AES-256-GCM encryption.
 //!
 //! ```text
 //!   "PENV" │ 2 │ algorithm │ provider │ u8 n │ key id (n) │ u16 LE n │ wrapped data key (n)
 //!          │ nonce (12) │ commitment (32) │ ciphertext │ tag (16)
 //! ```
 //!
-//! * Additional data of the ciphertext: magic, version, algorithm, binding. A re-wrap under another
-//!   key or provider therefore leaves the ciphertext as it is.
-//! * Additional data of the wrapped data key: version, provider, key id, binding.
-//! * The commitment is HKDF-SHA256 of the data key. GCM alone would let one ciphertext open under two
-//!   keys; it is compared before anything is decrypted.
+//! * The ciphertext's additional authenticated data (AAD) is the magic, version, algorithm and binding.
+//!   Rewrapping with another key or provider therefore leaves the ciphertext unchanged.
+//! * The wrapped data key's AAD is the version, provider, key ID and binding.
+//! * The commitment is HKDF-SHA256 of the data key, and is verified before decryption. GCM alone would allow
+//!   one ciphertext to decrypt under two different keys.
 
 use aes_gcm::aead::{Aead, AeadInOut, KeyInit, Payload};
 use aes_gcm::{Aes256Gcm, Nonce};
@@ -19,13 +19,13 @@ use subtle::ConstantTimeEq;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-/// First bytes of an envelope of any version.
+/// The magic bytes that start an envelope of any version.
 pub const MAGIC: &[u8; 4] = b"PENV";
-/// The version that is written.
+/// The format version that this build writes.
 pub const VERSION: u8 = 2;
-/// The version of the earlier single-node gateway; only an import reads it.
+/// The format version of the earlier single-node gateway. It is read only during an import.
 const VERSION_1: u8 = 1;
-/// AES-256-GCM with a 12-byte random nonce and key commitment: the only algorithm so far.
+/// AES-256-GCM with a 12-byte random nonce and key commitment. This is the only supported algorithm.
 pub const ALGORITHM_AES_256_GCM: u8 = 1;
 /// The provider of [`crate::local`].
 pub const PROVIDER_LOCAL: u8 = 1;
@@ -33,47 +33,47 @@ pub const PROVIDER_LOCAL: u8 = 1;
 pub const PROVIDER_VAULT: u8 = 2;
 /// The provider of `crate::kms`.
 pub const PROVIDER_AWS_KMS: u8 = 3;
-/// Bytes of a nonce.
+/// Length of a nonce, in bytes.
 pub const NONCE_BYTES: usize = 12;
-/// Bytes of a key and of a commitment.
+/// Length of a key or commitment, in bytes.
 pub const KEY_BYTES: usize = 32;
-/// Bytes of a tag.
+/// Length of an authentication tag, in bytes.
 pub const TAG_BYTES: usize = 16;
 
-/// Why an envelope doesn't open.
+/// The reason that an envelope could not be decrypted.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum Fault {
-    /// The bytes are no envelope.
-    #[error("it is no envelope")]
+    /// The bytes aren't an envelope.
+    #[error("it is not an envelope")]
     NotAnEnvelope,
-    /// The envelope ends inside a field.
+    /// The envelope ends in the middle of a field.
     #[error("it is truncated")]
     Truncated,
-    /// A version that this path doesn't read.
-    #[error("it has version {0}, which is not read here")]
+    /// The format version isn't supported by this code path.
+    #[error("it has format version {0}, which is not supported here")]
     Version(u8),
-    /// An algorithm that this build doesn't know.
-    #[error("it names algorithm {0}, which this build doesn't know")]
+    /// The algorithm isn't supported by this build.
+    #[error("it uses algorithm {0}, which this build does not support")]
     Algorithm(u8),
-    /// The data key doesn't unwrap.
-    #[error("its data key doesn't open: it is damaged, or belongs to another record or cluster")]
+    /// The data key could not be unwrapped.
+    #[error("its data key could not be unwrapped: it is corrupt, or belongs to another record or cluster")]
     DataKey,
-    /// The envelope was sealed with another data key.
-    #[error("its data key isn't the one that it was sealed with")]
+    /// The envelope was encrypted with a different data key.
+    #[error("its data key does not match the one that it was encrypted with")]
     Commitment,
-    /// The ciphertext doesn't open.
-    #[error("it doesn't open: it is damaged, or belongs to another record or cluster")]
+    /// The ciphertext failed authentication.
+    #[error("it is corrupt, or belongs to another record or cluster")]
     Data,
 }
 
-/// A version 2 envelope, taken apart; borrows from its bytes.
+/// A parsed version 2 envelope that borrows from its bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Envelope<'a> {
-    /// The number of the provider that wrapped the data key.
+    /// The ID of the provider that wrapped the data key.
     pub provider: u8,
-    /// The provider's id of the key that wrapped the data key.
+    /// The provider's ID for the key that wrapped the data key.
     pub key_id: &'a [u8],
-    /// The data key as the provider wrapped it.
+    /// The wrapped data key.
     pub wrapped_key: &'a [u8],
     /// The ciphertext's nonce.
     pub nonce: &'a [u8; NONCE_BYTES],
@@ -83,7 +83,7 @@ pub struct Envelope<'a> {
     pub ciphertext: &'a [u8],
 }
 
-/// A data key as a provider wrapped it.
+/// A wrapped data key, and the key that wrapped it.
 pub(super) struct Wrapped<'a> {
     pub(super) provider: u8,
     pub(super) key_id: &'a [u8],
@@ -94,7 +94,7 @@ impl<'a> Envelope<'a> {
     /// Parses an envelope, checking only its structure.
     ///
     /// # Errors
-    /// Says what is wrong with the form.
+    /// The envelope is malformed, or has an unsupported version or algorithm.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, Fault> {
         let rest = bytes.strip_prefix(MAGIC).ok_or(Fault::NotAnEnvelope)?;
         let (&[version, algorithm, provider, key_id_bytes], rest) =
@@ -120,7 +120,7 @@ impl<'a> Envelope<'a> {
     /// Encodes the envelope for storage.
     ///
     /// # Panics
-    /// A key id of more than 255 bytes or a wrapped key of more than 65 535: providers make neither.
+    /// If the key ID exceeds 255 bytes or the wrapped key exceeds 65,535 bytes. No provider produces either.
     pub fn encode(&self) -> Vec<u8> {
         let key_id_bytes = u8::try_from(self.key_id.len()).expect("key ids are short");
         let wrapped_bytes = u16::try_from(self.wrapped_key.len()).expect("wrapped keys are short");
@@ -137,7 +137,7 @@ impl<'a> Envelope<'a> {
         .concat()
     }
 
-    /// Encrypts a secret; equal arguments give equal bytes.
+    /// Encrypts a secret. The output is deterministic for the same arguments.
     pub(super) fn seal(
         wrapped: &Wrapped<'_>,
         data_key: &[u8; KEY_BYTES],
@@ -159,7 +159,7 @@ impl<'a> Envelope<'a> {
     /// Decrypts with the unwrapped data key.
     ///
     /// # Errors
-    /// The key isn't the one it was sealed with, or the bytes or the binding aren't.
+    /// The key, ciphertext or binding doesn't match what was used for encryption.
     pub fn decrypt(
         &self,
         data_key: &[u8; KEY_BYTES],
@@ -172,13 +172,13 @@ impl<'a> Envelope<'a> {
     }
 }
 
-/// A version 1 envelope, taken apart; borrows from its bytes. Nothing in it is bound to anything.
+/// A parsed version 1 envelope that borrows from its bytes. It has no binding.
 ///
 /// ```text
 ///   "PENV" │ 1 │ u16 LE n │ wrapped data key (n) │ nonce (12) │ ciphertext │ tag (16)
 /// ```
 pub(super) struct EnvelopeV1<'a> {
-    /// The data key as the provider wrapped it.
+    /// The wrapped data key.
     pub(super) wrapped_key: &'a [u8],
     nonce: &'a [u8; NONCE_BYTES],
     ciphertext: &'a [u8],
@@ -199,8 +199,8 @@ impl<'a> EnvelopeV1<'a> {
         Ok(Self { wrapped_key, nonce, ciphertext })
     }
 
-    /// Returns the provider that wrapped the data key. Version 1 doesn't name the provider, but
-    /// each provider's wrap has a form of its own.
+    /// Returns the provider that wrapped the data key. Version 1 doesn't record the provider, but each
+    /// provider's wrapped keys have a distinct format.
     pub(super) fn provider(&self) -> u8 {
         if self.wrapped_key.starts_with(b"vault:") {
             PROVIDER_VAULT
@@ -222,12 +222,12 @@ pub(super) fn commitment(data_key: &[u8; KEY_BYTES]) -> [u8; KEY_BYTES] {
     derive(data_key, None, &[b"peat-gateway/envelope/2/commit"])
 }
 
-/// Additional data of the ciphertext.
+/// Returns the AAD for the ciphertext.
 pub(super) fn data_context(binding: &[u8]) -> Vec<u8> {
     [MAGIC.as_slice(), &[VERSION, ALGORITHM_AES_256_GCM], binding].concat()
 }
 
-/// Additional data of the wrapped data key.
+/// Returns the AAD for the wrapped data key.
 pub(super) fn wrap_context(provider: u8, key_id: &[u8], binding: &[u8]) -> Vec<u8> {
     let key_id_bytes = (key_id.len() as u64).to_be_bytes();
     [MAGIC.as_slice(), &[VERSION, provider], &key_id_bytes, key_id, binding].concat()
@@ -238,7 +238,7 @@ pub(super) fn derive<const N: usize>(key: &[u8], salt: Option<&[u8]>, info: &[&[
     let mut derived = [0; N];
     Hkdf::<Sha256>::new(salt, key)
         .expand_multi_info(info, &mut derived)
-        .expect("HKDF-SHA256 gives up to 8160 bytes");
+        .expect("HKDF-SHA256 can output up to 8160 bytes");
     derived
 }
 
@@ -251,17 +251,17 @@ pub(super) fn encrypt(
 ) -> Vec<u8> {
     Aes256Gcm::new(key.into())
         .encrypt(&Nonce::from(*nonce), Payload { msg: plaintext, aad: context })
-        .expect("secrets are far below the limit of GCM")
+        .expect("secrets are far below GCM's size limit")
 }
 
-/// Reverses [`encrypt`]; `None` if authentication fails.
+/// Reverses [`encrypt`]. Returns `None` if authentication fails.
 pub(super) fn decrypt(
     key: &[u8; KEY_BYTES],
     nonce: &[u8; NONCE_BYTES],
     ciphertext: &[u8],
     context: &[u8],
 ) -> Option<Zeroizing<Vec<u8>>> {
-    // Decrypt in place, so that no plaintext is left in a buffer that isn't wiped.
+    // Decrypt in place, so that no plaintext is left in a buffer that isn't zeroized.
     let mut buffer = Zeroizing::new(ciphertext.to_vec());
     Aes256Gcm::new(key.into())
         .decrypt_in_place(&Nonce::from(*nonce), context, &mut *buffer)

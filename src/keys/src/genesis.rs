@@ -1,19 +1,18 @@
-//! Opening a formation's root of trust.
+//! Decrypts a formation's root of trust.
 
 use peat_gateway_mesh::genesis::Genesis;
 
 use super::{Binding, KeyError, Keyring};
 
 impl Keyring {
-    /// Opens a formation's genesis, and checks that it is of the formation's mesh.
+    /// Decrypts a formation's genesis and verifies that it belongs to the formation's mesh.
     ///
-    /// A formation that is deleted and created again under the same name has the same binding,
-    /// including the record version. Without this check, the old genesis would open in place of the
-    /// new one.
+    /// A formation that is deleted and recreated with the same name has the same binding, including the
+    /// record version. Without this check, the old genesis could be substituted for the new one.
     ///
     /// # Errors
-    /// See [`KeyError`]. `Refused` also where the genesis belongs to another mesh, which means that
-    /// the stored data was altered.
+    /// See [`KeyError`]. Also `Refused` if the genesis belongs to another mesh, which means that the stored
+    /// data was tampered with.
     pub async fn open_genesis(
         &self,
         binding: &Binding<'_>,
@@ -30,8 +29,8 @@ impl Keyring {
         let found = genesis.mesh_id();
         if found != mesh_id {
             return Err(refused(format!(
-                "it is of the mesh {found}, and the formation's mesh is {mesh_id}: the stored data was changed from \
-                 outside, as by putting an old row back; restore a snapshot"
+                "it belongs to mesh {found}, but the formation's mesh is {mesh_id}: the stored data was modified \
+                 externally, for example by rolling back a row; restore a snapshot"
             )));
         }
         Ok(genesis)

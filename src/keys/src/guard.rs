@@ -1,9 +1,9 @@
 //! Guards requests to a remote key provider with a timeout, a circuit breaker and metrics.
 //!
 //! ```text
-//!   answers ──failure──► pause ──over──► one request tries ──► answers
-//!                          ▲                    │ failure
-//!                          └────────────────────┘             everybody else is refused at once meanwhile
+//!   closed ──failure──► open ──cooldown ends──► half-open (one request) ──success──► closed
+//!                        ▲                           │ failure
+//!                        └───────────────────────────┘      all other requests fail fast in the meantime
 //! ```
 
 use std::future::Future;
@@ -18,16 +18,16 @@ use tracing::{info, warn};
 
 use super::trouble::Trouble;
 
-/// How long a provider may take for one answer, a login included; then it counts as unreachable.
+/// Timeout for one provider request, including any login. After it, the provider is considered unreachable.
 pub(super) const PROVIDER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a provider that failed is left alone, before one request tries again.
+/// Cooldown after a provider failure, before one trial request is allowed.
 pub(super) const PROVIDER_PAUSE: Duration = Duration::from_secs(2);
-/// The operation that needs no key.
+/// The name of the login operation, which doesn't use the key.
 pub(super) const LOG_IN: &str = "log in";
-/// Upper bounds of the duration histogram, seconds.
+/// Upper bounds of the duration histogram's buckets, in seconds.
 const DURATION_BUCKETS_SECONDS: &[f64] = &[0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 3.0];
 
-/// The metrics of key providers.
+/// Key provider metrics.
 #[derive(Clone)]
 pub(super) struct Metrics {
     requests: IntCounterVec,
@@ -35,12 +35,12 @@ pub(super) struct Metrics {
     available: IntGaugeVec,
     /// The number of cached data keys.
     pub(super) data_keys: IntGauge,
-    /// Uses of a cached data key.
+    /// The number of data key cache hits.
     pub(super) data_keys_used: IntCounter,
 }
 
 impl Metrics {
-    /// Creates the metrics, which no scraper sees before [`Metrics::register`].
+    /// Creates the metrics. They aren't exported until [`Metrics::register`] is called.
     pub(super) fn new() -> Self {
         let opts = |name: &str, help: &str| Opts::new(name, help);
         Self {
@@ -52,31 +52,31 @@ impl Metrics {
             durations: HistogramVec::new(
                 HistogramOpts::new(
                     "peat_key_provider_request_duration_seconds",
-                    "Time that key providers take for an answer",
+                    "Duration of requests to key providers",
                 )
                 .buckets(DURATION_BUCKETS_SECONDS.to_vec()),
                 &["key"],
             )
             .expect("the names are valid and the buckets ascend"),
             available: IntGaugeVec::new(
-                opts("peat_key_provider_available", "1 while a key provider answers, 0 else"),
+                opts("peat_key_provider_available", "1 if the key provider is available, else 0"),
                 &["key"],
             )
             .expect("the names are valid"),
             data_keys: IntGauge::new(
                 "peat_key_provider_data_keys",
-                "Data keys that are at hand without asking a key provider",
+                "Number of cached data keys",
             )
             .expect("the name is valid"),
             data_keys_used: IntCounter::new(
                 "peat_key_provider_data_keys_used_total",
-                "Uses of a data key that was at hand",
+                "Data key cache hits",
             )
             .expect("the name is valid"),
         }
     }
 
-    /// Adds the metrics to the registry that `/metrics` shows.
+    /// Adds the metrics to the registry served at `/metrics`.
     pub(super) fn register(&self, registry: &Registry) {
         let collectors: [Box<dyn Collector>; 5] = [
             Box::new(self.requests.clone()),
@@ -87,7 +87,7 @@ impl Metrics {
         ];
         for collector in collectors {
             if let Err(error) = registry.register(collector) {
-                tracing::error!(%error, "a metric is not shown: give each node its own registry");
+                tracing::error!(%error, "failed to register a metric; give each node its own registry");
             }
         }
     }
@@ -109,7 +109,7 @@ pub(super) struct Guard {
 }
 
 impl Guard {
-    /// Creates a guard; `key` names the provider's key in metrics and logs.
+    /// Creates a guard. `key` identifies the provider's key in metrics and logs.
     pub(super) fn new(key: String, metrics: Metrics) -> Self {
         metrics.available.with_label_values(&[&key]).set(1);
         Self { key, failing: Mutex::default(), metrics }
@@ -122,17 +122,17 @@ impl Guard {
         let seconds = since.elapsed().as_secs();
         Some(match trouble {
             Trouble::Denied(reason) => format!(
-                "{} may not be used since {seconds} s: {reason}; what it sealed can't be read any more",
+                "access to {} has been denied for {seconds} s: {reason}; secrets encrypted with it can no longer be read",
                 self.key
             ),
             Trouble::Unavailable(reason) | Trouble::Refused(reason) => {
-                format!("{} fails since {seconds} s: {reason}", self.key)
+                format!("{} has been failing for {seconds} s: {reason}", self.key)
             }
         })
     }
 
-    /// Asks the provider, for at most [`PROVIDER_TIMEOUT`]. Fails at once during the pause after a
-    /// failure.
+    /// Sends a request to the provider with a timeout of [`PROVIDER_TIMEOUT`]. Fails immediately during the
+    /// cooldown after a failure.
     pub(super) async fn ask<T>(
         &self,
         operation: &'static str,
@@ -145,7 +145,7 @@ impl Guard {
         let answer = match tokio::time::timeout(PROVIDER_TIMEOUT, request).await {
             Ok(answer) => answer,
             Err(_) => Err(Trouble::Unavailable(format!(
-                "no answer within {} s",
+                "no response within {} s",
                 PROVIDER_TIMEOUT.as_secs()
             ))),
         };
@@ -162,20 +162,20 @@ impl Guard {
             .observe(began.elapsed().as_secs_f64());
         match &answer {
             Err(trouble @ (Trouble::Unavailable(_) | Trouble::Denied(_))) => self.failed(trouble),
-            // A successful login doesn't show that the key may be used again.
+            // A successful login doesn't prove that access to the key was restored.
             Ok(_) if operation == LOG_IN && self.is_denied() => {}
             _ => self.answered(),
         }
         answer
     }
 
-    /// Returns why the provider isn't asked now; with `None` the caller may try.
+    /// Returns the error to fail fast with while the breaker is open, or `None` if the request may proceed.
     fn left_alone(&self) -> Option<Trouble> {
         let mut failing = self.lock();
         let failing = failing.as_mut()?;
         let now = Instant::now();
         if now < failing.next {
-            let later = |reason: &String| format!("{reason}; it is asked again in a moment");
+            let later = |reason: &String| format!("{reason}; retrying shortly");
             return Some(match &failing.trouble {
                 Trouble::Denied(reason) => Trouble::Denied(later(reason)),
                 Trouble::Unavailable(reason) | Trouble::Refused(reason) => {
@@ -183,7 +183,7 @@ impl Guard {
                 }
             });
         }
-        // Other requests are refused until this attempt has ended or timed out.
+        // Other requests fail fast until this attempt completes or times out.
         failing.next = now + PROVIDER_TIMEOUT + PROVIDER_PAUSE;
         None
     }
@@ -199,10 +199,10 @@ impl Guard {
             failing.as_ref().map(|failing| matches!(failing.trouble, Trouble::Denied(_)));
         match trouble {
             Trouble::Denied(reason) if was_denied != Some(true) => {
-                warn!(key = self.key, reason, "the key provider doesn't let this node use the key");
+                warn!(key = self.key, reason, "the key provider denied access to the key");
             }
             Trouble::Unavailable(reason) if was_denied != Some(false) => {
-                warn!(key = self.key, reason, "the key provider doesn't answer");
+                warn!(key = self.key, reason, "the key provider is unavailable");
             }
             _ => {}
         }
@@ -215,7 +215,7 @@ impl Guard {
 
     fn answered(&self) {
         if self.lock().take().is_some() {
-            info!(key = self.key, "the key provider answers again");
+            info!(key = self.key, "the key provider has recovered");
             self.metrics.available.with_label_values(&[&self.key]).set(1);
         }
     }
@@ -239,46 +239,46 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_provider_that_hangs_costs_one_request_its_time_and_the_others_nothing() {
+    async fn hanging_provider_times_out_one_request_and_the_others_fail_fast() {
         let guard = Guard::new("vault:k".into(), Metrics::new());
         let reason = unavailable(guard.ask("unwrap", pending::<Result<(), _>>()).await);
-        assert!(reason.contains("no answer within 3 s"), "{reason}");
-        let asked = async { panic!("the provider was asked during its pause") };
+        assert!(reason.contains("no response within 3 s"), "{reason}");
+        let asked = async { panic!("the provider was called during the cooldown") };
         let reason = unavailable::<()>(guard.ask("unwrap", asked).await);
-        assert!(reason.contains("asked again in a moment"), "{reason}");
-        assert!(guard.problem().unwrap().contains("vault:k fails since"));
+        assert!(reason.contains("retrying shortly"), "{reason}");
+        assert!(guard.problem().unwrap().contains("vault:k has been failing for"));
     }
 
     #[tokio::test]
-    async fn one_request_tries_after_the_pause_and_success_ends_the_outage() {
+    async fn one_trial_request_runs_after_the_cooldown_and_success_closes_the_breaker() {
         let guard = Guard::new("vault:k".into(), Metrics::new());
         let down = || ready(Err::<(), _>(Trouble::Unavailable("connection refused".into())));
         unavailable(guard.ask("wrap", down()).await);
         guard.lock().as_mut().unwrap().next = Instant::now();
-        assert!(guard.left_alone().is_none(), "the first one after the pause tries");
-        assert!(guard.left_alone().is_some(), "the others don't wait for it");
+        assert!(guard.left_alone().is_none(), "the first request after the cooldown proceeds");
+        assert!(guard.left_alone().is_some(), "the others fail fast");
         guard.lock().as_mut().unwrap().next = Instant::now();
         assert!(guard.ask("wrap", ready(Ok(()))).await.is_ok());
         assert!(guard.problem().is_none());
     }
 
     #[tokio::test]
-    async fn a_login_doesnt_end_that_a_key_may_not_be_used() {
+    async fn successful_login_does_not_clear_a_denied_key() {
         let guard = Guard::new("vault:k".into(), Metrics::new());
         let denied = ready(Err::<(), _>(Trouble::Denied("permission denied".into())));
         assert!(matches!(guard.ask("unwrap", denied).await, Err(Trouble::Denied(_))));
-        let asked = async { panic!("the provider was asked during its pause") };
+        let asked = async { panic!("the provider was called during the cooldown") };
         assert!(matches!(guard.ask::<()>("unwrap", asked).await, Err(Trouble::Denied(_))));
         guard.lock().as_mut().unwrap().next = Instant::now();
         assert!(guard.ask(LOG_IN, ready(Ok(()))).await.is_ok());
-        assert!(guard.problem().unwrap().contains("may not be used"));
+        assert!(guard.problem().unwrap().contains("has been denied"));
         guard.lock().as_mut().unwrap().next = Instant::now();
         assert!(guard.ask("unwrap", ready(Ok(()))).await.is_ok());
         assert!(guard.problem().is_none());
     }
 
     #[tokio::test]
-    async fn a_refusal_is_an_answer() {
+    async fn rejected_ciphertext_is_not_an_outage() {
         let guard = Guard::new("vault:k".into(), Metrics::new());
         let refusal = ready(Err::<(), _>(Trouble::Refused("invalid ciphertext".into())));
         assert!(matches!(guard.ask("unwrap", refusal).await, Err(Trouble::Refused(_))));

@@ -1,4 +1,4 @@
-//! One key of this node: its provider and its name.
+//! One of this node's keys, with its provider and name.
 
 #[cfg(any(feature = "vault", feature = "aws-kms"))]
 use futures_util::{FutureExt, future::BoxFuture};
@@ -15,14 +15,14 @@ use super::local::{self, Local};
 use super::transit::TransitKey;
 use super::trouble::Trouble;
 
-/// The name of the key that seals nothing.
+/// The name of the pseudo-key that stores secrets unencrypted.
 pub(super) const PLAINTEXT: &str = "plaintext";
 
 /// The service or local key that wraps data keys.
 pub(super) enum Provider {
     /// No provider: secrets are stored unencrypted.
     Plaintext,
-    /// A key-encryption key that this node holds itself.
+    /// A key-encryption key stored on this node.
     Local(Local),
     /// Vault or OpenBao.
     #[cfg(feature = "vault")]
@@ -32,16 +32,16 @@ pub(super) enum Provider {
     AwsKms(KmsKey),
 }
 
-/// A key that wraps data keys, under the name that the cluster knows it by.
+/// A key that wraps data keys, and the name that identifies it in the cluster.
 pub(super) struct Key {
     pub(super) provider: Provider,
-    /// `plaintext`, or provider and id: `local:83f1…`, `vault:transit/peat-gateway`, `aws-kms:arn:aws:kms:…`.
+    /// `plaintext`, or provider and ID: `local:83f1…`, `vault:transit/peat-gateway`, `aws-kms:arn:aws:kms:…`.
     pub(super) name: String,
-    /// The guard of a remote provider; `None` for other providers.
+    /// The timeout and circuit breaker for a remote provider; `None` for other providers.
     pub(super) guard: Option<Guard>,
 }
 
-/// Returns the name of the provider with this byte in envelopes.
+/// Returns the provider name for an envelope's provider byte.
 pub(super) fn provider_name(provider: u8) -> String {
     match provider {
         PROVIDER_LOCAL => "local".to_owned(),
@@ -51,13 +51,13 @@ pub(super) fn provider_name(provider: u8) -> String {
     }
 }
 
-/// Returns the name of the key with which an envelope was sealed.
+/// Returns the name of the key that encrypted an envelope.
 pub(super) fn name_of(envelope: &Envelope<'_>) -> String {
     format!("{}:{}", provider_name(envelope.provider), envelope.key_id.escape_ascii())
 }
 
 impl Key {
-    /// The provider's name, and its byte in envelopes.
+    /// Returns the provider's name and the byte that identifies it in envelopes.
     pub(super) fn provider(&self) -> (&'static str, u8) {
         match &self.provider {
             Provider::Plaintext => (PLAINTEXT, 0),
@@ -69,7 +69,7 @@ impl Key {
         }
     }
 
-    /// Returns the key's id at its provider; empty for `plaintext`.
+    /// Returns the key's ID at its provider; empty for `plaintext`.
     pub(super) fn id(&self) -> &str {
         match &self.provider {
             Provider::Plaintext => "",
@@ -81,7 +81,7 @@ impl Key {
         }
     }
 
-    /// Whether the envelope says that this key wrapped its data key.
+    /// Whether the envelope's header identifies this key as the one that wrapped its data key.
     pub(super) fn has_sealed(&self, envelope: &Envelope<'_>) -> bool {
         self.provider().1 == envelope.provider && self.id().as_bytes() == envelope.key_id
     }
@@ -95,16 +95,16 @@ impl Key {
         }
     }
 
-    /// Notes which version of the key wrapped this data key.
+    /// Records which version of the key wrapped this data key.
     pub(super) fn saw(&self, wrapped_key: &[u8]) {
-        debug_assert!(!wrapped_key.is_empty(), "every provider's wrap has bytes");
+        debug_assert!(!wrapped_key.is_empty(), "a wrapped key is never empty");
         #[cfg(feature = "vault")]
         if let Provider::Vault(key) = &self.provider {
             key.saw(wrapped_key);
         }
     }
 
-    /// Keeps this node logged in at the provider.
+    /// Keeps this node logged in to the provider.
     pub(super) async fn stay_logged_in(&self) -> Result<(), Trouble> {
         match &self.provider {
             #[cfg(feature = "vault")]
@@ -113,7 +113,7 @@ impl Key {
         }
     }
 
-    /// Makes a data key, and wraps it.
+    /// Generates a data key and wraps it.
     pub(super) async fn fresh(&self, binding: &Binding<'_>) -> Result<(DataKey, Vec<u8>), Trouble> {
         #[cfg(feature = "aws-kms")]
         if let (Provider::AwsKms(key), Some(guard)) = (&self.provider, &self.guard) {
@@ -148,7 +148,7 @@ impl Key {
         }
     }
 
-    /// Unwraps the data key of an envelope that this key has sealed.
+    /// Unwraps the data key of an envelope that was encrypted with this key.
     pub(super) async fn unwrap(
         &self,
         binding: &Binding<'_>,
@@ -156,7 +156,7 @@ impl Key {
     ) -> Result<DataKey, Trouble> {
         match &self.provider {
             Provider::Plaintext => {
-                Err(Trouble::Refused("this node was told to seal nothing".into()))
+                Err(Trouble::Refused("encryption is disabled on this node".into()))
             }
             Provider::Local(key) => key
                 .unwrap(&binding.bytes(), envelope)
@@ -172,11 +172,11 @@ impl Key {
         }
     }
 
-    /// Unwraps the data key of a version 1 envelope, which is bound to nothing.
+    /// Unwraps the data key of a version 1 envelope, which has no binding.
     pub(super) async fn unwrap_v1(&self, wrapped_key: &[u8]) -> Result<DataKey, Trouble> {
         match &self.provider {
             Provider::Plaintext => {
-                Err(Trouble::Refused("this node was told to seal nothing".into()))
+                Err(Trouble::Refused("encryption is disabled on this node".into()))
             }
             Provider::Local(key) => {
                 key.unwrap_v1(wrapped_key).map_err(|fault| Trouble::Refused(fault.to_string()))
@@ -192,17 +192,17 @@ impl Key {
         }
     }
 
-    /// Has the provider make a new version of the key.
+    /// Requests a new version of the key from the provider.
     pub(super) async fn rotate(&self) -> Result<(), Trouble> {
         match &self.provider {
             #[cfg(feature = "vault")]
             Provider::Vault(key) => self.guarded("rotate", key.rotate().boxed()).await,
-            _ => Err(Trouble::Refused("its provider makes no new versions of it on demand".into())),
+            _ => Err(Trouble::Refused("its provider does not support on-demand rotation".into())),
         }
     }
 
-    /// Runs a request under the provider's guard, if there is one. Requests are large and few, so
-    /// they are boxed.
+    /// Runs a request through the provider's guard, if it has one. The futures are large and requests are
+    /// infrequent, so they are boxed.
     #[cfg(any(feature = "vault", feature = "aws-kms"))]
     async fn guarded<T>(
         &self,

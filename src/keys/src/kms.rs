@@ -1,9 +1,9 @@
-//! A key of AWS KMS.
+//! A key in AWS KMS.
 //!
-//! Credentials, endpoint and proxy come from AWS' standard sources: `AWS_*` variables, profiles
-//! with SSO or `credential_process`, web identity, the instance. A secret's binding is the
-//! request's encryption context, which AWS writes into CloudTrail in clear: ids only. AWS' own
-//! yearly rotation keeps the ARN and still opens older wraps, so a rotation needs no re-wrapping.
+//! Credentials, endpoint and proxy come from the standard AWS sources: `AWS_*` variables, profiles with SSO or
+//! `credential_process`, web identity, and instance metadata. A secret's binding is sent as the encryption
+//! context, which AWS logs to CloudTrail in plaintext; it contains only IDs. AWS's automatic yearly rotation
+//! keeps the ARN and can still unwrap older data keys, so it doesn't require rewrapping.
 
 use std::collections::HashMap;
 
@@ -26,7 +26,7 @@ use super::Binding;
 use super::cache::DataKey;
 use super::trouble::Trouble;
 
-/// Errors of AWS KMS that concern the key or this node's permissions, and not the service's health.
+/// AWS KMS error codes that concern the key or this node's permissions rather than the service's health.
 const DENIED: [&str; 5] = [
     "AccessDeniedException",
     "DisabledException",
@@ -35,14 +35,14 @@ const DENIED: [&str; 5] = [
     "InvalidKeyUsageException",
 ];
 
-/// A key of AWS KMS.
+/// A key in AWS KMS.
 pub struct KmsKey {
     arn: String,
     client: OnceCell<Client>,
 }
 
 impl KmsKey {
-    /// Refers to a key by its ARN, without contacting AWS.
+    /// Creates a reference to a key by its ARN, without contacting AWS.
     pub fn new(arn: &str) -> Self {
         Self { arn: arn.to_owned(), client: OnceCell::new() }
     }
@@ -51,7 +51,7 @@ impl KmsKey {
         &self.arn
     }
 
-    /// Has AWS make a data key.
+    /// Requests a new data key from AWS.
     pub(super) async fn generate(
         &self,
         binding: &Binding<'_>,
@@ -82,7 +82,7 @@ impl KmsKey {
         self.decrypt(Some(context(binding)), wrapped_key).await
     }
 
-    /// Unwraps a data key that the earlier single-node gateway wrapped: without an encryption context.
+    /// Unwraps a data key from the earlier single-node gateway, which used no encryption context.
     pub(super) async fn unwrap_v1(&self, wrapped_key: &[u8]) -> Result<DataKey, Trouble> {
         self.decrypt(None, wrapped_key).await
     }
@@ -92,7 +92,7 @@ impl KmsKey {
         context: Option<HashMap<String, String>>,
         wrapped_key: &[u8],
     ) -> Result<DataKey, Trouble> {
-        // Naming the key makes AWS refuse a data key that another key wrapped.
+        // Specifying the key makes AWS reject a data key that was wrapped by another key.
         let request = self.client().await.decrypt().key_id(&self.arn);
         let request = request.ciphertext_blob(Blob::new(wrapped_key));
         let answer = request.set_encryption_context(context).send().await;
@@ -101,7 +101,7 @@ impl KmsKey {
                 DecryptError::InvalidCiphertextException(_)
                 | DecryptError::IncorrectKeyException(_),
             ) => Trouble::Refused(
-                "its data key doesn't open: it is damaged, or belongs to another record or cluster"
+                "its data key could not be unwrapped: it is corrupt, or belongs to another record or cluster"
                     .to_owned(),
             ),
             _ => unavailable(&error),
@@ -121,7 +121,7 @@ impl KmsKey {
                         connector.tls_provider(provider.clone()).build()
                     },
                 );
-                // The ARN says where the key is, whatever this machine's own region.
+                // Use the region in the ARN, regardless of this machine's region.
                 let region = self.arn.split(':').nth(3).unwrap_or_default().to_owned();
                 let config = aws_config::defaults(BehaviorVersion::latest())
                     .http_client(http)
@@ -165,7 +165,7 @@ fn data_key(plaintext: Option<Blob>) -> Result<DataKey, Trouble> {
 }
 
 fn wrapped(ciphertext: Option<Blob>) -> Result<Vec<u8>, Trouble> {
-    let none = || Trouble::Unavailable("AWS KMS answered without a wrapped key".to_owned());
+    let none = || Trouble::Unavailable("AWS KMS returned no wrapped key".to_owned());
     ciphertext.map(Blob::into_inner).ok_or_else(none)
 }
 

@@ -1,28 +1,29 @@
-//! Sealed secrets: the envelope, the key providers, and the ring that holds them.
+//! Envelope encryption of secrets: the envelope format, the key providers, and the keyring.
 //!
 //! ```text
 //!   secret ──AES-256-GCM(data key)──► ciphertext          bound to: seal domain, org, kind, record, version
-//!               data key ──provider──► wrapped data key   bound to the same, and to provider and key id
+//!               data key ──provider──► wrapped data key   bound to the same, and to provider and key ID
 //!
 //!   envelope = header │ wrapped data key │ nonce │ commitment │ ciphertext and tag
 //! ```
 //!
-//! Secrets are sealed before they are proposed: the log, the snapshots and the wire hold envelopes
-//! only. Every envelope has a data key of its own. An envelope that was moved to another record, put
-//! back from an older version, or taken to another cluster doesn't open.
+//! Secrets are encrypted before they are proposed, so the log, snapshots and peer traffic contain only
+//! envelopes. Every envelope has its own data key. Decryption fails if an envelope was moved to another
+//! record, rolled back to an older version, or copied to another cluster.
 //!
-//! * [`ring`]: all keys of this node; the cluster says which of them seals. `genesis`: opening a root of trust.
-//! * [`envelope`]: the bytes, version 2, and the older version 1 that is only read.
-//! * [`local`]: the provider with one key-encryption key on every node.
-//! * `vault`, `transit`: Vault and OpenBao. `kms`: AWS KMS. Both are asked over the network, so
-//!   [`guard`] bounds each wait, and [`cache`] keeps data keys.
-//! * [`check`]: verifies that a node has the cluster's key. [`report`]: tells the cluster a node's
-//!   keys.
-//! * [`prefetch`]: keeps the data keys that a new leader needs at hand.
+//! * [`ring`]: all of this node's keys. The cluster decides which one is active for encryption.
+//! * `genesis`: decrypts a formation's root of trust.
+//! * [`envelope`]: the binary format, version 2, and the read-only legacy version 1.
+//! * [`local`]: the provider that uses the same key-encryption key on every node.
+//! * `vault`, `transit`: Vault and OpenBao. `kms`: AWS KMS. These providers are remote, so [`guard`] applies a
+//!   timeout to each request and [`cache`] caches data keys.
+//! * [`check`]: verifies that a node has the cluster's key.
+//! * [`report`]: reports a node's keys to the cluster.
+//! * [`prefetch`]: prefetches the data keys that a new leader needs.
 
 #[cfg_attr(
     not(any(feature = "vault", feature = "aws-kms")),
-    allow(dead_code, reason = "only providers in the network need it")
+    allow(dead_code, reason = "only remote providers need it")
 )]
 mod cache;
 pub mod check;
@@ -30,7 +31,7 @@ pub mod envelope;
 mod genesis;
 #[cfg_attr(
     not(any(feature = "vault", feature = "aws-kms")),
-    allow(dead_code, reason = "only providers in the network need it")
+    allow(dead_code, reason = "only remote providers need it")
 )]
 mod guard;
 mod key;
@@ -61,26 +62,26 @@ pub use transit::TransitKey;
 #[cfg(feature = "vault")]
 pub use vault::{GivenSecret, Login, Vault, VaultError, VaultSettings};
 
-/// Most bytes of a secret; a larger one is refused.
+/// Maximum size of a secret, in bytes.
 pub const SECRET_BYTES_MAX: usize = 256 << 10;
 
-/// Identifies the record that a secret is sealed for. An envelope opens only with the same binding.
+/// Identifies the record that a secret is encrypted for. An envelope decrypts only with the same binding.
 #[derive(Clone, Copy, Debug)]
 pub struct Binding<'a> {
-    /// The cluster's seal domain, which a restore keeps.
+    /// The cluster's seal domain, which is preserved across a restore.
     pub seal_domain: [u8; 16],
-    /// The organisation's id; empty for the cluster's own secrets.
+    /// The organization ID; empty for the cluster's own secrets.
     pub org: &'a str,
     /// The kind of secret that the record holds.
     pub kind: SecretKind,
-    /// The record's id within its kind: an app id, a sink id.
+    /// The record's ID within its kind, such as an app ID or a sink ID.
     pub record: &'a str,
-    /// The record version; an envelope of another version doesn't open.
+    /// The record version. An envelope for another version fails to decrypt.
     pub version: u64,
 }
 
 impl Binding<'_> {
-    /// Returns the bytes that go into additional data: every part with its length in front.
+    /// Encodes the binding as additional authenticated data, with each part prefixed by its length.
     fn bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(64 + self.org.len() + self.record.len());
         for part in [
@@ -97,25 +98,25 @@ impl Binding<'_> {
     }
 }
 
-/// The kind of a sealed secret, which is part of its binding.
+/// The kind of an encrypted secret, which is part of its binding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SecretKind {
     /// A formation's genesis.
     Genesis,
     /// A sink's credentials (JSON).
     SinkCredentials,
-    /// An identity provider's secret. The platform's providers are bound to the empty organisation.
+    /// An identity provider's secret. Platform-level providers are bound to an empty organization ID.
     ProviderSecret,
-    /// The known plaintext that shows a wrong key at start.
+    /// The known plaintext used to detect a wrong key at startup.
     KeyCheck,
     /// The Ed25519 key that signs audit checkpoints.
     AuditKey,
-    /// The credentials with which an audit chain is forwarded (JSON).
+    /// The credentials for forwarding an audit chain (JSON).
     ForwardingCredentials,
 }
 
 impl SecretKind {
-    /// The name that is bound into envelopes and shown in errors; never changed.
+    /// Returns the name that is bound into envelopes and shown in errors. These names must never change.
     pub const fn name(self) -> &'static str {
         match self {
             SecretKind::Genesis => "genesis",
@@ -127,7 +128,7 @@ impl SecretKind {
         }
     }
 
-    /// The kind of secret that a space holds; `None` for a space that isn't among
+    /// Returns the kind of secret stored in a key space, or `None` if the space isn't in
     /// [`peat_gateway_state::space::SEALED`].
     pub const fn of(space: Space) -> Option<Self> {
         match space {
@@ -141,27 +142,27 @@ impl SecretKind {
     }
 }
 
-/// A secret could not be sealed or opened.
+/// A secret could not be encrypted or decrypted.
 #[derive(Debug, Error)]
 pub enum KeyError {
-    /// The envelope is damaged, or bound to another record, version or cluster.
-    #[error("could not open the sealed {kind} of {record}: {reason}")]
+    /// The envelope is corrupt, or is bound to another record, version or cluster.
+    #[error("could not decrypt the {kind} of {record}: {reason}")]
     Refused {
         /// The name of the secret's kind.
         kind: &'static str,
-        /// Names the record whose secret could not be opened.
+        /// The record whose secret could not be decrypted.
         record: String,
-        /// Why the envelope didn't open.
+        /// Why decryption failed.
         reason: String,
     },
-    /// This node lacks the key that sealed the secret.
+    /// This node doesn't have the key that encrypted the secret.
     #[error(
-        "could not open the sealed {kind} of {record}: it was sealed with {sealed_with}, this node has {have}"
+        "could not decrypt the {kind} of {record}: it was encrypted with {sealed_with}, but this node has {have}"
     )]
     WrongKey {
         /// The name of the secret's kind.
         kind: &'static str,
-        /// Names the record whose secret could not be opened.
+        /// The record whose secret could not be decrypted.
         record: String,
         /// Name of the key in the envelope.
         sealed_with: String,
@@ -169,12 +170,12 @@ pub enum KeyError {
         have: String,
     },
     /// The secret is larger than [`SECRET_BYTES_MAX`].
-    #[error("could not seal a secret of {bytes} bytes: at most {SECRET_BYTES_MAX} are allowed")]
+    #[error("could not encrypt a secret of {bytes} bytes: the limit is {SECRET_BYTES_MAX} bytes")]
     TooLarge {
-        /// The size of the refused secret.
+        /// The size of the rejected secret.
         bytes: usize,
     },
-    /// The key provider doesn't answer; nothing happened.
+    /// The key provider is unavailable. The operation had no effect.
     #[error("the key provider is not reachable: {0}")]
     Unavailable(String),
 }

@@ -1,7 +1,7 @@
 //! The local provider: one key-encryption key (KEK), the same on every node of a cluster.
 //!
-//! Each wrap has a key of its own: HKDF-SHA256(KEK, salt = 32 random bytes, info = context). So the
-//! KEK never meets GCM's limit of 2³² messages, however long it lives.
+//! Each wrap uses its own key, HKDF-SHA256(KEK, salt = 32 random bytes, info = context). The KEK therefore
+//! never reaches GCM's limit of 2³² messages, no matter how long it is in use.
 //!
 //! ```text
 //!   wrapped data key = salt (32) │ nonce (12) │ AES-256-GCM(wrap key, data key) (32) │ tag (16)
@@ -23,16 +23,16 @@ use super::envelope::{
     Envelope, Fault, KEY_BYTES, NONCE_BYTES, PROVIDER_LOCAL, decrypt, derive, encrypt, wrap_context,
 };
 
-/// Bytes of the salt of each wrap.
+/// Length of each wrap's salt, in bytes.
 const SALT_BYTES: usize = 32;
-/// Most bytes of a key file; a larger one is refused.
+/// Maximum number of bytes read from a key file.
 const KEK_FILE_BYTES_MAX: u64 = 4096;
 
-/// A key-encryption key: 32 bytes. Wiped on drop; `Debug` shows nothing.
+/// A 32-byte key-encryption key. Zeroized on drop and redacted in `Debug` output.
 #[derive(Clone)]
 pub struct Kek(Zeroizing<[u8; KEY_BYTES]>);
 
-/// The text is no key. The error shows nothing of the text.
+/// The text is not a valid key. The error doesn't include any of the text.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[error(
     "could not read the key-encryption key: it must be 64 hexadecimal digits, or 32 bytes in base64"
@@ -42,7 +42,7 @@ pub struct NotAKek;
 /// A key file could not be used.
 #[derive(Debug, Error)]
 pub enum KekFileError {
-    /// The file system refused.
+    /// A file system operation failed.
     #[error("could not {action} the key file {}", path.display())]
     File {
         /// The operation that failed, worded to fit into the error's message.
@@ -54,7 +54,7 @@ pub enum KekFileError {
         source: std::io::Error,
     },
     /// The file's content is not a key.
-    #[error("the key file {} holds no key", path.display())]
+    #[error("the key file {} does not contain a valid key", path.display())]
     Malformed {
         /// The key file that was read.
         path: PathBuf,
@@ -62,8 +62,8 @@ pub enum KekFileError {
         #[source]
         source: NotAKek,
     },
-    /// The system has no randomness for a new key.
-    #[error("could not make a key: {0}")]
+    /// The operating system's random number generator failed.
+    #[error("could not generate a key: {0}")]
     Random(String),
 }
 
@@ -73,10 +73,10 @@ impl Kek {
         Self(Zeroizing::new(*bytes))
     }
 
-    /// Reads 64 hexadecimal digits, or 32 bytes in standard base64; white space around is ignored.
+    /// Parses 64 hexadecimal digits, or 32 bytes in standard base64. Surrounding whitespace is ignored.
     ///
     /// # Errors
-    /// The text is neither; the error doesn't show it.
+    /// The text is in neither format. The error doesn't include it.
     pub fn parse(text: &str) -> Result<Self, NotAKek> {
         let text = trim(text);
         let mut key = Zeroizing::new([0; KEY_BYTES]);
@@ -88,18 +88,18 @@ impl Kek {
         if decoded.len() == KEY_BYTES { Ok(Self(key)) } else { Err(NotAKek) }
     }
 
-    /// Makes a new key.
+    /// Generates a new key.
     ///
     /// # Errors
-    /// The system has no randomness; the text says why.
+    /// Returns the reason if the operating system's random number generator fails.
     pub fn generate() -> Result<Self, String> {
         let mut key = Zeroizing::new([0; KEY_BYTES]);
         getrandom::fill(key.as_mut_slice()).map_err(|error| error.to_string())?;
         Ok(Self(key))
     }
 
-    /// Reads the key in a file, or makes a key and writes it there (mode 0600, synced) where there
-    /// is no file yet. Returns whether the key is new. Blocks; for start only.
+    /// Loads the key from a file. If the file doesn't exist, generates a key and writes it there (mode 0600,
+    /// synced). Also returns whether the key is new. Blocks, so call it only at startup.
     ///
     /// # Errors
     /// See [`KekFileError`].
@@ -113,7 +113,7 @@ impl Kek {
                 line.push('\n');
                 file.write_all(line.as_bytes()).map_err(|error| failed("write", error))?;
                 file.sync_all().map_err(|error| failed("sync", error))?;
-                // The name must survive a power cut too: secrets sealed from now on depend on it.
+                // The directory entry must survive a power loss too, because new secrets depend on this key.
                 let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
                 File::open(parent.unwrap_or_else(|| Path::new(".")))
                     .and_then(|directory| directory.sync_all())
@@ -127,14 +127,14 @@ impl Kek {
         }
     }
 
-    /// Reads the key in a file, and restricts the file to its owner. Blocks; for start only.
+    /// Loads the key from a file and restricts the file to its owner. Blocks, so call it only at startup.
     ///
     /// # Errors
     /// See [`KekFileError`].
     pub fn load(path: &Path) -> Result<Self, KekFileError> {
         let failed = |action, source| KekFileError::File { action, path: path.to_owned(), source };
         let file = File::open(path).map_err(|error| failed("open", error))?;
-        let mode = file.metadata().map_err(|error| failed("examine", error))?.mode() & 0o777;
+        let mode = file.metadata().map_err(|error| failed("stat", error))?.mode() & 0o777;
         if mode & 0o077 != 0 {
             close(path, &file, mode);
         }
@@ -147,15 +147,15 @@ impl Kek {
     }
 }
 
-/// Removes the permissions of group and others. Wide permissions don't refuse a start, because
-/// Kubernetes restores the group's access at each start of a pod with an `fsGroup`.
+/// Removes group and other permissions. Loose permissions don't fail startup, because Kubernetes restores
+/// group access every time it starts a pod that has an `fsGroup`.
 fn close(path: &Path, file: &File, mode: u32) {
     let closed = file.set_permissions(Permissions::from_mode(0o600));
     tracing::warn!(
         path = %path.display(),
         mode = format!("{mode:o}"),
         closed = closed.is_ok(),
-        "others could read the key file; whoever did, and has the data too, has its secrets"
+        "the key file was accessible to other users; anyone who read it and has the data can decrypt its secrets"
     );
 }
 
@@ -187,7 +187,7 @@ impl Local {
         &self.key_id
     }
 
-    /// Wraps a data key for this binding; equal arguments give equal bytes.
+    /// Wraps a data key for this binding. The output is deterministic for the same arguments.
     pub(super) fn wrap(
         &self,
         binding: &[u8],
@@ -200,7 +200,7 @@ impl Local {
         [random.salt.as_slice(), &random.nonce, &wrapped].concat()
     }
 
-    /// Unwraps the data key of an envelope that names this key.
+    /// Unwraps the data key of an envelope that was encrypted with this key.
     pub(super) fn unwrap(
         &self,
         binding: &[u8],

@@ -1,4 +1,4 @@
-//! The provider that seals nothing: secrets are stored unencrypted, after a hash of their binding.
+//! The provider that doesn't encrypt. Secrets are stored in plaintext, prefixed with a hash of their binding.
 
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
@@ -6,7 +6,7 @@ use zeroize::Zeroizing;
 
 use super::Binding;
 
-/// The first bytes of an unsealed secret, with which no sealed envelope begins.
+/// The magic bytes that start a plaintext secret. No encrypted envelope starts with them.
 const MAGIC: &[u8; 5] = b"PRAW\x01";
 
 /// Whether a stored secret is unencrypted.
@@ -14,12 +14,12 @@ pub(super) fn is_clear(blob: &[u8]) -> bool {
     blob.starts_with(MAGIC)
 }
 
-/// Writes a secret in clear.
+/// Encodes a secret in plaintext.
 pub(super) fn write(binding: &Binding<'_>, secret: &[u8]) -> Vec<u8> {
     [MAGIC.as_slice(), Sha256::digest(binding.bytes()).as_slice(), secret].concat()
 }
 
-/// Returns the secret of an unsealed blob after checking its binding; the error says what is wrong.
+/// Returns the secret in a plaintext blob after verifying its binding. The error describes the problem.
 pub(super) fn read(binding: &Binding<'_>, blob: &[u8]) -> Result<Zeroizing<Vec<u8>>, &'static str> {
     let rest = blob.strip_prefix(MAGIC).unwrap_or_default();
     let (digest, secret) = rest.split_at_checked(32).ok_or("it is truncated")?;

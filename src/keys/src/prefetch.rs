@@ -1,11 +1,10 @@
-//! Each node's background work for its key providers.
+//! Background tasks that each node runs for its key providers.
 //!
-//! * The node stays logged in.
-//! * The node asks now and then whether the cluster's key still opens, so that an outage is known
-//!   before a request needs the provider.
-//! * The node keeps the data keys of what a leader opens first at hand: formations that are
-//!   observed, sinks that are delivered to. A failover during an outage then goes on without the
-//!   provider.
+//! * Stay logged in.
+//! * Periodically verify that the cluster's key can still decrypt, to detect an outage before a request needs
+//!   the provider.
+//! * Prefetch the data keys that a new leader needs first, those of observed formations and enabled sinks. A
+//!   failover during an outage can then proceed without the provider.
 
 use std::time::Duration;
 
@@ -20,12 +19,12 @@ use super::cache::DATA_KEYS_MAX;
 use super::check::key_check_binding;
 use super::{Binding, KeyError, Keyring, SecretKind};
 
-/// The pause between two rounds, where nothing changes.
+/// The interval between rounds if nothing changes.
 const ROUND_INTERVAL: Duration = Duration::from_secs(20);
-/// The pause between a change and the next round, so that a burst of changes causes one round.
+/// The delay between a change and the next round, so that a burst of changes triggers only one round.
 const CHANGE_PAUSE: Duration = Duration::from_secs(1);
 
-/// A secret that a leader opens at once.
+/// A secret that a new leader decrypts immediately.
 struct Needed {
     kind: SecretKind,
     org: String,
@@ -59,7 +58,7 @@ pub async fn run(handle: Handle, keyring: Keyring) {
             }
         }
         if let Err(reason) = round(&handle, &keyring).await {
-            debug!(reason, "not all data keys are at hand");
+            debug!(reason, "failed to prefetch some data keys");
         }
     }
 }
@@ -78,7 +77,7 @@ async fn round(handle: &Handle, keyring: &Keyring) -> Result<(), String> {
     let mut last = Ok(());
     for Needed { kind, org, record, version, envelope } in &needed {
         let binding = Binding { seal_domain, org, kind: *kind, record, version: *version };
-        // A secret that can't be opened doesn't stop the others from being fetched.
+        // A secret that can't be decrypted doesn't stop the others from being fetched.
         if let Err(error) = keyring.keep_warm(&binding, envelope).await {
             last = Err(error.to_string());
         }
@@ -86,7 +85,7 @@ async fn round(handle: &Handle, keyring: &Keyring) -> Result<(), String> {
     last
 }
 
-/// Secrets of active formations and enabled sinks, at most half of what the cache holds.
+/// Returns the secrets of active formations and enabled sinks, up to half the cache's capacity.
 fn needed(reader: &dyn Reader) -> Result<Vec<Needed>, ReadError> {
     let mut rows = Vec::new();
     for formation in query::active_formations(reader)? {

@@ -1,5 +1,5 @@
-//! Tells the cluster which keys this node has, so that the cluster never seals with a key that some
-//! node lacks.
+//! Reports this node's keys to the cluster, so that the cluster never encrypts with a key that some node
+//! doesn't have.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use tracing::debug;
 
 use super::Keyring;
 
-/// How long the report may take before it is made again.
+/// Timeout for a report, after which it is retried.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause before a report that failed is made again.
+/// Delay before retrying a failed report.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// Reports once the cluster is initialised, and again whenever the stored report differs. Runs
+/// Reports once the cluster is initialized, and again whenever the stored report differs. Runs
 /// until dropped.
 pub async fn run(handle: Handle, keyring: Keyring) {
     let keys = keyring.key_names();
@@ -27,7 +27,7 @@ pub async fn run(handle: Handle, keyring: Keyring) {
             match report(&handle, &keys).await {
                 Ok(()) => configuration = newest,
                 Err(reason) => {
-                    debug!(reason, "could not report this node's keys; trying again");
+                    debug!(reason, "failed to report this node's keys; retrying");
                     tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }

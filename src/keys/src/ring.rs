@@ -1,14 +1,14 @@
 //! All keys that this node can use.
 //!
 //! ```text
-//!   configuration ──► keys: [ vault:transit/peat, local:83f1… ]      every one of them opens
+//!   configuration ──► keys: [ vault:transit/peat, local:83f1… ]      all of them can decrypt
 //!                                                     ▲
-//!   cluster's key check, sealed with local:83f1… ─────┘              this one seals
+//!   cluster's key check, encrypted with local:83f1… ──┘              this one encrypts
 //! ```
 //!
-//! Nodes get a new key one after another, and no node may seal with the key before all nodes have
-//! it. So the cluster, not the configuration, chooses the sealing key: the key under which the key
-//! check is sealed.
+//! A new key is rolled out one node at a time, and no node may encrypt with it until all nodes have it. The
+//! cluster, rather than the configuration, therefore selects the active encryption key: it is the key that
+//! the key check is encrypted with.
 
 use std::fmt;
 use std::sync::Arc;
@@ -32,22 +32,22 @@ use super::transit::TransitKey;
 use super::trouble::Trouble;
 use super::{Binding, KeyError, SECRET_BYTES_MAX, plaintext};
 
-/// One key, as the configuration gives it.
+/// A key as specified in the configuration.
 pub enum KeySource {
-    /// Seals nothing. For experiments only: secrets are unencrypted on every disk.
+    /// No encryption. For testing only: secrets are stored in plaintext on every disk.
     Plaintext,
     /// A key-encryption key on this node.
     Local(Kek),
-    /// A key of Vault's or OpenBao's Transit engine.
+    /// A key in the Vault or OpenBao Transit engine.
     #[cfg(feature = "vault")]
     Vault(TransitKey),
-    /// A key of AWS KMS.
+    /// A key in AWS KMS.
     #[cfg(feature = "aws-kms")]
     AwsKms(KmsKey),
 }
 
 impl KeySource {
-    /// The provider's name.
+    /// Returns the provider's name.
     pub fn provider(&self) -> &'static str {
         match self {
             KeySource::Plaintext => PLAINTEXT,
@@ -60,27 +60,26 @@ impl KeySource {
     }
 }
 
-/// Seals and opens secrets with this node's keys. Cheap to clone; `Debug` shows the names of keys
-/// only.
+/// Encrypts and decrypts secrets with this node's keys. Cheap to clone. `Debug` shows only key names.
 #[derive(Clone)]
 pub struct Keyring(Arc<Ring>);
 
 struct Ring {
-    /// Never empty. The first key is the configuration's choice for sealing.
+    /// Never empty. The first key is the configured preference for encryption.
     keys: Vec<Key>,
-    /// The position of the key that seals new secrets.
+    /// The index of the active key, which encrypts new secrets.
     sealing: AtomicUsize,
     data_keys: DataKeys,
     metrics: Metrics,
 }
 
 impl Keyring {
-    /// Returns a ring of keys; until [`Keyring::activate`] says otherwise the first one seals.
+    /// Creates a keyring. The first key is active until [`Keyring::activate`] selects another.
     ///
     /// # Panics
     /// `sources` is empty.
     pub fn new(sources: Vec<KeySource>) -> Self {
-        assert!(!sources.is_empty(), "a ring has at least one key");
+        assert!(!sources.is_empty(), "a keyring needs at least one key");
         let metrics = Metrics::new();
         let mut keys: Vec<Key> = Vec::new();
         for source in sources {
@@ -97,7 +96,7 @@ impl Keyring {
                 "" => PLAINTEXT.to_owned(),
                 id => format!("{}:{id}", key.provider().0),
             };
-            // A key can be given twice, as when an old setting was left beside its successor.
+            // A key can be configured twice, for example if an old setting was left next to its replacement.
             if keys.iter().any(|known| known.name == key.name) {
                 continue;
             }
@@ -108,35 +107,35 @@ impl Keyring {
         Self(Arc::new(Ring { keys, sealing: AtomicUsize::new(0), data_keys, metrics }))
     }
 
-    /// Returns a ring that wraps data keys with one key-encryption key on this node.
+    /// Creates a keyring that wraps data keys with one local key-encryption key.
     pub fn local(kek: Kek) -> Self {
         Self::new(vec![KeySource::Local(kek)])
     }
 
-    /// Returns a ring that seals nothing. For experiments only: secrets are unencrypted on every
+    /// Creates a keyring that doesn't encrypt. For testing only: secrets are stored in plaintext on every
     /// disk.
     pub fn plaintext() -> Self {
         Self::new(vec![KeySource::Plaintext])
     }
 
-    /// Returns the name of the key that seals: `plaintext`, or provider and id as in `local:83f1…`. It says
-    /// nothing about the key itself.
+    /// Returns the name of the active key: `plaintext`, or provider and ID as in `local:83f1…`. The name
+    /// reveals nothing about the key material.
     pub fn sealing_key(&self) -> &str {
         &self.sealing().name
     }
 
-    /// Returns the names of all keys; the first is the configuration's choice for sealing.
+    /// Returns the names of all keys. The first is the configured preference for encryption.
     pub fn key_names(&self) -> Vec<String> {
         self.0.keys.iter().map(|key| key.name.clone()).collect()
     }
 
-    /// Returns what is wrong with key providers, a sentence each.
+    /// Returns one message for each key provider that is currently failing.
     pub fn problems(&self) -> Vec<String> {
         let guards = self.0.keys.iter().filter_map(|key| key.guard.as_ref());
         guards.filter_map(Guard::problem).collect()
     }
 
-    /// Whether any key's provider is asked over the network.
+    /// Whether any key has a remote provider.
     pub fn asks_others(&self) -> bool {
         self.0.keys.iter().any(|key| key.guard.is_some())
     }
@@ -148,8 +147,8 @@ impl Keyring {
         }
     }
 
-    /// Makes the key that sealed the cluster's key check the sealing key; returns `false` if this
-    /// ring lacks that key.
+    /// Activates the key that encrypted the cluster's key check. Returns `false` if this keyring doesn't
+    /// have that key.
     pub fn activate(&self, key_check: &[u8]) -> bool {
         let name = sealed_with(key_check);
         let Some(at) = self.0.keys.iter().position(|key| Some(&key.name) == name.as_ref()) else {
@@ -162,18 +161,18 @@ impl Keyring {
         true
     }
 
-    /// Seals a secret under a fresh data key.
+    /// Encrypts a secret with a new data key.
     ///
     /// # Errors
-    /// `TooLarge`; `Unavailable` where the provider or the system's randomness doesn't answer.
+    /// `TooLarge`, or `Unavailable` if the provider or the random number generator fails.
     pub async fn seal(&self, binding: &Binding<'_>, secret: &[u8]) -> Result<Vec<u8>, KeyError> {
         self.seal_under(self.sealing(), binding, secret).await
     }
 
-    /// Seals a secret with the named key instead of the current sealing key.
+    /// Encrypts a secret with the named key instead of the active key.
     ///
     /// # Errors
-    /// As [`Keyring::seal`]; `Unavailable` also where this ring has no such key.
+    /// Same as [`Keyring::seal`]. Also `Unavailable` if this keyring has no such key.
     pub async fn seal_with(
         &self,
         name: &str,
@@ -183,10 +182,10 @@ impl Keyring {
         self.seal_under(self.named(name)?, binding, secret).await
     }
 
-    /// Has the provider of a key make a new version of it.
+    /// Requests a new version of a key from its provider.
     ///
     /// # Errors
-    /// `Unavailable` where the provider doesn't answer, or makes no new version.
+    /// `Unavailable` if the provider is unreachable or doesn't create a new version.
     pub async fn rotate(&self, name: &str) -> Result<(), KeyError> {
         self.named(name)?.rotate().await.map_err(|trouble| match trouble {
             Trouble::Unavailable(reason) | Trouble::Refused(reason) | Trouble::Denied(reason) => {
@@ -195,7 +194,7 @@ impl Keyring {
         })
     }
 
-    /// Opens a sealed secret.
+    /// Decrypts a secret.
     ///
     /// # Errors
     /// See [`KeyError`].
@@ -214,11 +213,11 @@ impl Keyring {
             .map_err(|fault| refused(binding, fault.to_string()))
     }
 
-    /// Re-wraps a secret under the newest version of the sealing key; `None` if the secret already
-    /// uses that version.
+    /// Rewraps a secret with the latest version of the active key. Returns `None` if the secret already uses
+    /// that version.
     ///
-    /// The secret is opened first, and the new wrap is verified by unwrapping. So an unreadable
-    /// secret is never passed on, and a readable secret stays readable.
+    /// The secret is decrypted first, and the new wrap is verified by unwrapping it. As a result, an
+    /// unreadable secret is never rewrapped, and a readable secret stays readable.
     ///
     /// # Errors
     /// See [`KeyError`].
@@ -259,7 +258,7 @@ impl Keyring {
         Ok(Some(rewrapped.encode()))
     }
 
-    /// Caches an envelope's data key, refreshing it at half its allowed age, so that opening the
+    /// Caches an envelope's data key and refreshes it at half its maximum age, so that decrypting the
     /// envelope never waits for the provider.
     ///
     /// # Errors
@@ -275,7 +274,7 @@ impl Keyring {
         Ok(())
     }
 
-    /// Asks the provider to unwrap an envelope's data key, bypassing the cache.
+    /// Has the provider unwrap an envelope's data key, bypassing the cache.
     ///
     /// # Errors
     /// See [`KeyError`].
@@ -295,23 +294,23 @@ impl Keyring {
         Ok(())
     }
 
-    /// Keeps this node logged in at all providers, so that an idle login doesn't expire. Failed
-    /// logins are among [`Keyring::problems`].
+    /// Keeps this node logged in to all providers, so that an idle session doesn't expire. Login failures
+    /// are reported by [`Keyring::problems`].
     pub(super) async fn stay_logged_in(&self) {
         for key in &self.0.keys {
             drop(key.stay_logged_in().await);
         }
     }
 
-    /// Opens an envelope of version 1, as the earlier single-node gateway wrote it.
+    /// Decrypts a version 1 envelope, as written by the earlier single-node gateway.
     ///
-    /// Such an envelope is bound to nothing, so only an import may call this, on data that an
-    /// operator brought from that gateway's own store; `record` is for the error's text.
+    /// These envelopes have no binding, so this must only be called during an import, on data that an
+    /// operator exported from that gateway's store. `record` is used only in error messages.
     /// [`Keyring::open`] never falls back to this format.
     ///
     /// # Errors
-    /// `Refused` for anything but a version 1 envelope under one of this ring's keys; `Unavailable` where its provider
-    /// doesn't answer.
+    /// `Refused` for anything other than a version 1 envelope encrypted with one of this keyring's keys.
+    /// `Unavailable` if its provider is unreachable.
     pub async fn open_v1(
         &self,
         record: &str,
@@ -322,11 +321,11 @@ impl Keyring {
         let parsed = EnvelopeV1::parse(envelope).map_err(|fault| refused(fault.to_string()))?;
         let provider = parsed.provider();
         let mut failure = refused(format!(
-            "this node has no key of the provider that sealed it: {}",
+            "this node has no key for the provider that encrypted it: {}",
             provider_name(provider)
         ));
         for key in self.0.keys.iter().filter(|key| key.provider().1 == provider) {
-            // A version 1 envelope doesn't name its key, so all are tried.
+            // A version 1 envelope doesn't identify its key, so try them all.
             match key.unwrap_v1(parsed.wrapped_key).await {
                 Ok(data_key) => {
                     return parsed.decrypt(&data_key).map_err(|fault| refused(fault.to_string()));
@@ -334,7 +333,7 @@ impl Keyring {
                 Err(Trouble::Unavailable(reason) | Trouble::Denied(reason)) => {
                     failure = KeyError::Unavailable(reason);
                 }
-                // A provider that doesn't answer may have the right key, so its error is kept.
+                // An unavailable provider may have the right key, so keep its error.
                 Err(Trouble::Refused(_)) if matches!(failure, KeyError::Unavailable(_)) => {}
                 Err(Trouble::Refused(reason)) => failure = refused(reason),
             }
@@ -344,7 +343,7 @@ impl Keyring {
 
     fn sealing(&self) -> &Key {
         let at = self.0.sealing.load(Ordering::Relaxed);
-        self.0.keys.get(at).expect("only positions of keys are stored")
+        self.0.keys.get(at).expect("the active index always refers to a key")
     }
 
     fn named(&self, name: &str) -> Result<&Key, KeyError> {
@@ -378,7 +377,7 @@ impl Keyring {
         Ok(sealed)
     }
 
-    /// Takes an envelope apart and finds the key that sealed it.
+    /// Parses an envelope and finds the key that encrypted it.
     fn parse<'e>(
         &self,
         binding: &Binding<'_>,
@@ -391,7 +390,7 @@ impl Keyring {
             return Ok((key, parsed));
         }
         if keys.iter().all(|key| matches!(key.provider, Provider::Plaintext)) {
-            let reason = "it is sealed, but this node was told to seal nothing; set its key";
+            let reason = "it is encrypted, but encryption is disabled on this node; configure its key";
             return Err(refused(binding, reason.to_owned()));
         }
         Err(KeyError::WrongKey {
@@ -402,8 +401,8 @@ impl Keyring {
         })
     }
 
-    /// Returns an envelope's data key from the cache or else the provider. While the provider
-    /// doesn't answer, an expired cache entry is used.
+    /// Returns an envelope's data key from the cache, or from the provider on a miss. While the provider is
+    /// unavailable, an expired cache entry is used.
     async fn data_key(
         &self,
         key: &Key,
@@ -454,14 +453,14 @@ impl Keyring {
     ) -> Result<Zeroizing<Vec<u8>>, KeyError> {
         if !self.0.keys.iter().any(|key| matches!(key.provider, Provider::Plaintext)) {
             let reason =
-                "it isn't sealed at all, but this node was told to seal; it may have been planted";
+                "it is not encrypted, but this node requires encryption; it may have been tampered with";
             return Err(refused(binding, reason.to_owned()));
         }
         plaintext::read(binding, blob).map_err(|reason| refused(binding, reason.to_owned()))
     }
 }
 
-/// Returns the name of the key that sealed an envelope; `None` for malformed bytes.
+/// Returns the name of the key that encrypted an envelope, or `None` if the envelope is malformed.
 pub fn sealed_with(envelope: &[u8]) -> Option<String> {
     if plaintext::is_clear(envelope) {
         return Some(PLAINTEXT.to_owned());

@@ -1,9 +1,9 @@
-//! A key of the Transit engine of Vault or OpenBao.
+//! A key in the Vault or OpenBao Transit engine.
 //!
-//! The key must be a derived key: the server then encrypts with a key derived from a context, which
-//! is the secret's binding. So a wrapped data key opens for its own record only. Such a key is made
-//! by `vault write -f transit/keys/peat-gateway derived=true`. A server ignores the context of a
-//! key that isn't derived, so derivation is tested before anything is wrapped.
+//! The key must have key derivation enabled. The server then encrypts with a key derived from a context, here
+//! the secret's binding, so a wrapped data key can be unwrapped only for its own record. Create such a key
+//! with `vault write -f transit/keys/peat-gateway derived=true`. The server ignores the context if derivation
+//! is disabled, so derivation is verified before anything is wrapped.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,16 +22,16 @@ use super::envelope::{KEY_BYTES, PROVIDER_VAULT, wrap_context};
 use super::trouble::Trouble;
 use super::vault::{Vault, Wiped};
 
-/// A key of the Transit engine.
+/// A key in the Transit engine.
 pub struct TransitKey {
     vault: Arc<Vault>,
     mount: String,
     name: String,
     /// Namespace, mount and name.
     id: String,
-    /// The newest version that was seen in a wrapped data key.
+    /// The latest key version seen in a wrapped data key.
     newest: AtomicU64,
-    /// Set once the key was seen to be a derived one.
+    /// Set once key derivation has been verified.
     derived: OnceCell<()>,
 }
 
@@ -64,7 +64,7 @@ struct Decrypted {
 }
 
 impl TransitKey {
-    /// Refers to a Transit key, without contacting the server.
+    /// Creates a reference to a Transit key, without contacting the server.
     pub fn new(vault: Arc<Vault>, mount: &str, name: &str) -> Self {
         // `vault secrets list` shows a mount with a trailing slash, as in `transit/`.
         let mount = mount.trim_matches('/');
@@ -86,12 +86,12 @@ impl TransitKey {
         &self.id
     }
 
-    /// Whether a data key was wrapped with the newest version that was seen.
+    /// Whether a data key was wrapped with the latest key version seen.
     pub(super) fn is_newest(&self, wrapped_key: &[u8]) -> bool {
         version(wrapped_key) >= self.newest.load(Ordering::Relaxed)
     }
 
-    /// Notes the version of a wrapped data key.
+    /// Records the key version of a wrapped data key.
     pub(super) fn saw(&self, wrapped_key: &[u8]) {
         self.newest.fetch_max(version(wrapped_key), Ordering::Relaxed);
     }
@@ -113,15 +113,15 @@ impl TransitKey {
         self.decrypt(Some(&self.context(binding)), wrapped_key).await
     }
 
-    /// Unwraps a data key that the earlier single-node gateway wrapped: with a key that isn't derived, for no context.
+    /// Unwraps a data key from the earlier single-node gateway, which used a non-derived key and no context.
     pub(super) async fn unwrap_v1(&self, wrapped_key: &[u8]) -> Result<DataKey, Trouble> {
         self.decrypt(None, wrapped_key).await
     }
 
-    /// Has the server make a new version of the key.
+    /// Requests a new version of the key from the server.
     pub(super) async fn rotate(&self) -> Result<(), Trouble> {
         let path = format!("{}/keys/{}/rotate", self.mount, self.name);
-        // Vault answers 204 in some versions and the key's facts in others.
+        // Depending on its version, Vault returns either 204 or the key's metadata.
         let nothing = serde_json::Map::new();
         self.vault.post::<Option<Value>>(&path, &nothing).await.map(drop)
     }
@@ -131,7 +131,7 @@ impl TransitKey {
         self.vault.stay_logged_in().await
     }
 
-    /// Checks that the key is derived: a sample encrypted for one context must not decrypt for
+    /// Verifies that key derivation is enabled: a sample encrypted with one context must not decrypt with
     /// another.
     async fn try_derived(&self) -> Result<(), Trouble> {
         let sample = Zeroizing::new([0; KEY_BYTES]);
@@ -140,7 +140,7 @@ impl TransitKey {
             Err(Trouble::Refused(_)) => Ok(()),
             Err(trouble) => Err(trouble),
             Ok(_) => Err(Trouble::Unavailable(format!(
-                "the key {} isn't a derived one: make another with derived=true",
+                "the key {} does not have key derivation enabled: create another with derived=true",
                 self.id
             ))),
         }
@@ -158,8 +158,8 @@ impl TransitKey {
         let answer = self.vault.post(&path, &Encrypt { plaintext, context }).await;
         let Answer { data: Encrypted { ciphertext } } =
             answer.map_err(|trouble| match trouble {
-                // Encryption has no ciphertext to refuse, so a refusal means that the key is
-                // unusable.
+                // An encrypt request has no ciphertext that could be invalid, so a rejection means that the
+                // key is unusable.
                 Trouble::Refused(reason) => Trouble::Unavailable(reason),
                 trouble => trouble,
             })?;
@@ -169,7 +169,7 @@ impl TransitKey {
 
     async fn decrypt(&self, context: Option<&str>, wrapped_key: &[u8]) -> Result<DataKey, Trouble> {
         let ciphertext = str::from_utf8(wrapped_key)
-            .map_err(|_| Trouble::Refused("its data key isn't one of Vault's".to_owned()))?;
+            .map_err(|_| Trouble::Refused("its data key is not a Vault ciphertext".to_owned()))?;
         let path = format!("{}/decrypt/{}", self.mount, self.name);
         let Answer { data: Decrypted { plaintext } } =
             self.vault.post(&path, &Decrypt { ciphertext, context }).await?;
@@ -178,7 +178,7 @@ impl TransitKey {
     }
 }
 
-/// The version in `vault:v12:…`; 0 where there is none.
+/// Returns the version in `vault:v12:…`, or 0 if there is none.
 fn version(wrapped_key: &[u8]) -> u64 {
     let version = str::from_utf8(wrapped_key).ok().and_then(|text| text.split(':').nth(1));
     version.and_then(|text| text.strip_prefix('v')?.parse().ok()).unwrap_or(0)

@@ -1,13 +1,13 @@
-//! The failures of a key provider.
+//! Key provider errors.
 
 /// Why a provider failed to wrap or unwrap a data key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Trouble {
-    /// The provider doesn't answer, or can't serve now.
+    /// The provider is unreachable or temporarily unable to serve requests.
     Unavailable(String),
-    /// The provider says that this key doesn't open the wrapped data key.
+    /// The provider reports that this key can't unwrap the data key.
     Refused(String),
-    /// The provider says that the key is disabled, deleted or forbidden. Unlike in an outage,
-    /// cached data keys must not be used on.
+    /// The provider reports that the key is disabled or deleted, or denies access to it. Unlike during an
+    /// outage, cached data keys must not be used as a fallback.
     Denied(String),
 }

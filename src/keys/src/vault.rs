@@ -1,11 +1,11 @@
-//! A client of Vault or OpenBao that logs in and keeps its token valid.
+//! A Vault or OpenBao client that logs in and keeps its token valid.
 //!
 //! ```text
-//!   login ──► token, valid for its lease ──► renewed when two thirds are over ──► refused? login again
+//!   login ──► token, valid for its lease ──► renewed after 2/3 of the lease ──► rejected? log in again
 //! ```
 //!
-//! When a configured token is refused, the token's file is read again, because an agent beside the
-//! gateway may have written a new token.
+//! If a configured token is rejected, its file is read again, because a sidecar agent may have written a new
+//! token.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -25,57 +25,56 @@ use zeroize::Zeroizing;
 use super::guard::PROVIDER_TIMEOUT;
 use super::trouble::Trouble;
 
-/// Most bytes of an answer; a data key and its wrapped form have a few hundred.
+/// Maximum size of a response, in bytes. A data key and its wrapped form take a few hundred.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
-/// Pause before a request is sent again to a server that isn't up to date.
+/// Delay before retrying a request to a server whose replicated state is lagging.
 const SYNC_PAUSE: Duration = Duration::from_millis(100);
-/// The pause after a new login failed to cure a refusal. Each login leaves a lease behind at the
+/// Delay before the next login, after a new login failed to resolve a 403. Each login leaves a lease on the
 /// server.
 const VAIN_LOGIN_PAUSE: Duration = Duration::from_secs(5 * 60);
 /// The Transit engine's message for a deleted key.
 const NO_SUCH_KEY: &str = "encryption key not found";
 
-/// Where the server is, and how this node logs in.
+/// The server's address and this node's authentication settings.
 pub struct VaultSettings {
     /// The server's base URL, such as `https://host:port`.
     pub address: String,
     /// The Vault namespace, if the server uses namespaces.
     pub namespace: Option<String>,
-    /// PEM file of the authorities that may sign the server's certificate; by default this
-    /// machine's authorities.
+    /// PEM bundle of the CAs trusted to sign the server's certificate. Defaults to the system trust store.
     pub ca: Option<PathBuf>,
-    /// How this node authenticates at the server.
+    /// How this node authenticates to the server.
     pub login: Login,
 }
 
-/// The ways to authenticate at the server.
+/// The supported auth methods.
 pub enum Login {
     /// A token from the configuration.
     Token(GivenSecret),
-    /// An AppRole login, by role id and secret id.
+    /// AppRole authentication, with a role ID and secret ID.
     AppRole {
-        /// Where the method is mounted.
+        /// The auth method's mount path.
         mount: String,
-        /// The role's id.
+        /// The role ID.
         role_id: String,
-        /// The secret half of the AppRole's credentials.
+        /// The secret ID.
         secret_id: GivenSecret,
     },
     /// A Kubernetes service account.
     Kubernetes {
-        /// Where the method is mounted.
+        /// The auth method's mount path.
         mount: String,
         /// The Vault role that the service account is bound to.
         role: String,
-        /// File with the account's token, which Kubernetes replaces now and then.
+        /// The file containing the service account token, which Kubernetes rotates periodically.
         token_file: PathBuf,
     },
 }
 
-/// A secret from the configuration. A secret that came from a file can be read again.
+/// A secret from the configuration. If it came from a file, it can be reloaded.
 pub struct GivenSecret {
-    /// The secret as it was read at the start.
+    /// The secret as read at startup.
     pub text: Zeroizing<String>,
     /// The file from which a newer secret can be read.
     pub file: Option<PathBuf>,
@@ -103,37 +102,37 @@ async fn read(path: &PathBuf) -> Result<Wiped, Trouble> {
 /// Why the Vault client could not be created.
 #[derive(Debug, Error)]
 pub enum VaultError {
-    /// The authorities' file can't be used; the text names it.
-    #[error("could not read the authorities of Vault's certificate: {0}")]
+    /// The CA bundle can't be used. The message includes its path.
+    #[error("could not read the CA bundle for Vault: {0}")]
     Ca(String),
     /// The environment's proxy setting is malformed.
-    #[error("could not find out the way to Vault: {0}")]
+    #[error("could not configure the proxy for Vault: {0}")]
     Proxy(String),
     /// TLS can't be set up.
-    #[error("could not prepare the connection to Vault")]
+    #[error("could not create the HTTP client for Vault")]
     Client(#[source] reqwest::Error),
 }
 
-/// A client of one Vault or OpenBao server, with its current login.
+/// A client for one Vault or OpenBao server, with its current session.
 pub struct Vault {
     client: Client,
     address: String,
     namespace: Option<String>,
     login: Login,
     session: Mutex<Option<Session>>,
-    /// When a new login last failed to cure a refusal.
+    /// The last time that a new login failed to resolve a 403.
     vain_login: Mutex<Option<Instant>>,
 }
 
 /// A Vault token with its lease.
 struct Session {
     token: Wiped,
-    /// When the token is renewed, and when it expires; `None` for a token without expiry.
+    /// The token's renewal time and expiration time; `None` if it doesn't expire.
     lease: Option<(Instant, Instant)>,
     renewable: bool,
 }
 
-/// A text in a message, wiped from memory when dropped.
+/// A string in a request or response that is zeroized on drop.
 #[derive(Clone)]
 pub(super) struct Wiped(pub(super) Zeroizing<String>);
 
@@ -149,7 +148,7 @@ impl Serialize for Wiped {
     }
 }
 
-/// The server's answer to a login or a renewal.
+/// The server's response to a login or renewal.
 #[derive(Deserialize)]
 struct Granted {
     auth: Grant,
@@ -162,7 +161,7 @@ struct Grant {
     renewable: bool,
 }
 
-/// The server's answer to a token lookup.
+/// The server's response to a token lookup.
 #[derive(Deserialize)]
 struct LookedUp {
     data: TokenFacts,
@@ -170,7 +169,7 @@ struct LookedUp {
 
 #[derive(Deserialize)]
 struct TokenFacts {
-    /// Seconds; 0 for a token without expiry.
+    /// In seconds; 0 if the token doesn't expire.
     ttl: u64,
     #[serde(default)]
     renewable: bool,
@@ -182,7 +181,7 @@ struct Refusals {
     errors: Vec<String>,
 }
 
-/// A decoded answer, or the status and reason of a refusal.
+/// A decoded response, or the status and message of an error response.
 type Answer<T> = Result<T, (StatusCode, String)>;
 
 impl Session {
@@ -196,7 +195,7 @@ impl Session {
 }
 
 impl Vault {
-    /// Creates a client without contacting the server. Reads the authorities' file; for start only.
+    /// Creates a client without contacting the server. Reads the CA bundle, so call it only at startup.
     ///
     /// # Errors
     /// See [`VaultError`].
@@ -225,7 +224,7 @@ impl Vault {
         self.namespace.as_deref()
     }
 
-    /// Posts a request. A token that is refused is replaced by a new login, once.
+    /// Sends a POST request. If the token is rejected, logs in again and retries once.
     pub(super) async fn post<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -238,8 +237,7 @@ impl Vault {
             self.session.lock().await.take();
             let token = self.token().await?;
             answer = self.send_until_synced(path, &token, body).await?;
-            // A refusal right after a login means a missing policy, which another login won't
-            // bring.
+            // A 403 immediately after a login indicates a missing policy, which another login won't fix.
             let vain = is_forbidden(&answer).then(Instant::now);
             *self.vain_login.lock().await = vain;
         }
@@ -251,13 +249,12 @@ impl Vault {
         })
     }
 
-    /// Whether to try a new login after a refusal; `false` if that recently failed to help.
+    /// Whether to log in again after a 403. Returns `false` if that recently failed to help.
     async fn may_log_in_again(&self) -> bool {
         self.vain_login.lock().await.is_none_or(|vain| vain.elapsed() >= VAIN_LOGIN_PAUSE)
     }
 
-    /// Posts a request, and retries while the login hasn't been replicated to the server that
-    /// answers.
+    /// Sends a POST request, retrying until the login has been replicated to the responding server.
     async fn send_until_synced<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -269,7 +266,7 @@ impl Vault {
             if !matches!(&answer, Err((StatusCode::PRECONDITION_FAILED, _))) {
                 return Ok(answer);
             }
-            // The caller waits for PROVIDER_TIMEOUT at most.
+            // The loop is bounded by the caller's PROVIDER_TIMEOUT.
             sleep(SYNC_PAUSE).await;
         }
     }
@@ -301,10 +298,10 @@ impl Vault {
         session
             .as_ref()
             .map(|session| session.token.clone())
-            .ok_or_else(|| Trouble::Unavailable("the login at Vault gave no token".to_owned()))
+            .ok_or_else(|| Trouble::Unavailable("the Vault login returned no token".to_owned()))
     }
 
-    /// Renews a token; `None` where the server wants a new login.
+    /// Renews a token. Returns `None` if the server requires a new login.
     async fn renewed(&self, token: &Wiped) -> Result<Option<Session>, Trouble> {
         let nothing = serde_json::Map::new();
         let path = "auth/token/renew-self";
@@ -318,7 +315,7 @@ impl Vault {
 
     async fn log_in(&self) -> Result<Session, Trouble> {
         let refused = |(_, reason): (StatusCode, String)| {
-            Trouble::Unavailable(format!("the login is refused: {reason}"))
+            Trouble::Unavailable(format!("login failed: {reason}"))
         };
         let (mount, body) = match &self.login {
             Login::Token(token) => {
@@ -327,8 +324,8 @@ impl Vault {
                 let none: Option<&()> = None;
                 let answer = self.send::<LookedUp>(Method::GET, path, Some(&token), none).await?;
                 let TokenFacts { ttl, renewable } = match answer {
-                    // Only the policy `default` lets a token look itself up. The first use shows
-                    // whether the token works, and an expired token is read from its file again.
+                    // Token self-lookup is granted by the `default` policy, which the token may lack. Its
+                    // first use shows whether it works, and an expired token is reloaded from its file.
                     Err((StatusCode::FORBIDDEN, _)) => TokenFacts { ttl: 0, renewable: false },
                     answer => answer.map_err(refused)?.data,
                 };
@@ -384,15 +381,15 @@ impl Vault {
         let mut bytes = Zeroizing::new(Vec::with_capacity(ANSWER_BYTES_MAX));
         while let Some(chunk) = response.chunk().await.map_err(unavailable)? {
             if bytes.len() + chunk.len() > ANSWER_BYTES_MAX {
-                return Err(Trouble::Unavailable(format!("{path}: the answer is too long")));
+                return Err(Trouble::Unavailable(format!("{path}: the response is too large")));
             }
             bytes.extend_from_slice(&chunk);
         }
         if status.is_success() {
             let body = if bytes.is_empty() { b"null" } else { bytes.as_slice() };
-            // The decoder's own error could show a part of the answer.
+            // Discard the decoder's error, which could reveal part of the response.
             return serde_json::from_slice(body).map(Ok).map_err(|_| {
-                Trouble::Unavailable(format!("{path}: the answer isn't one of Vault's"))
+                Trouble::Unavailable(format!("{path}: not a valid Vault response"))
             });
         }
         let reasons = serde_json::from_slice::<Refusals>(&bytes).map(|refusals| refusals.errors);
@@ -410,7 +407,7 @@ fn first_cause(error: &dyn std::error::Error) -> String {
     cause.to_string()
 }
 
-/// The body of a login.
+/// The body of a login request.
 #[derive(Default, Serialize)]
 struct Credentials<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
