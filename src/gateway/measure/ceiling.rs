@@ -1,4 +1,5 @@
-//! The ceiling of a sink: its client, with the same settings and server, fed from memory. No journal, cursor or document is read.
+//! Measures a sink's maximum throughput by feeding its client from memory, with the same settings and server.
+//! No journal, cursor or document is read.
 
 use std::path::Path;
 use std::time::Instant;
@@ -15,7 +16,7 @@ use serde_json::Value;
 use super::Error;
 use super::names::{FORMATION, producer};
 
-/// Events in memory, with which the ceiling of any sink is measured.
+/// In-memory events for measuring the maximum throughput of any sink.
 pub struct Ceiling {
     events: Vec<Delivery>,
 }
@@ -24,7 +25,7 @@ impl Ceiling {
     /// Reads the events that a file sink wrote.
     ///
     /// # Errors
-    /// The file can't be read, or a line is no event.
+    /// The file can't be read, or a line isn't a valid event.
     pub fn read(file: &Path) -> Result<Self, Error> {
         let event = |line: &str| {
             let fields: Value = serde_json::from_str(line)?;
@@ -43,7 +44,7 @@ impl Ceiling {
         Ok(Self { events })
     }
 
-    /// Returns events per second, with every batch full and as many under way as the sink allows.
+    /// Returns the throughput in events per second, with full batches and the sink's maximum concurrency.
     ///
     /// # Errors
     /// The settings are invalid, or a delivery fails.
@@ -65,7 +66,7 @@ impl Ceiling {
             &node,
         ))?;
         let shape = destination.shape();
-        // As a worker does: the first attempt connects, alone.
+        // As in a worker, the first attempt runs alone and establishes the connection.
         let (first, rest) = self.events.split_at(1);
         destination.deliver(first).await?;
         let began = Instant::now();

@@ -1,4 +1,5 @@
-//! Real Automerge changes of 512 bytes, journalled from inside the leading node. The Postgres sink loads their documents.
+//! Appends real 512-byte Automerge changes to the journal from within the leader. They have to be real because
+//! the Postgres sink loads their documents.
 
 use std::time::Duration;
 
@@ -16,30 +17,30 @@ use tokio::time::{Instant, sleep_until};
 use super::Error;
 use super::names::{FORMATION, producer};
 
-/// Documents that the changes are about, in turn.
+/// Number of documents that the changes are spread across, round-robin.
 const DOCUMENTS: usize = 1000;
-/// Changes of one document that follow one another.
+/// Number of consecutive changes to one document (a run).
 const RUN_CHANGES: usize = 10;
-/// Runs in one command, of a backlog and of live changes.
+/// Number of runs per command, for a backlog and for live changes.
 const BACKLOG_RUNS: usize = 50;
 const LIVE_RUNS: usize = 5;
-/// Random bytes that a change writes, in hexadecimal; with Automerge's own that makes 512.
+/// Number of random bytes that a change writes, hex-encoded. With Automerge's overhead, the total is 512.
 const NOISE_BYTES: usize = 204;
 
-/// What the leader is to journal.
+/// The changes that the leader should append to the journal.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Changes {
-    /// Number of the organisation.
+    /// The producer organization's number.
     pub producer: usize,
-    /// How many changes; a multiple of ten, the length of a run.
+    /// Number of changes. Must be a multiple of ten, the length of a run.
     pub count: usize,
-    /// Changes a second; `None` for as fast as possible.
+    /// Changes per second; `None` for as fast as possible.
     pub per_second: Option<u32>,
 }
 
 impl Changes {
-    /// Makes all changes, and then journals them. `order` keeps the documents of different orders
-    /// apart.
+    /// Generates all changes, then appends them to the journal. `order` gives each load request its own
+    /// documents.
     pub(super) async fn journal(self, work: &LeaderWork, order: u64) -> Result<(), Error> {
         let runs = tokio::task::spawn_blocking(move || self.runs(order)).await??;
         let runs_at_once = self.per_second.map_or(BACKLOG_RUNS, |_| LIVE_RUNS);
@@ -57,7 +58,7 @@ impl Changes {
             };
             let outcome = work.propose(Command::AppendChanges(append)).await?.outcome;
             if !matches!(outcome, Outcome::Appended { .. }) {
-                return Err(format!("the state answered a batch with {outcome:?}").into());
+                return Err(format!("unexpected outcome for a batch: {outcome:?}").into());
             }
         }
         Ok(())
@@ -86,7 +87,7 @@ fn change(document: &mut AutoCommit) -> Result<SequencedEvent, Error> {
     getrandom::fill(&mut noise)?;
     let text = hex::encode(noise);
     document.put(ROOT, "text", &text)?;
-    let change = document.get_last_local_change().ok_or("a write made no change")?;
+    let change = document.get_last_local_change().ok_or("a write produced no change")?;
     Ok(SequencedEvent::Inline(NewEvent {
         change_hash: Hash32(change.hash().0),
         actor: change.actor_id().to_hex_string(),

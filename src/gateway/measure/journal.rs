@@ -1,11 +1,12 @@
-//! Journal appends from inside a leading node, as the observer of meshes makes them.
+//! Generates journal load from within the leader, in the same way as the mesh observer.
 //!
-//! The observer runs in the leader's process, so this load does too: `bench-journal-node` is `serve` with [`drive`] as
-//! further leader work. As in the observer's pipeline, each producer is an organisation with one command in flight. A
-//! command holds all of the producer's changes in flight, in sync messages of 50 changes of one document.
+//! The observer runs in the leader's process, so this load does too: `bench-journal-node` is `serve` with
+//! [`drive`] as an additional leader task. As in the observer's pipeline, each producer is an organization with
+//! one command in flight. A command contains all of the producer's in-flight changes, grouped into sync
+//! messages of 50 changes to one document.
 //!
 //! ```text
-//!   bench ── order.json ──► directory ──► the node that leads ── AppendChanges ──► Raft
+//!   bench ── order.json ──► directory ──► leader ── AppendChanges ──► Raft
 //!         ◄─ result.json ──
 //! ```
 
@@ -24,49 +25,49 @@ use serde::{Deserialize, Serialize};
 use super::changes::Changes;
 use super::names::{FORMATION, producer};
 
-/// Bytes of every change.
+/// Size of each change, in bytes.
 pub const CHANGE_BYTES: usize = 512;
-/// Changes of one sync message, all of one document.
+/// Number of changes per sync message, all to the same document.
 const MESSAGE_CHANGES: usize = 50;
-/// Documents of each producer.
+/// Number of documents per producer.
 const DOCUMENTS: usize = 100;
-/// Producing before the clock starts.
+/// Warm-up time before measurement starts.
 const WARM_UP: Duration = Duration::from_millis(500);
-/// The file with the newest order.
+/// The file that contains the latest load request.
 const ORDER_FILE: &str = "order.json";
-/// Pause between two looks for an order.
+/// Interval for polling the load request file.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What the leader is told to do.
+/// A request for the leader to generate load.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Order {
-    /// Orders are carried out once.
+    /// Identifies the request, so that it runs only once.
     pub number: u64,
-    /// Organisations `producer-0` and so on.
+    /// Number of producer organizations, named `producer-0` and so on.
     pub producers: usize,
-    /// Changes that each producer has in flight.
+    /// Number of changes that each producer has in flight.
     pub in_flight: usize,
     /// How long the leader appends, in ms.
     pub duration_ms: u64,
-    /// Real changes for sinks, instead of the above.
+    /// If set, appends real changes for sinks instead of the synthetic load described above.
     pub changes: Option<Changes>,
 }
 
-/// The measurements of an order that the leader has carried out.
+/// The measurements from a completed load request.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Done {
-    /// The number of the order that was carried out.
+    /// The number of the request.
     pub number: u64,
-    /// Latency of each change, µs, in the order in which they were journalled.
+    /// Latency of each change in µs, in the order in which they were appended.
     pub latencies_us: Vec<u32>,
-    /// How long the clock ran.
+    /// Duration of the measurement.
     pub seconds: f64,
-    /// Why the load ended early.
+    /// Why the load stopped early.
     pub failure: Option<String>,
 }
 
 impl Order {
-    /// Leaves the order in the directory that the nodes watch.
+    /// Writes the request to the directory that the nodes watch.
     ///
     /// # Errors
     /// The file can't be written.
@@ -74,20 +75,20 @@ impl Order {
         put(&directory.join(ORDER_FILE), self)
     }
 
-    /// Returns the file in which the leader answers with a [`Done`], as JSON.
+    /// Returns the file to which the leader writes its [`Done`], as JSON.
     pub fn result_file(&self, directory: &Path) -> PathBuf {
         directory.join(format!("result-{}.json", self.number))
     }
 }
 
-/// Writes a file whole or not at all.
+/// Writes a file atomically.
 fn put(path: &Path, value: &impl Serialize) -> std::io::Result<()> {
     let beside = path.with_extension("new");
     std::fs::write(&beside, serde_json::to_vec(value)?)?;
     std::fs::rename(beside, path)
 }
 
-/// Carries out orders while this node leads.
+/// Runs load requests while this node is the leader.
 pub(crate) async fn drive(work: LeaderWork, directory: PathBuf) {
     while !work.shutdown.is_cancelled() {
         let order = std::fs::read(directory.join(ORDER_FILE)).ok();
@@ -98,11 +99,11 @@ pub(crate) async fn drive(work: LeaderWork, directory: PathBuf) {
             match carry_out(&work, &order).await {
                 Ok(done) => {
                     if let Err(error) = put(&order.result_file(&directory), &done) {
-                        tracing::error!(%error, "could not write the result of a load");
+                        tracing::error!(%error, "failed to write the load result");
                     }
                 }
-                // The next leader begins anew, as the observer does.
-                Err(reason) => tracing::warn!(%reason, "a load is begun anew"),
+                // The next leader starts over, as the observer does.
+                Err(reason) => tracing::warn!(%reason, "load interrupted; restarting it"),
             }
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -112,7 +113,7 @@ pub(crate) async fn drive(work: LeaderWork, directory: PathBuf) {
 /// Runs the producers.
 ///
 /// # Errors
-/// It isn't known what became of a batch, or this node leads no more.
+/// The outcome of a batch is unknown, or this node is no longer the leader.
 async fn carry_out(work: &LeaderWork, order: &Order) -> Result<Done, ProposeError> {
     if let Some(changes) = order.changes {
         let failure =
@@ -148,15 +149,15 @@ async fn carry_out(work: &LeaderWork, order: &Order) -> Result<Done, ProposeErro
     Ok(Done { number: order.number, latencies_us, seconds, failure })
 }
 
-/// Why a producer ended early.
+/// Why a producer stopped early.
 enum Broken {
-    /// The leader can't go on with the order.
+    /// The leader can't continue the load.
     Unknown(ProposeError),
-    /// The state didn't take a batch, which is a mistake in this file.
+    /// The state machine rejected a batch, which indicates a bug in this file.
     Refused(String),
 }
 
-/// One organisation's changes.
+/// Generates one organization's changes.
 struct Producer {
     work: LeaderWork,
     org: OrgId,
@@ -164,26 +165,26 @@ struct Producer {
     /// The newest change of each document.
     heads: Vec<Option<Hash32>>,
     made: u64,
-    /// What a change is filled with; nothing in it compresses.
+    /// Incompressible filler for each change.
     noise: Vec<u8>,
 }
 
 impl Producer {
     fn new(work: LeaderWork, number: usize, order: &Order) -> Self {
         let mut noise = vec![0; CHANGE_BYTES];
-        // Without randomness the changes of two runs would be the same, and known.
-        getrandom::fill(&mut noise).expect("the kernel has randomness once it runs programs");
+        // Without randomness, a second run would produce the same changes, which the journal already has.
+        getrandom::fill(&mut noise).expect("the kernel RNG is available once programs run");
         let heads = vec![None; DOCUMENTS];
         Self { work, org: producer(number), order: order.clone(), heads, made: 0, noise }
     }
 
-    /// Appends until `end`, and returns the latency of each change from `start` on.
+    /// Appends until `end`, and returns the latency of each change sent since `start`.
     async fn run(mut self, start: Instant, end: Instant) -> Result<Vec<Duration>, Broken> {
         let mut latencies = Vec::new();
         loop {
             let command = self.command();
             let began = Instant::now();
-            // On a machine that is too busy for one command in all that time, one is measured all the same.
+            // Measure at least one command, even if the machine is too busy to start one within the window.
             if began >= end && !latencies.is_empty() {
                 return Ok(latencies);
             }
@@ -196,14 +197,14 @@ impl Producer {
         }
     }
 
-    /// Proposes until the cluster decides, as the observer does: where nothing happened, again.
+    /// Proposes a command and, like the observer, retries if the proposal had no effect.
     async fn journal(&self, command: Command) -> Result<(), Broken> {
         loop {
             match self.work.propose(command.clone()).await {
                 Ok(committed) => match committed.outcome {
                     Outcome::Appended { known: 0, .. } => return Ok(()),
                     other => {
-                        let reason = format!("the state answered a batch with {other:?}");
+                        let reason = format!("unexpected outcome for a batch: {other:?}");
                         return Err(Broken::Refused(reason));
                     }
                 },
@@ -215,7 +216,7 @@ impl Producer {
         }
     }
 
-    /// The next command: all that is in flight, in sync messages of one document each.
+    /// Builds the next command from all in-flight changes, grouped into sync messages of one document each.
     fn command(&mut self) -> Command {
         let mut left = self.order.in_flight;
         let mut batches = Vec::new();
@@ -240,12 +241,12 @@ impl Producer {
         })
     }
 
-    /// The next change of a document; builds on the one before.
+    /// Builds a document's next change, which depends on the previous one.
     fn event(&mut self, document: usize) -> NewEvent {
         self.made += 1;
         self.noise[..8].copy_from_slice(&self.made.to_be_bytes());
         let bytes = self.noise.clone();
-        // To the journal a hash is only a name; computing the real one is the mesh's work.
+        // The journal treats the hash as an opaque ID. The mesh is responsible for computing the real one.
         let mut change_hash = [0; 32];
         change_hash.copy_from_slice(&bytes[..32]);
         let change_hash = Hash32(change_hash);

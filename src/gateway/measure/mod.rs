@@ -1,8 +1,8 @@
-//! The parts of the benchmarks that need the gateway's internals. All others are in `tools/bench`.
+//! The parts of the benchmarks that need the gateway's internals. The rest is in `tools/bench`.
 //!
-//! * `journal`, `changes`: appends from inside a leading node. They are in the gateway's binary, so that the journal
-//!   that is measured and profiled is the one that is shipped.
-//! * `ceiling`: a sink's client fed from memory. Only the benchmark's process calls this code.
+//! * `journal`, `changes`: append to the journal from within the leader. They are part of the gateway binary,
+//!   so that the journal that is measured and profiled is the one that ships.
+//! * `ceiling`: feeds a sink's client from memory. Only the benchmark process calls this code.
 
 mod ceiling;
 mod changes;

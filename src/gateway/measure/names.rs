@@ -1,11 +1,11 @@
-//! The organisations and the formation that loads write to.
+//! The organizations and formation that benchmark loads write to.
 
 use peat_gateway_state::ids::OrgId;
 
-/// The formation of each producer's organisation.
+/// The formation in each producer's organization.
 pub const FORMATION: &str = "field";
 
-/// Returns the id of a producer's organisation.
+/// Returns the ID of a producer's organization.
 pub fn producer(number: usize) -> OrgId {
     OrgId::from_trusted(format!("producer-{number}"))
 }

@@ -1,8 +1,8 @@
-//! Which addresses an organisation's webhooks and identity providers may have: public ones, so that a tenant can't
-//! reach into the network that the gateway stands in.
+//! Restricts an organization's webhooks and identity providers to public addresses, so that a tenant can't
+//! reach the gateway's internal network (SSRF).
 //!
-//! The check is made on resolved addresses at every new connection, so a name that changes its
-//! address later doesn't get around it; and on literal addresses, which are never resolved.
+//! Resolved addresses are checked on every new connection, so changing a DNS record later doesn't bypass the
+//! check. IP literals are never resolved, so they are checked separately.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -14,11 +14,11 @@ use super::public::is_public;
 
 /// Resolves names with the system's resolver and drops addresses that aren't public.
 pub struct GuardedResolver {
-    /// Keeps all addresses.
+    /// Disables the filtering.
     pub allow_private: bool,
-    /// The operator's proxy: all its addresses are kept.
+    /// The host of the operator's proxy, whose addresses are never filtered.
     pub proxy: Option<String>,
-    /// The variable that allows private addresses, for the refusal's text.
+    /// The environment variable that allows private addresses, for the error message.
     pub setting: &'static str,
 }
 
@@ -41,10 +41,10 @@ impl Resolve for GuardedResolver {
     }
 }
 
-/// Refuses a URL whose host is a literal address that isn't public.
+/// Rejects a URL whose host is a non-public IP literal.
 ///
 /// # Errors
-/// Says so, for people.
+/// Returns a human-readable message if the address isn't public.
 pub fn check_host(url: &Url, setting: &str) -> Result<(), String> {
     let host = url.host_str().unwrap_or_default();
     let literal = host.trim_start_matches('[').trim_end_matches(']');
@@ -56,7 +56,7 @@ pub fn check_host(url: &Url, setting: &str) -> Result<(), String> {
 
 fn refusal(host: &str, setting: &str) -> String {
     format!(
-        "{host} has no public address; loopback and private networks must be allowed in the node's \
-         configuration, with {setting}"
+        "{host} has no public address; to allow loopback and private networks, set {setting} in \
+         the node's configuration"
     )
 }

@@ -1,12 +1,13 @@
-//! What all HTTP clients of this product have in common: trusted authorities and proxies.
+//! Configuration shared by all of the gateway's HTTP clients: trusted CAs and proxies.
 //!
 //! ```text
-//!   request ──► on this machine, or in NO_PROXY? ──► directly ──┐
+//!   request ──► to localhost, or in NO_PROXY? ─────► directly ──┐
 //!                          └── no ──► http_proxy, https_proxy ──┴──► TLS: trust
 //! ```
 //!
-//! Webhooks are an exception: they go to addresses that tenants name, and through `PEAT_WEBHOOK_PROXY` only. The
-//! identity providers of tenants are asked directly while `guard` must see their addresses.
+//! Webhooks are an exception: tenants choose their addresses, and the only proxy they use is
+//! `PEAT_WEBHOOK_PROXY`. Tenants' identity providers are contacted directly whenever `guard` has to check their
+//! addresses.
 
 pub mod guard;
 pub mod proxy;
@@ -17,17 +18,16 @@ use peat_gateway_host::environment::{Environment, Process};
 use reqwest::ClientBuilder;
 use rustls::pki_types::CertificateDer;
 
-/// Begins a client. `authorities` are the only ones that may sign the servers' certificates; `None`
-/// means the authorities that this machine trusts.
+/// Returns a client builder that trusts only the CAs in `authorities`, or the system trust store if it is
+/// `None`.
 ///
 /// # Errors
-/// A variable names a proxy that is none.
+/// A proxy environment variable is invalid.
 pub fn builder(authorities: Option<Vec<CertificateDer<'static>>>) -> Result<ClientBuilder, String> {
     let proxies = proxy::read(&Process.variables())?;
     let client = reqwest::Client::builder()
         .tls_backend_preconfigured(trust::settings(authorities))
-        // Otherwise reqwest would read the variables itself, and send requests for this machine to
-        // a proxy.
+        // Otherwise reqwest would read the variables itself and send localhost requests to a proxy.
         .no_proxy();
     Ok(proxies.into_iter().fold(client, ClientBuilder::proxy))
 }

@@ -1,6 +1,6 @@
-//! Chooses a request's proxy as curl does, by `http_proxy`, `https_proxy`, `all_proxy` and
-//! `no_proxy` in either case. Requests to this machine never use a proxy: a remote proxy would look
-//! for the gateway on its own machine, and get the administrator's token.
+//! Selects a request's proxy the way curl does, from `http_proxy`, `https_proxy`, `all_proxy` and `no_proxy`
+//! in lowercase or uppercase. Requests to localhost never use a proxy: a remote proxy would connect to its own
+//! machine instead of the gateway, and would receive the administrator's token.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -8,13 +8,13 @@ use std::net::IpAddr;
 use peat_gateway_cluster::saved_text::{trim, unquoted};
 use reqwest::{NoProxy, Proxy, Url};
 
-/// This machine, in every spelling that a URL keeps.
+/// Every form of the local host that remains after URL normalization.
 const OWN: &str = "localhost,localhost.,127.0.0.0/8,0.0.0.0,::1,::,::ffff:7f00:0/104";
 
-/// Reads the proxies that the environment names.
+/// Reads the proxies configured in the environment.
 ///
 /// # Errors
-/// A variable is no URL. The message leaves out the value, which may hold a password.
+/// A variable isn't a valid URL. The message omits the value, which may contain a password.
 pub(crate) fn read(variables: &BTreeMap<String, String>) -> Result<Vec<Proxy>, String> {
     let direct = NoProxy::from_string(&direct(value(variables, "no_proxy").unwrap_or_default()));
     let mut proxies = Vec::new();
@@ -31,7 +31,7 @@ pub(crate) fn read(variables: &BTreeMap<String, String>) -> Result<Vec<Proxy>, S
 /// this pair.
 ///
 /// # Errors
-/// As [`read`].
+/// Same as [`read`].
 #[cfg(feature = "aws-kms")]
 pub fn for_https(variables: &BTreeMap<String, String>) -> Result<Option<(Url, String)>, String> {
     let proxy = named(variables, "https_proxy")?;
@@ -39,17 +39,17 @@ pub fn for_https(variables: &BTreeMap<String, String>) -> Result<Option<(Url, St
     Ok(proxy.map(|(_, url)| (url, list)))
 }
 
-/// Returns the host of the proxy for webhooks, and the proxy itself. `no_proxy` names the endpoints that are asked
-/// directly, this machine's own among them: a proxy for webhooks may well stand in front of other receivers.
+/// Returns the webhook proxy and its host. Only the endpoints in `no_proxy` bypass it. Localhost doesn't
+/// bypass it unless listed, because a webhook proxy may front other receivers.
 ///
 /// # Errors
-/// The text is no URL. The message leaves out the text, which may hold a password.
+/// The text isn't a valid URL. The message omits the text, which may contain a password.
 #[cfg(feature = "webhook")]
 pub fn for_webhooks(
     text: &str,
     variables: &BTreeMap<String, String>,
 ) -> Result<(String, Proxy), String> {
-    let unusable = || "the setting PEAT_WEBHOOK_PROXY holds no URL of a proxy".to_owned();
+    let unusable = || "the setting PEAT_WEBHOOK_PROXY is not a valid proxy URL".to_owned();
     let url = url(text).ok_or_else(unusable)?;
     let host = url.host_str().ok_or_else(unusable)?.to_owned();
     let proxy = Proxy::all(url).map_err(|_| unusable())?;
@@ -57,7 +57,7 @@ pub fn for_webhooks(
     Ok((host, proxy.no_proxy(NoProxy::from_string(&list))))
 }
 
-/// Returns the proxy that a variable names, or else the one for everything, and which variable it was.
+/// Returns the proxy in a variable, falling back to `all_proxy`, along with the name of the variable used.
 fn named<'n>(
     variables: &BTreeMap<String, String>,
     name: &'n str,
@@ -70,16 +70,16 @@ fn named<'n>(
 }
 
 fn no_url(name: &str) -> String {
-    format!("the variable {name} holds no URL of a proxy")
+    format!("the variable {name} is not a valid proxy URL")
 }
 
-/// Returns a variable in small letters, else in capitals; `None` where it is empty.
+/// Returns a variable by its lowercase name, falling back to uppercase. Returns `None` if it is empty.
 fn value<'v>(variables: &'v BTreeMap<String, String>, name: &str) -> Option<&'v str> {
     let text = variables.get(name).or_else(|| variables.get(&name.to_ascii_uppercase()))?;
     Some(unquoted(trim(text))).filter(|text| !text.is_empty())
 }
 
-/// Reads `http://proxy:3128`, or without the scheme.
+/// Parses a URL such as `http://proxy:3128`. The scheme is optional.
 fn url(text: &str) -> Option<Url> {
     let url =
         if text.contains("://") { Url::parse(text) } else { Url::parse(&format!("http://{text}")) };
@@ -91,27 +91,27 @@ fn direct(list: &str) -> String {
     OWN.to_owned() + &listed(list)
 }
 
-/// Returns a list of hosts as the client takes it, each behind a comma.
+/// Converts a host list to the client's syntax, with a comma before each entry.
 fn listed(list: &str) -> String {
     let mut direct = String::new();
     for entry in list.split([',', ';', ' ', '\t', '\n']).map(|entry| unquoted(trim(entry))) {
         match host(entry) {
             None => {}
             Some("*") => direct.push_str(",*,0.0.0.0/0,::/0"),
-            // A host is the same with a dot at its end.
+            // A trailing dot refers to the same host.
             Some(host) => direct.push_str(&format!(",{host},{host}.")),
         }
     }
     direct
 }
 
-/// Returns the host, network or domain of an entry, without port, scheme, brackets and the asterisk before a domain.
+/// Returns an entry's host, network or domain, without any port, scheme, brackets or leading wildcard.
 fn host(entry: &str) -> Option<&str> {
     let entry = entry.split_once("://").map_or(entry, |(_, rest)| rest);
     let entry = entry.strip_prefix("*.").unwrap_or(entry);
     let host = match entry.strip_prefix('[') {
         Some(rest) => rest.split(']').next()?,
-        // An IPv6 address has colons without a port behind the last one.
+        // The colons in a bare IPv6 address don't introduce a port.
         None if entry.split('/').next()?.parse::<IpAddr>().is_ok() => entry,
         None => entry.split(':').next()?,
     };
@@ -131,7 +131,7 @@ mod tests {
         given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
 
-    /// Serves this answer to every client, as a host or as a proxy.
+    /// Serves this response to every client, as either an origin server or a proxy.
     async fn serve(answer: &'static str) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn this_machine_and_what_no_proxy_names_is_asked_directly() {
+    async fn localhost_and_no_proxy_hosts_bypass_the_proxy() {
         drop(rustls::crypto::ring::default_provider().install_default());
         let (proxy, server) = (serve("by the proxy").await, serve("directly").await);
         let ask = async |given: &[(&str, &str)], host: &str| {
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_and_networks_are_named_with_and_without_brackets_and_ports() {
+    fn addresses_and_networks_are_parsed_with_and_without_brackets_and_ports() {
         for (entry, named) in [
             ("10.0.0.0/8", "10.0.0.0/8"),
             ("10.0.0.1:8080", "10.0.0.1"),
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_proxy_is_refused_without_being_shown() {
+    fn invalid_proxy_url_is_rejected_without_revealing_it() {
         let refused = read(&variables(&[("https_proxy", "http://user:canary@:0")])).unwrap_err();
         assert!(refused.contains("https_proxy") && !refused.contains("canary"), "{refused}");
     }

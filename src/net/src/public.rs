@@ -1,11 +1,10 @@
-//! Tells public addresses from private addresses. A tenant's webhook may reach only public
-//! addresses unless the operator allows more, because requests come from inside the gateway's
-//! network.
+//! Distinguishes public from private IP addresses. Requests originate inside the gateway's network, so a
+//! tenant's webhook may reach only public addresses unless the operator allows otherwise.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Whether an address is one of the public internet: not loopback, private, link-local, shared, multicast, reserved or
-/// unspecified. An IPv6 address that stands for an IPv4 one is judged as that.
+/// Whether an address is on the public internet: not loopback, private, link-local, shared, multicast,
+/// reserved or unspecified. An IPv6 address that represents an IPv4 address is classified as that address.
 pub fn is_public(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(address) => is_public_v4(address),
@@ -37,7 +36,7 @@ fn is_public_v4(address: Ipv4Addr) -> bool {
         // Protocol assignments, and the former 6to4 relays.
         || (a == 192 && b == 0 && c == 0)
         || (a == 192 && b == 88 && c == 99)
-        // Benchmarks, 198.18.0.0/15.
+        // Benchmarking, 198.18.0.0/15.
         || (a == 198 && (18..20).contains(&b))
         // Reserved, and broadcast.
         || a >= 240;
@@ -46,14 +45,14 @@ fn is_public_v4(address: Ipv4Addr) -> bool {
 
 fn is_public_v6(address: Ipv6Addr) -> bool {
     let segments = address.segments();
-    // Only 2000::/3 is assigned to the internet; this leaves out loopback, unique local, link local,
-    // site local, multicast and addresses that embed IPv4 at the low end.
+    // Only 2000::/3 is allocated for global unicast. This excludes loopback, unique local, link-local,
+    // site-local and multicast addresses, and those that embed IPv4 in their low bits.
     let is_global = segments[0] & 0xe000 == 0x2000;
     let is_special = match segments {
         // 6to4 and Teredo carry an IPv4 address; the rest of 2001::/23 is protocol assignments.
         [0x2002, ..] => true,
         [0x2001, second, ..] if second < 0x0200 => true,
-        // Only for examples in texts (RFC 3849, RFC 9637).
+        // Reserved for documentation (RFC 3849, RFC 9637).
         [0x2001, 0x0db8, ..] => true,
         [0x3fff, second, ..] if second < 0x1000 => true,
         _ => false,
@@ -66,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_addresses_of_the_internet_are_public() {
+    fn only_globally_routable_addresses_are_public() {
         let is_public = |text: &str| is_public(text.parse().unwrap());
         for text in [
             "1.1.1.1",

@@ -1,4 +1,4 @@
-//! Which server certificates this product's TLS clients trust.
+//! Server certificate verification for the gateway's TLS clients.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, UNIX_EPOCH};
@@ -11,15 +11,15 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// Returns a client's TLS settings. The client trusts only the `given` certificates and what they
-/// have signed; with `None`, this machine's authorities.
+/// Returns a TLS client configuration that trusts only the `given` certificates and those that they have
+/// signed, or the system trust store if `given` is `None`.
 pub fn settings(given: Option<Vec<CertificateDer<'static>>>) -> ClientConfig {
     build(given, true)
 }
 
-/// Returns the TLS settings of a client that asks the node beside it, and has read the node's own certificate file.
-/// The server must show a certificate of that file and prove that it has the key. The certificate's names don't count,
-/// because they seldom include loopback.
+/// Returns a TLS configuration for a client of the local node, pinned to the node's own certificate file. The
+/// server must present a certificate from that file and prove possession of its key. Hostnames aren't
+/// verified, because certificates rarely include loopback.
 pub fn pinned(chain: Vec<CertificateDer<'static>>) -> ClientConfig {
     build(Some(chain), false)
 }
@@ -30,7 +30,7 @@ fn build(given: Option<Vec<CertificateDer<'static>>>, by_name: bool) -> ClientCo
         Verifier { provider: provider.clone(), given, by_name, authorities: OnceLock::new() };
     let mut settings = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .expect("this provider speaks the default versions")
+        .expect("this provider supports the default versions")
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth();
@@ -38,14 +38,14 @@ fn build(given: Option<Vec<CertificateDer<'static>>>, by_name: bool) -> ClientCo
     settings
 }
 
-/// Judges servers' certificates.
+/// Verifies server certificates.
 #[derive(Debug)]
 struct Verifier {
     provider: Arc<CryptoProvider>,
     given: Option<Vec<CertificateDer<'static>>>,
-    /// Whether names and authorities are checked; else only the given certificates themselves are believed.
+    /// Whether to verify the hostname and CA chain. If `false`, only the given certificates are trusted.
     by_name: bool,
-    /// Read by the first handshake: a client without TLS needs none, and minimal images have none.
+    /// Loaded on the first handshake, because a client without TLS needs no CAs and minimal images have none.
     authorities: OnceLock<Result<Arc<WebPkiServerVerifier>, String>>,
 }
 
@@ -63,10 +63,10 @@ impl Verifier {
         };
         if roots.is_empty() {
             let why = match &self.given {
-                Some(_) => "none of the given certificates can be read",
+                Some(_) => "none of the provided certificates could be parsed",
                 None => {
-                    "this machine has no certificates of authorities: install ca-certificates, or name the file of \
-                     the authority that signed the server's"
+                    "no CA certificates found on this machine: install ca-certificates, or specify the CA \
+                     bundle that signed the server's certificate"
                 }
             };
             return Err(why.to_owned());
@@ -76,8 +76,9 @@ impl Verifier {
         verifier.build().map_err(|error| error.to_string())
     }
 
-    /// Whether the server shows a certificate that was given itself, in its time and under its name. Certificates that
-    /// `openssl req -x509` makes are authorities' and a server's at once, which the usual check refuses.
+    /// Whether the server presented one of the given certificates, and it is within its validity period and
+    /// matches the hostname. `openssl req -x509` creates certificates that are both a CA and a server
+    /// certificate, which standard verification rejects.
     fn is_given(&self, shown: &CertificateDer<'_>, name: &ServerName<'_>, now: UnixTime) -> bool {
         let given = self.given.iter().flatten().any(|given| given == shown);
         let now = UNIX_EPOCH + Duration::from_secs(now.as_secs());
@@ -99,7 +100,7 @@ impl ServerCertVerifier for Verifier {
         if !self.by_name {
             let is_pinned = self.given.iter().flatten().any(|given| given == shown);
             let other =
-                || Error::General("the node doesn't show the certificate of PEAT_TLS_CERT".into());
+                || Error::General("the node's certificate does not match PEAT_TLS_CERT".into());
             return is_pinned.then(ServerCertVerified::assertion).ok_or_else(other);
         }
         let verified = self.authorities()?.verify_server_cert(shown, between, name, ocsp, now);
@@ -163,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn the_usual_certificate_that_signed_itself_is_believed_where_it_is_given() {
+    fn self_signed_ca_certificate_is_trusted_if_configured() {
         let own = usual("gw.example", 2100);
         assert_eq!(believed(Some(vec![own.clone()]), &own), Ok(()));
         let (other, elsewhere) = (usual("gw.example", 2100), usual("else.where", 2100));
