@@ -1,4 +1,4 @@
-//! The development authority and the nodes' certificates, and the secrets that nodes share.
+//! The development CA, the nodes' certificates, and the secrets that the nodes share.
 
 use std::path::PathBuf;
 
@@ -10,22 +10,22 @@ use rcgen::{
 use super::DevError;
 use super::directory::{Directory, write_private};
 
-/// Files that nodes share, and their own.
+/// The paths of the shared secrets and per-node certificates.
 #[derive(Clone, Debug)]
 pub(super) struct Secrets {
-    /// The directory of the certificates.
+    /// The directory that contains the certificates.
     tls: PathBuf,
-    /// The file of the sealing key, 64 hexadecimal digits.
+    /// The file with the key-encryption key, as 64 hexadecimal digits.
     pub(super) kek: PathBuf,
     /// The file with the token that admits a node to the cluster.
     pub(super) cluster_token: PathBuf,
 }
 
 impl Secrets {
-    /// Returns the certificates and secrets of an earlier run, or makes new ones.
+    /// Returns the certificates and secrets from an earlier run, or generates new ones.
     ///
     /// # Errors
-    /// As the file system or the random source says.
+    /// A file system operation or the random number generator fails.
     pub(super) fn find_or_make(directory: &Directory, nodes: u16) -> Result<Self, DevError> {
         let tls = directory.subdirectory("tls")?;
         let secrets = directory.subdirectory("secrets")?;
@@ -36,7 +36,7 @@ impl Secrets {
                 write_private(path, random_hex()?.as_bytes())?;
             }
         }
-        // The authority is written last: it says that all certificates are there.
+        // The CA certificate is written last, so its presence means that all certificates exist.
         if !made.authority().exists() {
             make_certificates(&made, nodes)
                 .map_err(|error| DevError::Certificates(error.to_string()))?
@@ -46,30 +46,30 @@ impl Secrets {
         Ok(made)
     }
 
-    /// PEM of the authority.
+    /// Returns the path of the CA certificate (PEM).
     pub(super) fn authority(&self) -> PathBuf {
         self.tls.join("ca.pem")
     }
 
-    /// PEM of a node's certificate; nodes count from 1.
+    /// Returns the path of a node's certificate (PEM). Nodes are numbered from 1.
     pub(super) fn certificate(&self, node: u16) -> PathBuf {
         self.tls.join(format!("node-{node}.pem"))
     }
 
-    /// PEM of a node's key.
+    /// Returns the path of a node's private key (PEM).
     pub(super) fn key(&self, node: u16) -> PathBuf {
         self.tls.join(format!("node-{node}-key.pem"))
     }
 }
 
-/// 32 random bytes as text.
+/// Returns 32 random bytes, hex-encoded.
 fn random_hex() -> Result<String, DevError> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).map_err(|error| DevError::Certificates(error.to_string()))?;
     Ok(hex::encode(bytes))
 }
 
-/// The authority's key is used here and forgotten: nobody can sign another node later.
+/// Generates the certificates. The CA's key is discarded afterward, so no more certificates can be signed.
 fn make_certificates(
     secrets: &Secrets,
     nodes: u16,
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_and_secrets_are_made_once_and_kept() {
+    fn certificates_and_secrets_are_generated_once_and_reused() {
         let root = tempfile::tempdir().unwrap();
         let directory = Directory::open(root.path(), false).unwrap();
         let secrets = Secrets::find_or_make(&directory, 2).unwrap();

@@ -1,13 +1,13 @@
-//! The directory of `dev`: marked as ours, locked by one process.
+//! The `dev` data directory, which is identified by a marker file and locked by one process.
 //!
 //! ```text
-//!   DIR/.peat-dev           the mark and the lock
-//!   DIR/dev.json            ports and identities that a second run continues with
-//!   DIR/tls/                authority, node certificates
+//!   DIR/.peat-dev           marker and lock file
+//!   DIR/dev.json            ports that later runs reuse
+//!   DIR/tls/                CA and node certificates
 //!   DIR/secrets/            key-encryption key, cluster token
 //!   DIR/node-1/{data,pid,log} …
 //!   DIR/mesh-node/{pid,log,credentials,…}
-//!   DIR/sink/               what the file sink writes
+//!   DIR/sink/               output of the file sink
 //! ```
 
 use std::fs::{File, OpenOptions, TryLockError};
@@ -19,13 +19,13 @@ use peat_gateway_cli::tool::replace_private_file;
 
 use super::DevError;
 
-/// The file that says that a directory is ours, and that holds the lock.
+/// The file that marks a directory as created by `dev`. It also serves as the lock file.
 const MARKER: &str = ".peat-dev";
-/// The content of the file that marks the directory as ours.
+/// The contents of the marker file.
 const MARKER_TEXT: &str =
     "made by `peat-gateway dev`; `--fresh` deletes everything in this directory\n";
 
-/// The locked directory. The lock ends with the process, however it ends.
+/// The locked directory. The lock is released when the process exits, for any reason.
 #[derive(Debug)]
 pub(super) struct Directory {
     path: PathBuf,
@@ -33,10 +33,10 @@ pub(super) struct Directory {
 }
 
 impl Directory {
-    /// Opens or makes the directory, and empties it where `fresh` says so.
+    /// Opens or creates the directory, and empties it if `fresh` is set.
     ///
     /// # Errors
-    /// The directory is in use by another `dev` or holds other files, or the file system refuses.
+    /// The directory is in use by another `dev` or contains unrelated files, or a file system operation fails.
     pub(super) fn open(path: &Path, fresh: bool) -> Result<Self, DevError> {
         let failed = |what: &str, source| DevError::Directory {
             path: path.to_owned(),
@@ -44,7 +44,7 @@ impl Directory {
             source,
         };
         std::fs::create_dir_all(path).map_err(|error| failed("create", error))?;
-        // Children run elsewhere, so relative paths must not reach them.
+        // Children may have a different working directory, so they must be given absolute paths.
         let path = path.canonicalize().map_err(|error| failed("open", error))?;
         let marker = path.join(MARKER);
         let has_marker = marker.exists();
@@ -71,15 +71,15 @@ impl Directory {
         Ok(Self { path, _lock: lock })
     }
 
-    /// The absolute path.
+    /// Returns the absolute path.
     pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Returns a subdirectory's path, made where it is missing, for the owner only.
+    /// Returns a subdirectory's path, creating it if necessary. Only the owner can access it.
     ///
     /// # Errors
-    /// As the file system says.
+    /// A file system operation fails.
     pub(super) fn subdirectory(&self, name: &str) -> Result<PathBuf, DevError> {
         let path = self.path.join(name);
         let made = std::fs::create_dir_all(&path)
@@ -93,7 +93,7 @@ impl Directory {
     }
 }
 
-/// Deletes everything but the mark, which holds the lock.
+/// Deletes everything except the marker file, which holds the lock.
 fn empty(path: &Path) -> io::Result<()> {
     for entry in std::fs::read_dir(path)? {
         let entry = entry?;
@@ -109,10 +109,10 @@ fn empty(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes a file that only its owner may read, whole or not at all.
+/// Atomically writes a file that only its owner can read.
 ///
 /// # Errors
-/// As the file system says.
+/// A file system operation fails.
 pub(super) fn write_private(path: &Path, content: &[u8]) -> Result<(), DevError> {
     replace_private_file(path, content).map_err(|source| DevError::Directory {
         path: path.to_owned(),
@@ -148,7 +148,7 @@ mod tests {
         std::fs::create_dir(ours.join("node-1")).unwrap();
         std::fs::write(ours.join("node-1/log"), "x").unwrap();
         drop(Directory::open(&ours, false).unwrap());
-        assert!(ours.join("node-1/log").exists(), "without --fresh everything stays");
+        assert!(ours.join("node-1/log").exists(), "without --fresh nothing is deleted");
         let _lock = Directory::open(&ours, true).unwrap();
         assert!(!ours.join("node-1").exists());
         assert!(matches!(Directory::open(&ours, true), Err(DevError::InUse { .. })));

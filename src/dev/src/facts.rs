@@ -1,4 +1,4 @@
-//! What is shown: the leader, how far each node is, and how fast changes flow.
+//! The displayed status: the leader, each node's progress, and change throughput.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -10,10 +10,10 @@ use serde_json::Value;
 
 use super::names::ORG;
 
-/// Samples over which rates are averaged: a few seconds, so that numbers can be read.
+/// Number of samples that rates are averaged over. A few seconds keeps the numbers stable enough to read.
 const SAMPLES_KEPT: usize = 6;
 
-/// One node, as the cluster shows it.
+/// A node's status, as reported by the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct NodeFacts {
     /// URL of its HTTP API.
@@ -26,12 +26,12 @@ pub(super) struct NodeFacts {
     pub(super) applied_index: u64,
 }
 
-/// A sink at a server.
+/// A sink that delivers to an external server.
 #[derive(Debug)]
 pub(super) struct ServerSink {
     pub(super) kind: &'static str,
     pub(super) id: String,
-    /// The sink's state and progress as last heard, ready to be shown.
+    /// The sink's last known state and progress, formatted for display.
     pub(super) line: String,
 }
 
@@ -49,7 +49,7 @@ impl ServerSink {
             );
             let (acknowledged, lag) = (&cursor.body["acknowledged"], &cursor.body["lag"]);
             self.line = format!(
-                "{:<8} {state} acknowledged={acknowledged} behind={lag} {}",
+                "{:<8} {state} acknowledged={acknowledged} lag={lag} {}",
                 self.kind,
                 reason.escape_debug()
             );
@@ -57,7 +57,7 @@ impl ServerSink {
     }
 }
 
-/// Totals at one moment.
+/// Totals at a point in time.
 #[derive(Clone, Copy, Debug)]
 struct Sample {
     at: Instant,
@@ -66,12 +66,12 @@ struct Sample {
     sink: u64,
 }
 
-/// Everything that is shown.
+/// The complete displayed status.
 #[derive(Debug, Default)]
 pub(super) struct Facts {
-    /// All nodes, as far as any of them answered.
+    /// All nodes, from the last successful response.
     pub(super) nodes: Vec<NodeFacts>,
-    /// The sinks besides the file sink.
+    /// The sinks other than the file sink.
     pub(super) server_sinks: Vec<ServerSink>,
     samples: VecDeque<Sample>,
     /// Sequence of the journal's newest event.
@@ -90,8 +90,8 @@ pub(super) struct Rates {
 }
 
 impl Facts {
-    /// Asks the cluster. A fact whose request fails keeps its last value. The sink's cursor tells the
-    /// journal's end too.
+    /// Queries the cluster. If a request fails, its values are left unchanged. The sink's cursor response
+    /// also includes the journal's head.
     pub(super) async fn fetch(&mut self, client: &Client, sink: &str) {
         let cursor =
             Call::get(&["orgs", ORG, "sinks", sink, "cursor"]).query("consistency", "stale");
@@ -111,7 +111,7 @@ impl Facts {
         }
     }
 
-    /// Adds totals of this moment.
+    /// Records a sample of the current totals.
     pub(super) fn sample(&mut self, mesh: u64, sink: u64) {
         self.samples.push_back(Sample { at: Instant::now(), mesh, journal: self.journal, sink });
         if self.samples.len() > SAMPLES_KEPT {
@@ -119,12 +119,12 @@ impl Facts {
         }
     }
 
-    /// Totals: written by the mesh node, journalled, written by the sink.
+    /// Returns the totals written by the mesh node, appended to the journal, and written by the sink.
     pub(super) fn totals(&self) -> (u64, u64, u64) {
         self.samples.back().map_or((0, 0, 0), |last| (last.mesh, last.journal, last.sink))
     }
 
-    /// The flow over the last seconds. A total that shrank (a process began anew) counts as none.
+    /// Returns the rates over the last few seconds. If a total decreased after a restart, its rate is zero.
     pub(super) fn rates(&self) -> Rates {
         let (Some(first), Some(last)) = (self.samples.front(), self.samples.back()) else {
             return Rates::default();
@@ -133,7 +133,7 @@ impl Facts {
         if seconds <= 0.0 {
             return Rates::default();
         }
-        #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
+        #[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
         let rate = |from: u64, to: u64| to.saturating_sub(from) as f64 / seconds;
         Rates {
             mesh: rate(first.mesh, last.mesh),
@@ -142,12 +142,12 @@ impl Facts {
         }
     }
 
-    /// The node with this address.
+    /// Returns the node with this address.
     pub(super) fn node(&self, address: &str) -> Option<&NodeFacts> {
         self.nodes.iter().find(|node| node.address == address)
     }
 
-    /// The address of the node that leads.
+    /// Returns the leader's address.
     pub(super) fn leader(&self) -> Option<&str> {
         self.nodes.iter().find(|node| node.role == "leader").map(|node| node.address.as_str())
     }

@@ -1,4 +1,4 @@
-//! The user's requests: keys on a screen, or lines on stdin.
+//! User input: key presses in full-screen mode, or lines on stdin.
 
 use std::io::BufRead;
 use std::time::Duration;
@@ -6,31 +6,31 @@ use std::time::Duration;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
 use tokio::sync::mpsc;
 
-/// Most requests in the queue; reading input pauses while the queue is full.
+/// Maximum number of queued requests. Reading input pauses while the queue is full.
 const REQUESTS_MAX: usize = 16;
-/// How often the keyboard's thread looks whether it is still needed.
+/// How often the keyboard thread checks whether it should exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A request of the user.
+/// A user command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Request {
     /// Kill the leader.
     Kill,
-    /// Start dead processes again.
+    /// Restart dead processes.
     Restart,
-    /// The terminal changed its size.
+    /// The terminal was resized.
     Redraw,
     /// Stop all child processes and exit.
     Quit,
 }
 
-/// A thread that reads, because neither terminals nor pipes can be waited for everywhere.
+/// Reads input on a dedicated thread, because terminals and pipes can't be polled portably.
 pub(super) struct Input {
     requests: mpsc::Receiver<Request>,
 }
 
 impl Input {
-    /// Reads keys of a terminal in raw mode.
+    /// Reads key presses from a terminal in raw mode.
     pub(super) fn keys() -> Self {
         Self::on_thread(|send| {
             while !send.is_closed() {
@@ -47,7 +47,7 @@ impl Input {
         })
     }
 
-    /// Reads lines: `k`, `r`, `q`. The end of input asks for nothing.
+    /// Reads the commands `k`, `r` and `q`, one per line. EOF is not treated as a command.
     pub(super) fn lines() -> Self {
         Self::on_thread(|send| {
             for line in std::io::stdin().lock().lines().map_while(Result::ok) {
@@ -62,7 +62,7 @@ impl Input {
 
     fn on_thread(read: impl FnOnce(mpsc::Sender<Request>) + Send + 'static) -> Self {
         let (send, requests) = mpsc::channel(REQUESTS_MAX);
-        // The thread is detached: it may be blocked in a read when the process ends.
+        // The thread is detached, because it may be blocked in a read when the process exits.
         drop(std::thread::spawn(move || read(send)));
         Self { requests }
     }
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_and_lines_ask_for_the_same() {
+    fn keys_and_lines_map_to_the_same_requests() {
         let key = |code, modifiers| of_event(&Event::Key(KeyEvent::new(code, modifiers)));
         assert_eq!(key(KeyCode::Char('k'), KeyModifiers::NONE), of_line("k\n"));
         assert_eq!(key(KeyCode::Char('r'), KeyModifiers::NONE), of_line(" r "));

@@ -1,14 +1,14 @@
 //! `peat-gateway dev`: three nodes, a mesh node and a sink in one terminal.
 //!
 //! ```text
-//!   dev (this process) ── starts, watches, ends ──► serve × N    on 127.0.0.1, peers with mTLS
+//!   dev (this process) ── starts, watches, stops ─► serve × N    on 127.0.0.1, peers with mTLS
 //!        │                                          mesh-node    writes documents
-//!        ├── HTTP, as any client: organisation, formation, sink, who leads, how far
+//!        ├── HTTP, like any client: organization, formation, sink, leader, progress
 //!        └── DIR/sink: what was delivered
 //! ```
 //!
-//! Nodes are processes of their own, as in production, and know nothing of `dev`. Whatever happens to
-//! this process, its children end with it ([`process`]).
+//! Nodes are separate processes, as in production, and are unaware of `dev`. However this process exits, its
+//! children exit with it ([`process`]).
 
 mod certificates;
 mod directory;
@@ -41,7 +41,7 @@ use plan::Plan;
 use screen::Screen;
 use stage::Stage;
 
-/// How often facts are fetched and shown.
+/// How often the status is fetched and displayed.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
@@ -57,68 +57,68 @@ struct Arguments {
     /// Number of gateway nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=i64::from(plan::NODES_MAX)))]
     nodes: u16,
-    /// Directory of everything; a second run goes on where the first one stopped
+    /// Data directory; a later run resumes from the state in it
     #[arg(long, value_name = "DIR", default_value = "./peat-dev", value_parser = path_argument())]
     data: PathBuf,
-    /// HTTP port of the first node; the others take the next ones
+    /// HTTP port of the first node; the other nodes use consecutive ports
     #[arg(long, default_value_t = 8080)]
     port: u16,
-    /// Changes that the mesh node writes each second
+    /// Number of changes that the mesh node writes per second
     #[arg(long, value_name = "CHANGES_PER_S", default_value_t = 20)]
     rate: u32,
-    /// Begin anew: delete everything in the directory
+    /// Delete everything in the data directory before starting
     #[arg(long)]
     fresh: bool,
-    /// Start no mesh node
+    /// Do not start a mesh node
     #[arg(long)]
     no_mesh: bool,
-    /// Print lines instead of a screen; also where stdout is no terminal
+    /// Print plain lines instead of the full-screen UI; the default if stdout is not a terminal
     #[arg(long)]
     plain: bool,
     #[command(flatten)]
     servers: SinkServers,
 }
 
-/// Why `dev` could not go on. Every message says what to do, or shows what the node said.
+/// A fatal error in `dev`. Every message explains what to do or includes the node's output.
 #[derive(Debug, Error)]
 enum DevError {
-    /// The arguments don't fit.
+    /// The arguments are invalid.
     #[error("{0}")]
     Usage(String),
-    /// Another process works here.
-    #[error("{} is in use by another `peat-gateway dev`; end it, or choose another --data", path.display())]
+    /// Another process is using the directory.
+    #[error("{} is in use by another `peat-gateway dev`; stop it, or choose another --data", path.display())]
     InUse {
         /// The directory that the other process has locked.
         path: PathBuf,
     },
-    /// The directory holds something else.
-    #[error("{} is not empty and was not made by `peat-gateway dev`; choose another --data", path.display())]
+    /// The directory contains unrelated files.
+    #[error("{} is not empty and was not created by `peat-gateway dev`; choose another --data", path.display())]
     NotOurs {
-        /// The directory that lacks the marker of `dev`.
+        /// The directory that lacks the `dev` marker file.
         path: PathBuf,
     },
-    /// The directory has another number of nodes.
-    #[error("{} holds a cluster of {held} nodes, not {asked}: say --nodes {held}, or --fresh to begin anew", path.display())]
+    /// The directory was created with a different number of nodes.
+    #[error("{} contains a cluster of {held} nodes, not {asked}: pass --nodes {held}, or --fresh to start over", path.display())]
     OtherNodes {
         /// The directory of the earlier run.
         path: PathBuf,
         /// The number of nodes whose data the directory holds.
         held: usize,
-        /// The number of nodes that `--nodes` asks for.
+        /// The number of nodes requested with `--nodes`.
         asked: u16,
     },
-    /// A port is taken.
+    /// A port is unavailable.
     #[error(
-        "port {port} on 127.0.0.1 can't be used; free it, or choose others with --port (HTTP) or --fresh (peers)"
+        "could not bind port {port} on 127.0.0.1; free it, or choose other ports with --port (HTTP) or --fresh (peers)"
     )]
     Port {
         /// The port that could not be bound.
         port: u16,
-        /// The error that binding gave.
+        /// The bind error.
         #[source]
         source: io::Error,
     },
-    /// The file system refuses.
+    /// A file system operation failed.
     #[error("could not {action} {}", path.display())]
     Directory {
         /// The file or directory that the operation failed on.
@@ -129,41 +129,41 @@ enum DevError {
         #[source]
         source: io::Error,
     },
-    /// Certificates or secrets can't be made.
-    #[error("could not make certificates and secrets: {0}")]
+    /// Certificates or secrets could not be generated.
+    #[error("could not generate certificates and secrets: {0}")]
     Certificates(String),
     /// A child can't be started.
     #[error("could not start {name}")]
     Spawn {
         /// The name of the child that didn't start.
         name: String,
-        /// The error that spawning gave.
+        /// The spawn error.
         #[source]
         source: io::Error,
     },
-    /// A child died before everything ran.
-    #[error("{name} {how}; the end of {} says:\n{tail}", log.display())]
+    /// A child exited before setup finished.
+    #[error("{name} {how}; last lines of {}:\n{tail}", log.display())]
     Died {
-        /// The name of the child that ended.
+        /// The name of the child that exited.
         name: String,
-        /// The exit code or signal, in words.
+        /// A description of the exit code or signal.
         how: String,
-        /// The file with the child's whole output.
+        /// The file with the child's full output.
         log: PathBuf,
         /// The log's last lines.
         tail: String,
     },
-    /// Setup took too long.
-    #[error("{waiting_for} did not come about within {} s; see the logs in {}", after.as_secs(), path.display())]
+    /// Setup timed out.
+    #[error("timed out waiting for {waiting_for} after {} s; see the logs in {}", after.as_secs(), path.display())]
     TooSlow {
-        /// The condition that the setup waited for, in words.
+        /// A description of the condition that setup was waiting for.
         waiting_for: String,
         /// How long the setup waited.
         after: Duration,
-        /// The directory in which the nodes' logs are.
+        /// The directory that contains the nodes' logs.
         path: PathBuf,
     },
-    /// The gateway refused a step of the setup.
+    /// The gateway rejected a setup step.
     #[error("could not {step}")]
     Step {
         /// What was attempted, such as `create the formation`.
@@ -175,13 +175,13 @@ enum DevError {
     /// The terminal can't be used.
     #[error("could not use the terminal")]
     Terminal(#[from] io::Error),
-    /// Ended by a signal before everything ran.
-    #[error("ended during setup")]
+    /// A signal arrived before setup finished.
+    #[error("interrupted during setup")]
     Interrupted,
 }
 
 impl DevError {
-    /// The exit code.
+    /// Returns the exit code.
     fn exit(&self) -> Exit {
         match self {
             DevError::Usage(_) => Exit::Usage,
@@ -192,12 +192,12 @@ impl DevError {
     }
 }
 
-/// Runs everything until the user ends it. Must be polled on the main thread (see [`process::Process::start`]).
+/// Runs the demo until the user quits. Must be polled on the main thread (see [`process::Process::start`]).
 ///
 /// # Errors
-/// See [`DevError`]. All children have ended when this returns.
+/// See [`DevError`]. All children have exited when this returns.
 async fn run(arguments: Arguments) -> Result<(), DevError> {
-    // Ports first: with a taken one, --fresh must not delete anything.
+    // Check the ports first, so that --fresh deletes nothing if one is in use.
     let http_ports = plan::http_ports(arguments.port, arguments.nodes)?;
     let directory = Directory::open(&arguments.data, arguments.fresh)?;
     let plan = Plan::load_or_make(directory.path(), arguments.nodes)?;
@@ -231,7 +231,7 @@ async fn run(arguments: Arguments) -> Result<(), DevError> {
     ended
 }
 
-/// Shows facts and does what the user asks, until the end is asked for.
+/// Displays the status and handles user input until the user quits or a signal arrives.
 async fn attend(
     stage: &mut Stage,
     plain: bool,

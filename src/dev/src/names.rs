@@ -1,12 +1,12 @@
-//! The names of everything that the demonstration creates.
+//! The names of the resources that the demo creates.
 
-/// The id of the organisation that the demonstration creates.
+/// The ID of the demo's organization.
 pub(super) const ORG: &str = "demo";
-/// The id of the formation that the demonstration's mesh node writes in.
+/// The ID of the formation that the demo's mesh node writes to.
 pub(super) const FORMATION: &str = "field";
 /// The file sink's directory name.
 pub(super) const SINK: &str = "stream";
-/// The topic, stream or schema at each server.
+/// The topic, stream or schema name on each sink server.
 pub(super) const AT_SERVERS: &str = "peat_dev";
-/// The mesh node's name in the mesh; its endpoint id is derived from it.
+/// The mesh node's name in the mesh. Its endpoint ID is derived from it.
 pub(super) const MESH_NODE: &str = "unit-1";

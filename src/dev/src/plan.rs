@@ -1,4 +1,4 @@
-//! What a second run must find again: ports and the number of nodes.
+//! Settings that persist between runs: the ports and the number of nodes.
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use super::DevError;
 use super::directory::write_private;
 
-/// Most nodes of `dev`: more would only slow one machine.
+/// Maximum number of nodes. More would only slow down a single machine.
 pub(super) const NODES_MAX: u16 = 9;
 
-/// The plan, as it stands in `dev.json`.
+/// The plan, as stored in `dev.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Plan {
@@ -23,10 +23,10 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// Reads the plan of an earlier run, or makes and stores a new one.
+    /// Loads the plan from an earlier run, or creates and stores a new one.
     ///
     /// # Errors
-    /// The directory holds another number of nodes, or a port of the plan is taken.
+    /// The directory was created with a different number of nodes, or one of the plan's ports is in use.
     pub(super) fn load_or_make(directory: &Path, nodes: u16) -> Result<Self, DevError> {
         let path = directory.join("dev.json");
         let failed =
@@ -40,7 +40,7 @@ impl Plan {
             }
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let plan = Self::make(nodes)?;
-                let json = serde_json::to_vec_pretty(&plan).expect("numbers are JSON");
+                let json = serde_json::to_vec_pretty(&plan).expect("numbers always serialize");
                 write_private(&path, &json)?;
                 plan
             }
@@ -51,7 +51,7 @@ impl Plan {
 
     fn make(nodes: u16) -> Result<Self, DevError> {
         let no_port = |source| DevError::Port { port: 0, source };
-        // All are held until all are known, so that none is given out twice.
+        // Keep all listeners open until every port is chosen, so that none is assigned twice.
         let mut held = Vec::new();
         let mut peer_ports = Vec::new();
         for _ in 0..nodes {
@@ -79,10 +79,10 @@ impl Plan {
     }
 }
 
-/// Returns the HTTP ports from `first` on, after making sure that each is free.
+/// Returns consecutive HTTP ports starting at `first`, after checking that each is free.
 ///
 /// # Errors
-/// Names the port that is taken.
+/// A port is in use or out of range. The error identifies it.
 pub(super) fn http_ports(first: u16, nodes: u16) -> Result<Vec<u16>, DevError> {
     let ports: Vec<u16> = (0..nodes).map_while(|i| first.checked_add(i)).collect();
     if ports.len() != usize::from(nodes) || first == 0 {
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_run_finds_the_same_ports_and_refuses_another_size() {
+    fn a_second_run_reuses_the_ports_and_rejects_a_different_node_count() {
         let root = tempfile::tempdir().unwrap();
         let plan = Plan::load_or_make(root.path(), 3).unwrap();
         assert_eq!(plan.peer_ports.len(), 3);
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_taken_port_is_named() {
+    fn error_names_the_port_in_use() {
         let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let port = taken.local_addr().unwrap().port();
         let error = http_ports(port, 1).unwrap_err();
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_plan_is_refused_not_replaced() {
+    fn a_corrupt_plan_is_rejected_not_replaced() {
         let root = tempfile::tempdir().unwrap();
         std::fs::write(root.path().join("dev.json"), "{\"peer_ports\": 1}").unwrap();
         assert!(Plan::load_or_make(root.path(), 3).is_err());

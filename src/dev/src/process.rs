@@ -1,7 +1,7 @@
-//! A child process: started, watched, ended.
+//! Starts, monitors and stops a child process.
 //!
-//! Every child is a process group of its own, so that a Ctrl-C in the terminal reaches only `dev`, which
-//! then ends them in order. Should `dev` itself be killed, the kernel kills the children
+//! Each child runs in its own process group, so that Ctrl-C in the terminal reaches only `dev`, which then
+//! stops the children in order. If `dev` itself is killed, the kernel kills the children
 //! ([`gateway_command`]).
 
 use std::ffi::OsString;
@@ -19,14 +19,14 @@ use tokio::process::{Child, Command};
 use super::DevError;
 use super::directory::write_private;
 
-/// How long a child may take to end after SIGTERM, before SIGKILL.
+/// Grace period between SIGTERM and SIGKILL.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// Lines of a dead child's log that are shown.
+/// Number of log lines shown for a child that has exited.
 const LOG_LINES_SHOWN: usize = 12;
-/// Bytes of a log's end that are searched for its last lines.
+/// Number of bytes read from the end of a log to find its last lines.
 const LOG_TAIL_BYTES: u64 = 16 * 1024;
 
-/// A child process and what is needed to start it again.
+/// A child process and the information needed to restart it.
 #[derive(Debug)]
 pub(super) struct Process {
     name: String,
@@ -34,19 +34,19 @@ pub(super) struct Process {
     environment: Vec<(&'static str, OsString)>,
     directory: PathBuf,
     state: State,
-    /// Whether [`Process::kill`] has signalled the child.
+    /// Whether [`Process::kill`] has signaled the child.
     killed: bool,
 }
 
 #[derive(Debug)]
 enum State {
-    /// Not started yet, or ended and reported.
+    /// Not started yet, or exited and already reported.
     Down,
     Running(Child),
 }
 
 impl Process {
-    /// Describes a run of the gateway's binary; `directory` gets its `pid` and `log`.
+    /// Defines a process that runs the gateway binary. Its `pid` and `log` files are written to `directory`.
     pub(super) fn new(
         name: String,
         arguments: Vec<OsString>,
@@ -56,12 +56,12 @@ impl Process {
         Self { name, arguments, environment, directory, state: State::Down, killed: false }
     }
 
-    /// Returns the child's name in messages.
+    /// Returns the child's name, for use in messages.
     pub(super) fn name(&self) -> &str {
         &self.name
     }
 
-    /// Returns the process id while the child runs.
+    /// Returns the process ID if the child is running.
     pub(super) fn pid(&self) -> Option<u32> {
         match &self.state {
             State::Running(child) => child.id(),
@@ -74,8 +74,8 @@ impl Process {
         self.directory.join("log")
     }
 
-    /// Starts the child. Must be called on the main thread: the kernel takes the end of the
-    /// starting *thread* for the end of the parent.
+    /// Starts the child. Must be called on the main thread, because the kernel treats the exit of the
+    /// spawning *thread* as the exit of the parent.
     ///
     /// # Errors
     /// The executable or its log can't be opened.
@@ -105,16 +105,16 @@ impl Process {
         command.spawn()
     }
 
-    /// Returns in words how the child ended, if it has since the last call.
+    /// Returns a description of how the child exited, if it has exited since the last call.
     pub(super) fn died(&mut self) -> Option<String> {
         let State::Running(child) = &mut self.state else { return None };
         let status = match child.try_wait() {
             Ok(None) => return None,
             Ok(Some(status)) => describe(status),
-            Err(error) => format!("could not be watched: {error}"),
+            Err(error) => format!("could not be monitored: {error}"),
         };
         self.state = State::Down;
-        // The id may soon belong to another process.
+        // The PID may soon be reused by another process.
         drop(std::fs::remove_file(self.directory.join("pid")));
         Some(status)
     }
@@ -124,7 +124,7 @@ impl Process {
         tail_of(&self.log()).unwrap_or_default()
     }
 
-    /// Kills the child with SIGKILL; [`Process::died`] reports the end.
+    /// Kills the child with SIGKILL. [`Process::died`] reports the exit.
     ///
     /// Returns whether the child was running.
     pub(super) fn kill(&mut self) -> bool {
@@ -132,7 +132,7 @@ impl Process {
         self.killed
     }
 
-    /// Whether [`Process::kill`] ended the child; such an end needs no explanation.
+    /// Whether the child was killed by [`Process::kill`], in which case its exit needs no explanation.
     pub(super) fn was_killed(&self) -> bool {
         self.killed
     }
@@ -147,9 +147,9 @@ impl Process {
         pid.is_some_and(|pid| rustix::process::kill_process(pid, signal).is_ok())
     }
 
-    /// Waits for the child's end after [`Process::terminate`], and kills the child after [`STOP_TIMEOUT`].
+    /// Waits for the child to exit after [`Process::terminate`], and kills it after [`STOP_TIMEOUT`].
     ///
-    /// Returns a description of any end other than a clean exit.
+    /// Returns a description of the exit, unless it was clean.
     pub(super) async fn wait(&mut self) -> Option<String> {
         let State::Running(child) = &mut self.state else { return None };
         let ended = tokio::time::timeout(STOP_TIMEOUT, child.wait()).await;
@@ -161,7 +161,7 @@ impl Process {
                 let killed = child.kill().await;
                 let reason = killed.err().map(|error| format!(" ({error})")).unwrap_or_default();
                 Some(format!(
-                    "didn't end within {} s and was killed{reason}",
+                    "did not exit within {} s and was killed{reason}",
                     STOP_TIMEOUT.as_secs()
                 ))
             }
@@ -175,13 +175,13 @@ impl Process {
 fn describe(status: ExitStatus) -> String {
     match (status.signal(), status.code()) {
         (Some(9), _) => "was killed (SIGKILL)".to_owned(),
-        (Some(signal), _) => format!("ended by signal {signal}"),
-        (None, Some(code)) => format!("ended with exit code {code}"),
-        (None, None) => "ended".to_owned(),
+        (Some(signal), _) => format!("was terminated by signal {signal}"),
+        (None, Some(code)) => format!("exited with status {code}"),
+        (None, None) => "exited".to_owned(),
     }
 }
 
-/// The last lines of a file, from its last kilobytes.
+/// Returns the last lines of a file, reading only its last few kilobytes.
 pub(super) fn tail_of(path: &Path) -> io::Result<String> {
     use std::io::{Read, Seek, SeekFrom};
     let mut file = std::fs::File::open(path)?;
@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_a_log_is_its_last_lines() {
+    fn log_tail_returns_the_last_lines() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("log");
         let lines: Vec<String> = (0..5000).map(|i| format!("line {i}")).collect();
@@ -211,8 +211,8 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_process_is_said_in_words() {
+    fn exit_status_is_described() {
         assert_eq!(describe(ExitStatus::from_raw(9)), "was killed (SIGKILL)");
-        assert_eq!(describe(ExitStatus::from_raw(78 << 8)), "ended with exit code 78");
+        assert_eq!(describe(ExitStatus::from_raw(78 << 8)), "exited with status 78");
     }
 }

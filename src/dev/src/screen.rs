@@ -1,4 +1,4 @@
-//! The screen: nodes, flow, messages, and what the sink receives.
+//! The full-screen UI: nodes, throughput, messages, and the events that the sink receives.
 
 use std::io;
 
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::stage::Stage;
 
-/// Lines for messages, the frame included.
+/// Height of the messages pane in lines, including its border.
 const MESSAGES_HEIGHT: u16 = 8;
 
 /// The terminal in raw mode; restored on drop.
@@ -20,15 +20,15 @@ pub(super) struct Screen {
 }
 
 impl Screen {
-    /// Takes the terminal over. A panic gives it back too.
+    /// Switches the terminal to full-screen mode. It is also restored on a panic.
     ///
     /// # Errors
-    /// The output is no terminal, or one that can't be switched to full screen.
+    /// The output isn't a terminal, or the terminal doesn't support full-screen mode.
     pub(super) fn open() -> io::Result<Self> {
         Ok(Self { terminal: ratatui::try_init()? })
     }
 
-    /// Draws everything anew.
+    /// Redraws the screen.
     ///
     /// # Errors
     /// The terminal is gone.
@@ -65,8 +65,8 @@ fn draw(frame: &mut Frame, stage: &Stage) {
     let room = usize::from(sink.height.saturating_sub(2));
     let lines: Vec<String> = stage.sink.newest(room).map(event_line).collect();
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-    frame.render_widget(newest("the file sink receives", &lines, room), sink);
-    let help = " k kill the leader   r restart what is dead   q quit";
+    frame.render_widget(newest("file sink events", &lines, room), sink);
+    let help = " k kill the leader   r restart dead processes   q quit";
     frame.render_widget(Line::styled(help, Style::new().add_modifier(Modifier::DIM)), keys);
 }
 
@@ -118,7 +118,7 @@ fn flow_line(stage: &Stage) -> Paragraph<'static> {
     Paragraph::new(text).block(Block::bordered().title(" changes "))
 }
 
-/// Shortens a sink's line to position, document, kind and changed fields.
+/// Summarizes a sink line as its sequence, document, kind and changed fields.
 fn event_line(line: &str) -> String {
     let Ok(event) = serde_json::from_str::<Value>(line) else {
         return line.to_owned();
@@ -132,7 +132,7 @@ fn event_line(line: &str) -> String {
     )
 }
 
-/// The newest lines that fit. Documents come from strangers: nothing in them moves the cursor.
+/// Renders the most recent lines that fit. Documents are untrusted, so control characters are stripped.
 fn newest(title: &str, lines: &[&str], room: usize) -> Paragraph<'static> {
     let lines: Vec<Line> = lines
         .iter()
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_is_shown_by_what_changed_and_other_lines_as_they_are() {
+    fn events_are_summarized_and_other_lines_are_shown_unchanged() {
         let line =
             r#"{"org_id":"o","document_id":"tracks:1","kind":"change","sequence":7,"patches":[1]}"#;
         assert_eq!(

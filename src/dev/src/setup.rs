@@ -1,4 +1,4 @@
-//! From processes to a stream of documents: an organisation, a formation, a sink, a mesh node.
+//! Sets up the demo: starts the nodes, creates an organization, formation and sink, and starts a mesh node.
 
 use std::time::{Duration, Instant};
 
@@ -12,15 +12,15 @@ use super::facts::ServerSink;
 use super::names::{AT_SERVERS, FORMATION, MESH_NODE, ORG, SINK};
 use super::stage::Stage;
 
-/// Longest time for one step, on a slow machine too.
+/// Timeout for one step, long enough for a slow machine.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
-/// Pause between two looks.
+/// Interval between polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Starts everything and returns when documents can flow.
 ///
 /// # Errors
-/// A process died, or a step was refused or took too long.
+/// A process exited, or a step was rejected or timed out.
 pub(super) async fn run(stage: &mut Stage) -> Result<(), DevError> {
     stage.say(&format!("starting {} nodes in {}", stage.nodes.len(), stage.directory.display()));
     for node in &mut stage.nodes {
@@ -34,12 +34,12 @@ pub(super) async fn run(stage: &mut Stage) -> Result<(), DevError> {
     let org = Call::new(Method::POST, &["orgs"]).body(
         json!({"org_id": ORG, "display_name": "Demonstration", "quotas": {"max_cdc_sinks": 10}}),
     );
-    ensure(stage, "create the organisation", &["orgs", ORG], org).await?;
-    stage.say(&format!("organisation {ORG}"));
+    ensure(stage, "create the organization", &["orgs", ORG], org).await?;
+    stage.say(&format!("organization {ORG}"));
     formation(stage).await?;
     stage.say(&format!("formation {FORMATION}"));
     sink(stage).await?;
-    stage.say(&format!("file sink below {}", stage.directory.join("sink").display()));
+    stage.say(&format!("file sink in {}", stage.directory.join("sink").display()));
     if let Some(rate) = stage.rate {
         mesh_node(stage, rate).await?;
         stage.say(&format!("mesh node {MESH_NODE}, {rate} changes/s"));
@@ -50,7 +50,7 @@ pub(super) async fn run(stage: &mut Stage) -> Result<(), DevError> {
 async fn ready(stage: &mut Stage, node: usize) -> Result<(), DevError> {
     let begin = Instant::now();
     let client =
-        stage.client_of(node).map_err(|source| DevError::Step { step: "make a client", source })?;
+        stage.client_of(node).map_err(|source| DevError::Step { step: "create a client", source })?;
     while client.call(Call::get(&["readyz"])).await.is_err() {
         stage.nothing_died()?;
         if begin.elapsed() > STEP_TIMEOUT {
@@ -65,7 +65,7 @@ async fn ready(stage: &mut Stage, node: usize) -> Result<(), DevError> {
     Ok(())
 }
 
-/// Does a step, again while the cluster isn't ready for it.
+/// Runs a step, retrying while the cluster isn't ready.
 async fn step(stage: &mut Stage, name: &'static str, call: Call) -> Result<Value, DevError> {
     let begin = Instant::now();
     loop {
@@ -80,7 +80,8 @@ async fn step(stage: &mut Stage, name: &'static str, call: Call) -> Result<Value
     }
 }
 
-/// Before the first leader works, nodes answer that they aren't ready. Every step may be done twice.
+/// Whether an error is retryable. Nodes report that they aren't ready until the first leader is active. Every
+/// step is safe to repeat.
 fn can_wait(error: &CallError) -> bool {
     match error {
         CallError::Problem { status, .. } => matches!(status, 429 | 503 | 504),
@@ -89,7 +90,7 @@ fn can_wait(error: &CallError) -> bool {
     }
 }
 
-/// Returns something that an earlier run has created, or creates it.
+/// Returns a resource that an earlier run created, or creates it.
 async fn ensure(
     stage: &mut Stage,
     name: &'static str,
@@ -110,16 +111,16 @@ async fn formation(stage: &mut Stage) -> Result<(), DevError> {
         "app_id": FORMATION,
         "enrollment_policy": "Open",
         "static_peers": peers,
-        // The demonstration's mesh node has no certificate, and goes on when somebody tries out how
-        // devices enrol.
+        // The demo's mesh node has no certificate, and must keep working while the user experiments with
+        // device enrollment.
         "enrollment": {"mesh_access": "secret"},
     }));
     let path = ["orgs", ORG, "formations", FORMATION];
     let formation = ensure(stage, "create the formation", &path, call).await?;
-    // The directory may come from a run whose mesh node had another port.
+    // The directory may be from a run whose mesh node used a different port.
     if formation.get("static_peers") != Some(&peers) {
         let call = Call::new(Method::PATCH, &path).body(json!({"static_peers": peers}));
-        step(stage, "name the mesh node to the formation", call).await?;
+        step(stage, "add the mesh node to the formation", call).await?;
     }
     Ok(())
 }
@@ -148,8 +149,8 @@ async fn sink(stage: &mut Stage) -> Result<(), DevError> {
     server_sinks(stage, &sinks).await
 }
 
-/// Names a sink in a request of its own, so that a refusal costs only the name. A cluster from an older run may not
-/// know names yet, and the user may have given the name to another sink.
+/// Names a sink in a separate request, so that a rejection affects only the name. A cluster from an older run
+/// may not support names yet, or the user may have given the name to another sink.
 async fn name_sink(stage: &mut Stage, id: &str, name: &str) -> Result<(), DevError> {
     let call = Call::new(Method::PATCH, &["orgs", ORG, "sinks", id]).body(json!({"name": name}));
     match step(stage, "name a sink", call).await {
@@ -157,14 +158,15 @@ async fn name_sink(stage: &mut Stage, id: &str, name: &str) -> Result<(), DevErr
             source: refusal @ CallError::Problem { status: 400..500, .. },
             ..
         }) => {
-            stage.say(&format!("sink {id} stays without a name: {refusal}"));
+            stage.say(&format!("could not name sink {id}: {refusal}"));
             Ok(())
         }
         named => named.map(drop),
     }
 }
 
-/// Gives each named server a sink that begins with all documents. Deletes an earlier run's sinks, whose servers may be gone.
+/// Creates a sink for each configured server, starting with a snapshot of all documents. Deletes such sinks
+/// from earlier runs, because their servers may be gone.
 async fn server_sinks(stage: &mut Stage, earlier: &[Value]) -> Result<(), DevError> {
     let id = |sink: &Value| sink["sink_id"].as_str().unwrap_or_default().to_owned();
     for sink in earlier
@@ -172,7 +174,7 @@ async fn server_sinks(stage: &mut Stage, earlier: &[Value]) -> Result<(), DevErr
         .filter(|sink| sink["sink_type"].to_string().contains(&format!("\"{AT_SERVERS}\"")))
     {
         let call = Call::new(Method::DELETE, &["orgs", ORG, "sinks", &id(sink)]);
-        step(stage, "delete a sink of an earlier run", call).await?;
+        step(stage, "delete a sink from an earlier run", call).await?;
     }
     for (kind, sink_type) in stage.servers.sink_types(AT_SERVERS) {
         let Some(sink_type) = sink_type else { continue };
@@ -194,7 +196,7 @@ async fn mesh_node(stage: &mut Stage, rate: u32) -> Result<(), DevError> {
             step: "fetch the mesh node's credentials",
             source: CallError::Unexpected {
                 url: stage.urls()[0].clone(),
-                reason: "there are no credentials in it".into(),
+                reason: "it contains no credentials".into(),
             },
         })?;
     let home = stage.directory.join("mesh-node");

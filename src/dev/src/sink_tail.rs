@@ -1,18 +1,18 @@
-//! Follows the file sink: counts lines and keeps the newest ones.
+//! Tails the file sink's output, counting lines and keeping the most recent ones.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-/// Newest lines that are kept for the screen.
+/// Number of recent lines kept for the screen.
 const LINES_KEPT: usize = 200;
-/// Most bytes read from one file at once; the rest is read next time.
+/// Maximum bytes read from one file per poll. The rest is read on the next poll.
 const READ_BYTES_MAX: u64 = 4 << 20;
-/// Directories below the root that are entered; sinks lie less deep.
+/// Maximum directory depth searched under the root. Sink directories are shallower than this.
 const DEPTH_MAX: usize = 4;
 
-/// How far each file was read.
+/// Tracks the read position in each file.
 #[derive(Debug)]
 pub(super) struct SinkTail {
     root: PathBuf,
@@ -24,17 +24,17 @@ pub(super) struct SinkTail {
 #[derive(Debug, Default)]
 struct Position {
     offset: u64,
-    /// The begin of a line whose end isn't written yet.
+    /// The start of a line that hasn't been completely written yet.
     unfinished: Vec<u8>,
 }
 
 impl SinkTail {
-    /// Follows all files below `root`.
+    /// Tails all files under `root`.
     pub(super) fn new(root: PathBuf) -> Self {
         Self { root, files: BTreeMap::new(), lines: VecDeque::new(), total: 0 }
     }
 
-    /// Reads what was written since; a file that can't be read now is tried again next time.
+    /// Reads the lines written since the last poll. A file that can't be read is retried on the next poll.
     pub(super) fn poll(&mut self) {
         let mut found = Vec::new();
         find(&self.root, DEPTH_MAX, &mut found);
@@ -52,18 +52,18 @@ impl SinkTail {
         }
     }
 
-    /// Whole lines seen so far, earlier runs' included.
+    /// Returns the number of complete lines seen so far, including those from earlier runs.
     pub(super) fn total(&self) -> u64 {
         self.total
     }
 
-    /// The newest lines, oldest first.
+    /// Returns the most recent lines, oldest first.
     pub(super) fn newest(&self, count: usize) -> impl Iterator<Item = &str> {
         self.lines.iter().skip(self.lines.len().saturating_sub(count)).map(String::as_str)
     }
 }
 
-/// Collects the regular files below a directory, in the order of their names.
+/// Collects the regular files under a directory, sorted by name.
 fn find(directory: &Path, depth: usize, found: &mut Vec<PathBuf>) {
     let Ok(entries) = std::fs::read_dir(directory) else { return };
     let mut entries: Vec<_> = entries.flatten().collect();
@@ -80,7 +80,7 @@ fn find(directory: &Path, depth: usize, found: &mut Vec<PathBuf>) {
 fn read_new(path: &Path, position: &mut Position) -> io::Result<Vec<String>> {
     let mut file = File::open(path)?;
     if file.metadata()?.len() < position.offset {
-        // A torn last line was cut; the sink goes on from a line's begin.
+        // A partial last line was truncated. The sink resumes at the start of a line.
         position.offset = file.metadata()?.len();
         position.unfinished.clear();
     }
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_line_is_not_counted() {
+    fn a_truncated_line_is_not_counted() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("1.ndjson");
         std::fs::write(&path, "a\ntorn").unwrap();

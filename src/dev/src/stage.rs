@@ -1,4 +1,4 @@
-//! The processes of the demonstration, and their last known state.
+//! The demo's processes and their last known state.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
@@ -17,49 +17,49 @@ use super::process::{Process, tail_of};
 use super::sink_tail::SinkTail;
 use super::{Arguments, DevError};
 
-/// Messages kept for the screen.
+/// Number of messages kept for the screen.
 const MESSAGES_KEPT: usize = 50;
-/// Lines of the sink that are printed each second in plain mode.
+/// Number of sink lines printed per second in plain mode.
 const SINK_LINES_PRINTED: usize = 3;
 
-/// The gateway nodes, the mesh node, and the facts on the screen.
+/// The gateway nodes, the mesh node, and the displayed status.
 pub(super) struct Stage {
     pub(super) directory: PathBuf,
     pub(super) nodes: Vec<Process>,
     pub(super) mesh_node: Option<Process>,
-    /// Asks all nodes in turn.
+    /// An API client that tries each node in turn.
     pub(super) client: Client,
-    /// Where the mesh node listens.
+    /// The port that the mesh node listens on.
     pub(super) mesh_node_port: u16,
-    /// Whether there is to be a mesh node, and how fast it writes.
+    /// The mesh node's write rate, in changes per second; `None` to run without a mesh node.
     pub(super) rate: Option<u32>,
     pub(super) facts: Facts,
     pub(super) sink: SinkTail,
-    /// Id of the file sink, once there is one.
+    /// The file sink's ID, once it has been created.
     pub(super) sink_id: String,
-    /// Servers that get a sink besides the file sink.
+    /// Servers to create sinks for, in addition to the file sink.
     pub(super) servers: super::SinkServers,
     urls: Vec<String>,
     messages: VecDeque<String>,
-    /// Whether messages are printed at once; on a screen they are only kept.
+    /// Whether messages are printed immediately. In full-screen mode they are only buffered.
     printing: bool,
     sink_shown: u64,
 }
 
 impl Stage {
-    /// Returns the line that names the UI, at a node that runs.
+    /// Returns the line that points the user to the UI on a running node.
     pub(super) fn invitation(&self) -> String {
         let running = self.nodes.iter().zip(self.urls()).find(|(node, _)| node.pid().is_some());
         running.map_or_else(
-            || "no node runs".to_owned(),
+            || "no nodes are running".to_owned(),
             |(_, url)| format!("open {url}/_/ in a browser"),
         )
     }
 
-    /// Prepares everything and starts nothing.
+    /// Prepares the files and processes without starting anything.
     ///
     /// # Errors
-    /// Files can't be made.
+    /// Files can't be created.
     pub(super) fn new(
         directory: &Directory,
         plan: &Plan,
@@ -76,7 +76,7 @@ impl Stage {
             nodes.push(gateway_node(node, http_port, home, &sink, plan, &secrets));
         }
         let client = Client::new(&urls, None, None)
-            .map_err(|source| DevError::Step { step: "make a client", source })?;
+            .map_err(|source| DevError::Step { step: "create a client", source })?;
         Ok(Self {
             directory: directory.path().to_owned(),
             nodes,
@@ -95,20 +95,20 @@ impl Stage {
         })
     }
 
-    /// The nodes' URLs, in order.
+    /// Returns the nodes' URLs, in order.
     pub(super) fn urls(&self) -> &[String] {
         &self.urls
     }
 
-    /// Newest messages, oldest first.
+    /// Returns the most recent messages, oldest first.
     pub(super) fn messages(&self) -> impl DoubleEndedIterator<Item = &str> {
         self.messages.iter().map(String::as_str)
     }
 
-    /// Tells the user something.
+    /// Shows a message to the user.
     pub(super) fn say(&mut self, message: &str) {
         if self.printing {
-            // A closed stdout must not end the nodes; its reader has lost interest.
+            // Ignore errors: a closed stdout must not stop the nodes.
             drop(tool::write(&format!("{message}\n")));
         }
         self.messages.push_back(message.to_owned());
@@ -117,12 +117,12 @@ impl Stage {
         }
     }
 
-    /// From here on a screen shows the messages.
+    /// Stops printing messages, because the screen displays them.
     pub(super) fn enter_screen(&mut self) {
         self.printing = false;
     }
 
-    /// From here on messages are printed again.
+    /// Resumes printing messages.
     pub(super) fn leave_screen(&mut self) {
         self.printing = true;
     }
@@ -131,10 +131,10 @@ impl Stage {
         self.nodes.iter_mut().chain(self.mesh_node.as_mut())
     }
 
-    /// Reports the first process that has died, as an error of the setup.
+    /// Returns a setup error for the first process that has exited.
     ///
     /// # Errors
-    /// Shows the end of its log.
+    /// The error includes the last lines of the process's log.
     pub(super) fn nothing_died(&mut self) -> Result<(), DevError> {
         for process in self.processes() {
             if let Some(how) = process.died() {
@@ -149,17 +149,17 @@ impl Stage {
         Ok(())
     }
 
-    /// Brings everything that is shown up to date, and says which children died.
+    /// Refreshes the displayed status and reports any children that have exited.
     pub(super) async fn refresh(&mut self) {
         let dead: Vec<String> = self
             .processes()
             .filter_map(|process| {
                 let how = process.died()?;
-                let message = format!("{} {how}; `r` starts it again", process.name());
+                let message = format!("{} {how}; press `r` to restart it", process.name());
                 if process.was_killed() {
                     return Some(message);
                 }
-                Some(format!("{message}. The end of its log:\n{}", process.log_tail()))
+                Some(format!("{message}. Last lines of its log:\n{}", process.log_tail()))
             })
             .collect();
         for message in dead {
@@ -171,12 +171,12 @@ impl Stage {
         self.facts.sample(written, self.sink.total());
     }
 
-    /// Kills the leading node with SIGKILL.
+    /// Kills the leader with SIGKILL.
     pub(super) fn kill_leader(&mut self) {
         let leader =
             self.facts.leader().and_then(|address| self.urls.iter().position(|url| url == address));
         let Some(leader) = leader else {
-            self.say("nobody leads just now; try again");
+            self.say("there is currently no leader; try again");
             return;
         };
         let node = &mut self.nodes[leader];
@@ -184,28 +184,28 @@ impl Stage {
         if node.kill() {
             self.say(&format!("killed {name}, the leader, with SIGKILL"));
         } else {
-            self.say(&format!("{name} is dead already"));
+            self.say(&format!("{name} is already dead"));
         }
     }
 
-    /// Starts what is dead again.
+    /// Restarts all dead processes.
     pub(super) fn restart_dead(&mut self) {
         let mut said = Vec::new();
         for process in self.processes().filter(|process| process.pid().is_none()) {
             said.push(match process.start() {
-                Ok(()) => format!("started {} again", process.name()),
+                Ok(()) => format!("restarted {}", process.name()),
                 Err(error) => chain(&error),
             });
         }
         if said.is_empty() {
-            said.push("everything runs".into());
+            said.push("all processes are running".into());
         }
         for message in said {
             self.say(&message);
         }
     }
 
-    /// Ends all processes. The mesh node ends first, so that its last changes are still delivered.
+    /// Stops all processes. The mesh node stops first, so that its last changes are still delivered.
     pub(super) async fn stop(&mut self) {
         if let Some(mut mesh_node) = self.mesh_node.take() {
             mesh_node.terminate();
@@ -226,7 +226,7 @@ impl Stage {
         }
     }
 
-    /// Prints the same facts as the screen shows, as lines.
+    /// Prints the same status that the screen shows, as plain lines.
     ///
     /// # Errors
     /// Stdout can't be written.
@@ -267,7 +267,7 @@ impl Stage {
     }
 }
 
-/// Describes a gateway node; nodes count from 1.
+/// Builds the process definition for a gateway node. Nodes are numbered from 1.
 fn gateway_node(
     node: u16,
     http_port: u16,
@@ -294,14 +294,14 @@ fn gateway_node(
         ("PEAT_MESH_BIND", "127.0.0.1:0".into()),
         ("PEAT_FILE_SINK_DIR", sink.into()),
         ("PEAT_WEBHOOK_ALLOW_PRIVATE", "true".into()),
-        // Nothing here follows /readyz.
+        // No load balancer watches /readyz here.
         ("PEAT_DRAIN_LEAD_MS", "0".into()),
     ];
     Process::new(format!("node-{node}"), vec!["serve".into()], environment, home)
 }
 
 impl Stage {
-    /// Describes the mesh node; its credentials are in `home` by then.
+    /// Builds the process definition for the mesh node. Its credentials must already be in `home`.
     pub(super) fn describe_mesh_node(&self, home: PathBuf, rate: u32) -> Process {
         let arguments: Vec<OsString> = vec![
             "mesh-node".into(),
@@ -311,8 +311,8 @@ impl Stage {
             home.join("credentials").into(),
             "--bind".into(),
             format!("127.0.0.1:{}", self.mesh_node_port).into(),
-            // A gentle node would hide the quirks of published nodes. By default a published node gives the gateway up for
-            // ever while there is no leader, so that habit is switched off.
+            // Emulate a released peat-mesh version, because a lenient peer would hide its quirks. By default,
+            // that version permanently gives up on a gateway that has no leader, so disable that behavior.
             "--like".into(),
             "peat-mesh-0.6".into(),
             "--failures".into(),
@@ -327,13 +327,13 @@ impl Stage {
         Process::new("mesh-node".into(), arguments, Vec::new(), home)
     }
 
-    /// Makes a client of one node, to ask whether it is ready.
+    /// Creates a client for a single node, for readiness checks.
     pub(super) fn client_of(&self, node: usize) -> Result<Client, CallError> {
         Client::new(std::slice::from_ref(&self.urls[node]), None, None)
     }
 }
 
-/// Reads from the newest status line how many changes the mesh node has written, earlier runs included.
+/// Returns the number of changes that the mesh node has written in all runs, from its latest status line.
 fn written_by(log: &Path) -> u64 {
     let tail = tail_of(log).unwrap_or_default();
     let status = tail.lines().rev().find_map(|line| serde_json::from_str::<Value>(line).ok());
