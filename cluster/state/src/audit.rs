@@ -1,4 +1,4 @@
-//! How entries of the audit log are chained.
+//! Hash chaining of audit log entries.
 //!
 //! ```text
 //!   entry n-1 ──hash──► entry n: previous = that hash
@@ -40,7 +40,7 @@ struct Covered<'e> {
     details: Option<&'e [AuditDetail]>,
 }
 
-/// Returns the hash that an entry must carry; its own `hash` field isn't looked at.
+/// Computes the expected hash of an entry, ignoring its `hash` field.
 pub fn entry_hash(entry: &AuditEntry) -> Hash32 {
     let covered = codec::encode(&Covered {
         number: entry.number,
@@ -56,7 +56,7 @@ pub fn entry_hash(entry: &AuditEntry) -> Hash32 {
     sha256([&entry.previous.0, &covered[..]])
 }
 
-/// The name of the cluster's chain. No organisation can have this id.
+/// The name of the cluster's chain. No organization can have this ID.
 pub const CLUSTER_CHAIN: &str = "cluster";
 
 /// Returns the name under which a chain is exported and signed.
@@ -64,13 +64,13 @@ pub fn chain_name(chain: Option<&OrgId>) -> &str {
     chain.map_or(CLUSTER_CHAIN, OrgId::as_str)
 }
 
-/// Returns the target of entries that are about a chain itself.
+/// Returns the target used by entries that describe the chain itself.
 pub fn chain_target(chain: Option<&OrgId>) -> String {
     format!("audit/{}", chain_name(chain))
 }
 
-/// Returns how an entry names the destination of a sink. The queries of URLs are left out: some endpoints take their key
-/// there, and entries are never deleted.
+/// Formats a sink's destination for an audit entry. URL query strings are omitted, because some endpoints
+/// take their API key there and audit entries are never deleted.
 pub fn destination(kind: &SinkKind) -> String {
     let without_query = |text: &str| text.split('?').next().unwrap_or_default().to_owned();
     let settings = match kind {

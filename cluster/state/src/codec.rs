@@ -1,20 +1,20 @@
-//! How records and keys become bytes.
+//! Binary encoding of records and keys.
 //!
-//! Records are CBOR arrays with fields in a fixed order (`minicbor` derive): the same value always
-//! gives the same bytes, a field is only ever appended, and a reader skips unknown fields. ADR 0002
-//! says why not protobuf. Keys are built by [`Key`].
+//! Records are CBOR arrays with fields in a fixed order (`minicbor` derive). The same value always encodes
+//! to the same bytes, new fields are only appended, and readers skip unknown fields. ADR 0002 explains why
+//! protobuf is not used. Keys are built by [`Key`].
 
 use std::cell::Cell;
 
 use minicbor::{Decode, Encode};
 
-/// An encoding up to this size is copied out of the thread's buffer. A longer encoding takes the
-/// buffer itself.
+/// Encoded values up to this size are copied out of the thread-local buffer. Larger values take ownership
+/// of the buffer instead.
 const COPIED_BYTES_MAX: usize = 4 << 10;
 
 thread_local! {
-    /// Where values are encoded. A buffer that grew with each field would be most of the work for a small record,
-    /// and a generous one would stay with every row that is kept.
+    /// Scratch buffer for encoding. Growing a new buffer field by field would dominate the cost of a small
+    /// record, and preallocating a large one would waste memory in every retained row.
     static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
@@ -34,7 +34,7 @@ pub fn encode<T: Encode<()>>(value: &T) -> Vec<u8> {
 /// Decodes a record or command.
 ///
 /// # Errors
-/// Says what is wrong with the bytes. Trailing bytes are an error.
+/// Returns a description of the decoding failure. Trailing bytes are an error.
 pub fn decode<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, String> {
     let mut decoder = minicbor::Decoder::new(bytes);
     let value = decoder.decode().map_err(|error| error.to_string())?;
@@ -61,7 +61,7 @@ impl Key {
         Self::default()
     }
 
-    /// Returns an empty key with room for these texts.
+    /// Returns an empty key with enough capacity for these text components.
     pub fn with_room_for(texts: &[&str]) -> Self {
         let bytes = texts.iter().map(|text| text.len() + ROOM_AFTER_TEXT).sum();
         Self(Vec::with_capacity(bytes))
@@ -71,7 +71,7 @@ impl Key {
     #[must_use]
     pub fn text(mut self, component: &str) -> Self {
         self.0.reserve(component.len() + ROOM_AFTER_TEXT);
-        // `str` looks for a character in whole words, a slice of bytes for a byte in single ones.
+        // Splitting a `str` scans a machine word at a time, whereas splitting a byte slice scans byte by byte.
         let mut parts = component.split('\0');
         self.0.extend_from_slice(parts.next().unwrap_or_default().as_bytes());
         for part in parts {
@@ -117,7 +117,7 @@ impl Key {
 
 /// Reads one text component from the front of `key`; returns it and the rest.
 ///
-/// `None` if the bytes are no component.
+/// Returns `None` if the bytes are not a valid component.
 pub fn take_text(key: &[u8]) -> Option<(String, &[u8])> {
     let mut text = Vec::new();
     let mut at = 0;
@@ -137,14 +137,14 @@ pub fn take_text(key: &[u8]) -> Option<(String, &[u8])> {
     }
 }
 
-/// Returns the first `count` text components of a key, or the whole key where it has fewer.
+/// Returns the first `count` text components of a key, or the whole key if it has fewer.
 pub fn leading_texts(key: &[u8], count: usize) -> &[u8] {
     let ends = key.windows(2).enumerate().filter(|(_, pair)| *pair == [0x00, 0x01]);
     let end = std::iter::once(0).chain(ends.map(|(at, _)| at + 2)).nth(count);
     end.and_then(|end| key.get(..end)).unwrap_or(key)
 }
 
-/// Returns the smallest key above every key that begins with `prefix`; empty means "no end".
+/// Returns the smallest key greater than every key that starts with `prefix`. Empty means unbounded.
 pub fn after_prefix(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {

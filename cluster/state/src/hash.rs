@@ -13,10 +13,10 @@ use ring::digest::{Context, SHA256};
 use crate::ids::Hash32;
 use crate::space::Space;
 
-/// The spaces that count in the digest also without rows. Nothing is ever added here.
+/// The key spaces that are included in the digest even when empty. Never add to this list.
 ///
-/// Any other space counts only once it has rows, so that old and new builds hash the same state
-/// alike during an upgrade.
+/// Any other key space is included only if it has rows, so that old and new builds compute the same hash
+/// for the same state during an upgrade.
 const ALWAYS_COUNTED: [u8; 21] = [
     0x01, 0x10, 0x11, 0x12, 0x13, 0x14, 0x15, 0x20, 0x21, 0x22, 0x30, 0x31, 0x40, 0x41, 0x50, 0x60,
     0x61, 0x62, 0x63, 0x64, 0x65,
@@ -45,7 +45,7 @@ impl StateHash {
         self.change(space, row, u64::borrowing_sub);
     }
 
-    /// Changes a space's sum by a row, from the lowest digit to the highest.
+    /// Adds a row to or subtracts it from a key space's sum, least significant limb first.
     fn change(
         &mut self,
         space: Space,
@@ -61,12 +61,12 @@ impl StateHash {
         }
     }
 
-    /// Returns the sum of one space; zeros where it has no rows.
+    /// Returns the sum of one key space, or zeros if it has no rows.
     pub fn space(&self, space: Space) -> Hash32 {
         self.sums.get(&space.byte()).copied().unwrap_or_default()
     }
 
-    /// Returns one hash over all spaces: what nodes compare.
+    /// Returns a single hash over all key spaces, which nodes compare with each other.
     pub fn digest(&self) -> Hash32 {
         let mut hasher = blake3::Hasher::new();
         for space in Space::ALL {
@@ -80,7 +80,7 @@ impl StateHash {
     }
 }
 
-/// The longest row that is hashed in one piece: one chunk of BLAKE3.
+/// Maximum size of a row that is hashed in a single call: one BLAKE3 chunk.
 const SHORT_ROW_BYTES_MAX: usize = 1024;
 
 /// A row as a little-endian 256-bit number.
@@ -96,7 +96,7 @@ impl RowNumber {
 fn row_number(space: Space, key: &[u8], value: &[u8]) -> [u8; 32] {
     let length = (key.len() as u64 + 1).to_be_bytes();
     let parts = [&length[..], &[space.byte()], key, value];
-    // In one piece, a short row needs no state that is made for gigabytes.
+    // Hashing a short row in one call avoids initializing the large state of an incremental hasher.
     let mut row = [0; SHORT_ROW_BYTES_MAX];
     let mut end = 0;
     if parts.iter().map(|part| part.len()).sum::<usize>() <= row.len() {
@@ -113,7 +113,7 @@ fn row_number(space: Space, key: &[u8], value: &[u8]) -> [u8; 32] {
     *hasher.finalize().as_bytes()
 }
 
-/// SHA-256 over all parts, one after the other.
+/// SHA-256 of the concatenated parts.
 pub(crate) fn sha256<'p>(parts: impl IntoIterator<Item = &'p [u8]>) -> Hash32 {
     let mut hasher = Context::new(&SHA256);
     parts.into_iter().for_each(|part| hasher.update(part));
@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_space_that_former_builds_may_not_know_counts_only_while_it_has_rows() {
+    fn space_unknown_to_older_builds_is_hashed_only_while_it_has_rows() {
         let later = Space::MeshSlot;
         let mut state = StateHash::default();
         state.add(Space::Organization, b"key", b"value");

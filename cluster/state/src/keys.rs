@@ -1,11 +1,11 @@
-//! Keys of all rows; [`crate::space`] says which space holds which.
+//! Key construction for all rows. [`crate::space`] documents which key space holds which rows.
 //!
 //! ```text
 //!   org 00 01 │ app 00 01 │ document 00 01 │ be64 document sequence
-//!   └ everything of an organisation ┘
+//!   └ all rows of an organization ┘
 //! ```
 //!
-//! A key never contains its space's byte: the store puts that in front.
+//! Keys never include their key space byte; the store prepends it.
 
 use crate::codec::{Key, take_text};
 use crate::ids::{
@@ -26,24 +26,24 @@ pub fn removed_node(node: NodeId) -> Vec<u8> {
     Key::new().text(&node.to_string()).into_bytes()
 }
 
-/// Returns the key under which stands which keys a node can use.
+/// Returns the key of the row that lists a node's encryption keys.
 pub fn node_keys(node: NodeId) -> Vec<u8> {
     Key::new().text(&node.to_string()).into_bytes()
 }
 
-/// Returns the organisation and the record's id in a key of one of [`crate::space::SEALED`]; `None` if it is none.
+/// Extracts the organization and record ID from a key in [`crate::space::SEALED`]; `None` if malformed.
 pub fn sealed_record(key: &[u8]) -> Option<(String, String)> {
     let (org, rest) = take_text(key)?;
     let (record, _) = take_text(rest)?;
     Some((org, record))
 }
 
-/// Returns the key of an organisation and of its counters.
+/// Returns the key of an organization and of its counters.
 pub fn organization(org: &OrgId) -> Vec<u8> {
     of_organization(org).into_bytes()
 }
 
-/// Returns the organisation that a key begins with; `None` where it begins with none.
+/// Extracts the organization from the start of a key; `None` if the key doesn't start with one.
 pub fn organization_id(key: &[u8]) -> Option<OrgId> {
     let (org, _) = take_text(key)?;
     Some(OrgId::from_trusted(org))
@@ -54,7 +54,7 @@ pub fn formation(org: &OrgId, app: &AppId) -> Vec<u8> {
     of_formation(org, app).into_bytes()
 }
 
-/// Returns the organisation and formation at the front of a key; `None` if it is none of a formation.
+/// Extracts the organization and formation from the start of a key; `None` if it isn't a formation's key.
 pub fn formation_of(key: &[u8]) -> Option<(OrgId, AppId)> {
     let (org, rest) = take_text(key)?;
     let (app, _) = take_text(rest)?;
@@ -66,12 +66,12 @@ pub fn scoped(id: &ScopedId) -> Vec<u8> {
     of_scoped(id).into_bytes()
 }
 
-/// Returns the range of an owner's records whose ids begin with `prefix`. The owner `None` is the platform.
+/// Returns the range of an owner's records whose IDs begin with `prefix`. The owner `None` is the platform.
 pub fn scoped_range(owner: Option<&OrgId>, prefix: &str) -> KeyRange {
     of_owner(owner).fixed(prefix.as_bytes()).range()
 }
 
-/// Returns the key under which a binding is found by its grantee.
+/// Returns the key that indexes a binding by its grantee.
 pub fn grantee_role(binding: &RoleBinding) -> Vec<u8> {
     of_grantee(&binding.grantee).text(&binding.id().to_string()).into_bytes()
 }
@@ -86,12 +86,12 @@ pub fn grantees_range(provider: &ScopedId) -> KeyRange {
     of_scoped(provider).range()
 }
 
-/// Returns the key of a mesh id.
+/// Returns the key of a mesh ID.
 pub fn mesh_id(mesh_id: &str) -> Vec<u8> {
     mesh_id.as_bytes().to_vec()
 }
 
-/// Returns the key of an organisation's id in small letters.
+/// Returns the key of an organization's lowercased ID.
 pub fn organization_name(org: &OrgId) -> Vec<u8> {
     organization(&OrgId::from_trusted(org.as_str().to_ascii_lowercase()))
 }
@@ -101,7 +101,7 @@ pub fn mesh_slot(slot: u16) -> Vec<u8> {
     slot.to_be_bytes().to_vec()
 }
 
-/// Returns the slot from a key of [`crate::Space::MeshSlot`]; `None` if it is none.
+/// Returns the slot from a key of [`crate::Space::MeshSlot`]; `None` if the key is malformed.
 pub fn slot_of(key: &[u8]) -> Option<u16> {
     key.try_into().map(u16::from_be_bytes).ok()
 }
@@ -111,17 +111,17 @@ pub fn peer(org: &OrgId, app: &AppId, peer_id: &str) -> Vec<u8> {
     of_formation(org, app).text(peer_id).into_bytes()
 }
 
-/// Returns the key of a mesh node's certificate, and of what was revoked under its node id.
+/// Returns the key of a mesh node's certificate, and of the revoked key recorded for its node ID.
 pub fn certificate(org: &OrgId, app: &AppId, node: &MeshNodeId) -> Vec<u8> {
     of_formation(org, app).text(node.as_str()).into_bytes()
 }
 
-/// Returns the key of the rows about a device's public key: node id, revocation and request.
+/// Returns the key of the rows about a device's public key: node ID, revocation and request.
 pub fn subject(org: &OrgId, app: &AppId, subject: &PublicKey) -> Vec<u8> {
     of_formation(org, app).fixed(&subject.0).into_bytes()
 }
 
-/// Returns the key that says that a delegate signed a mesh node's certificate.
+/// Returns the index key recording that a delegate signed a mesh node's certificate.
 pub fn delegated(org: &OrgId, app: &AppId, issuer: &PublicKey, node: &MeshNodeId) -> Vec<u8> {
     of_formation(org, app).fixed(&issuer.0).text(node.as_str()).into_bytes()
 }
@@ -131,8 +131,7 @@ pub fn delegated_range(org: &OrgId, app: &AppId, issuer: &PublicKey) -> KeyRange
     of_formation(org, app).fixed(&issuer.0).range()
 }
 
-/// Returns the mesh node's id at the end of a key of [`crate::Space::DelegatedCertificate`]; `None` if it
-/// is none.
+/// Extracts the mesh node's ID from a key of [`crate::Space::DelegatedCertificate`]; `None` if malformed.
 pub fn delegated_node(key: &[u8]) -> Option<MeshNodeId> {
     let (_org, rest) = take_text(key)?;
     let (_app, rest) = take_text(rest)?;
@@ -140,34 +139,34 @@ pub fn delegated_node(key: &[u8]) -> Option<MeshNodeId> {
     take_text(rest).map(|(node, _)| MeshNodeId::from_trusted(node))
 }
 
-/// Returns the key of an enrolment token.
+/// Returns the key of an enrollment token.
 pub fn token(org: &OrgId, token: &TokenId) -> Vec<u8> {
     of_organization(org).text(token.as_str()).into_bytes()
 }
 
-/// Returns the key that says that a token is a formation's.
+/// Returns the key that indexes a token by its formation.
 pub fn formation_token(org: &OrgId, app: &AppId, token: &TokenId) -> Vec<u8> {
     of_formation(org, app).text(token.as_str()).into_bytes()
 }
 
-/// Returns the token's id in a key of [`crate::Space::FormationToken`]; `None` if it is none.
+/// Returns the token's ID in a key of [`crate::Space::FormationToken`]; `None` if the key is malformed.
 pub fn token_of_formation(key: &[u8]) -> Option<TokenId> {
     let (_org, rest) = take_text(key)?;
     let (_app, rest) = take_text(rest)?;
     take_text(rest).map(|(token, _)| TokenId::from_trusted(token))
 }
 
-/// Returns the key under which the waiting requests of a [`crate::record::source_network`] are counted.
+/// Returns the key of the pending request count for a [`crate::record::source_network`].
 pub fn enrollment_source(org: &OrgId, app: &AppId, network: &str) -> Vec<u8> {
     of_formation(org, app).text(network).into_bytes()
 }
 
-/// Returns the key of what is due in a formation at a time. `about` is a node id, or a key in hexadecimal.
+/// Returns the key of a formation's deadline at a given time. `about` is a node ID or a hex-encoded key.
 pub fn enrollment_due(org: &OrgId, app: &AppId, due: Due, time: u64, about: &str) -> Vec<u8> {
     of_formation(org, app).part(due as u32).number(time).text(about).into_bytes()
 }
 
-/// Returns the range of what is due of one kind after `from` and up to `until`, both in Unix ms.
+/// Returns the range of deadlines of one kind after `from` and up to `until`, both in Unix ms.
 pub fn enrollment_due_range(org: &OrgId, app: &AppId, due: Due, from: u64, until: u64) -> KeyRange {
     let after = |time: u64| {
         of_formation(org, app).part(due as u32).number(time.saturating_add(1)).into_bytes()
@@ -200,17 +199,17 @@ pub fn letter_range(org: &OrgId, sink: &SinkId) -> KeyRange {
     of_organization(org).text(sink.as_str()).range()
 }
 
-/// Returns the key of a kept answer.
+/// Returns the key of an idempotency record.
 pub fn idempotency(principal: &str, key: &str) -> Vec<u8> {
     Key::new().text(principal).text(key).into_bytes()
 }
 
-/// Returns the key under which a kept answer's expiry stands; [`idempotency_of_expiry`] inverts it.
+/// Returns an idempotency record's key in the expiry index; [`idempotency_of_expiry`] is the inverse.
 pub fn idempotency_expiry(expires_at: u64, principal: &str, key: &str) -> Vec<u8> {
     Key::new().number(expires_at).text(principal).text(key).into_bytes()
 }
 
-/// Splits a key of [`crate::Space::IdempotencyExpiry`] into the time and the kept answer's key.
+/// Splits a key of [`crate::Space::IdempotencyExpiry`] into the time and the idempotency record's key.
 ///
 /// `None` if the key is too short to hold a time.
 pub fn idempotency_of_expiry(key: &[u8]) -> Option<(u64, &[u8])> {
@@ -218,7 +217,7 @@ pub fn idempotency_of_expiry(key: &[u8]) -> Option<(u64, &[u8])> {
     Some((u64::from_be_bytes(*time), answer))
 }
 
-/// Returns the key of an audit chain's head; `None` names the cluster's chain.
+/// Returns the key of an audit chain's head; `None` selects the cluster's chain.
 pub fn audit_head(chain: Option<&OrgId>) -> Vec<u8> {
     of_chain(chain).into_bytes()
 }
@@ -228,17 +227,17 @@ pub fn audit(chain: Option<&OrgId>, number: u64) -> Vec<u8> {
     of_chain(chain).number(number).into_bytes()
 }
 
-/// The record id to which the sealed secrets of the audit log are bound.
+/// The record ID to which the encrypted secrets of the audit log are bound.
 pub const AUDIT_SECRET: &str = "audit";
 /// The component after the owner in the keys of [`AuditMark::Forwarded`].
 const FORWARDED: &str = "forwarded";
 
-/// Returns the key of a forwarding's credentials, and of the cluster's key for checkpoints.
+/// Returns the key of audit forwarding credentials, and of the cluster's checkpoint signing key.
 pub fn audit_secret(owner: Option<&OrgId>) -> Vec<u8> {
     of_chain(owner).text(AUDIT_SECRET).into_bytes()
 }
 
-/// Returns the key of a mark.
+/// Returns the key of an audit mark.
 pub fn audit_mark(owner: Option<&OrgId>, mark: AuditMark<'_>) -> Vec<u8> {
     let key = of_chain(owner);
     match mark {
@@ -252,7 +251,7 @@ pub fn audit_mark(owner: Option<&OrgId>, mark: AuditMark<'_>) -> Vec<u8> {
     .into_bytes()
 }
 
-/// Returns the range of a forwarding's positions.
+/// Returns the range of an owner's audit forwarding positions.
 pub fn forwarded_range(owner: Option<&OrgId>) -> KeyRange {
     of_chain(owner).text(FORWARDED).range()
 }
@@ -277,7 +276,7 @@ pub fn document(org: &OrgId, app: &AppId, document: &DocumentKey) -> Vec<u8> {
     of_document(org, app, document).into_bytes()
 }
 
-/// Returns the document key within a key of [`crate::Space::Document`]; `None` if it is none.
+/// Returns the document key within a key of [`crate::Space::Document`]; `None` if the key is malformed.
 pub fn document_key(key: &[u8]) -> Option<DocumentKey> {
     let (_org, rest) = take_text(key)?;
     let (_app, rest) = take_text(rest)?;
@@ -285,13 +284,13 @@ pub fn document_key(key: &[u8]) -> Option<DocumentKey> {
     Some(DocumentKey::from_trusted(document))
 }
 
-/// Returns the key of a row of changes after the base, named by the sequence of its first. `document` is the key of
-/// the document's head record.
+/// Returns the key of a row of changes after the base, identified by the sequence of its first change.
+/// `document` is the key of the document's head record.
 pub fn document_change(document: &[u8], sequence: u64) -> Vec<u8> {
     joined(document, &sequence.to_be_bytes())
 }
 
-/// Returns the sequence of the first change from the key of a row of changes; `None` if it is none.
+/// Returns the sequence of the first change from the key of a row of changes; `None` if the key is malformed.
 pub fn change_sequence(key: &[u8]) -> Option<u64> {
     key.split_last_chunk::<8>().map(|(_, first)| u64::from_be_bytes(*first))
 }
@@ -301,17 +300,18 @@ pub fn document_base(org: &OrgId, app: &AppId, document: &DocumentKey, part: u32
     of_document(org, app, document).part(part).into_bytes()
 }
 
-/// Returns the key that says that a document has a change. `document` is the key of the document's head record.
+/// Returns the index key for one of a document's changes. `document` is the key of its head record.
 pub fn change_index(document: &[u8], hash: &Hash32) -> Vec<u8> {
     joined(document, &hash.0)
 }
 
-/// Returns the change hash at the end of a key of [`crate::Space::ChangeIndex`]; `None` if it is none.
+/// Returns the change hash at the end of a key of [`crate::Space::ChangeIndex`]; `None` if the key is
+/// malformed.
 pub fn change_hash(key: &[u8]) -> Option<Hash32> {
     key.split_last_chunk::<32>().map(|(_, hash)| Hash32(*hash))
 }
 
-/// Returns the key that says that a snapshot or tombstone is journalled.
+/// Returns the index key recording that a snapshot or tombstone has been journaled.
 pub fn event_index(org: &OrgId, app: &AppId, event_id: &Hash32) -> Vec<u8> {
     of_formation(org, app).fixed(&event_id.0).into_bytes()
 }
@@ -327,14 +327,14 @@ pub fn change_part(
     of_document(org, app, document).fixed(&id.0).part(part).into_bytes()
 }
 
-/// Returns the range of all rows of a space whose keys begin with text or a small number: all but
-/// [`crate::Space::IdempotencyExpiry`].
+/// Returns the range that covers a whole key space, provided that its keys start with text or a small
+/// number. This holds for every key space except [`crate::Space::IdempotencyExpiry`].
 pub fn whole_space() -> KeyRange {
     // No UTF-8 text contains this byte.
     (Vec::new(), vec![0xff])
 }
 
-/// Returns the range of an organisation's rows.
+/// Returns the range of an organization's rows.
 pub fn organization_range(org: &OrgId) -> KeyRange {
     of_organization(org).range()
 }
@@ -386,7 +386,7 @@ fn of_document(org: &OrgId, app: &AppId, document: &DocumentKey) -> Key {
     texts.into_iter().fold(Key::with_room_for(&texts), Key::text)
 }
 
-/// Two parts of a key, with room for the byte that the store puts in front.
+/// Concatenates two parts of a key, reserving capacity for the prefix byte that the store adds.
 fn joined(start: &[u8], end: &[u8]) -> Vec<u8> {
     let mut key = Vec::with_capacity(start.len() + end.len() + 1);
     key.extend_from_slice(start);
@@ -394,7 +394,7 @@ fn joined(start: &[u8], end: &[u8]) -> Vec<u8> {
     key
 }
 
-/// The cluster's chain is the empty component, which no organisation's id can be.
+/// The cluster's chain uses the empty component, which is never a valid organization ID.
 fn of_chain(chain: Option<&OrgId>) -> Key {
     Key::new().text(chain.map_or("", OrgId::as_str))
 }

@@ -8,18 +8,18 @@
 //!                                     Overlay ──► row changes + state hash   to the store
 //! ```
 //!
-//! Everything here is pure: no clock, no randomness, no environment, no hash-ordered collection, no
-//! thread and no runtime. Time comes in the entry, stamped by the leader; ids, nonces and sealed
-//! secrets come in the command. Two nodes that apply the same entries hold the same bytes.
+//! This crate is deterministic: it uses no clock, randomness, environment, hash-ordered collections,
+//! threads or runtime. The time comes from the log entry, stamped by the leader. IDs, nonces and encrypted
+//! secrets come from the command. Two nodes that apply the same entries hold identical bytes.
 //!
-//! * [`ids`]: a type per identifier, with the rules for what users may choose.
-//! * [`space`]: the one table of key spaces, and the [`space::Reader`] that the store implements.
-//! * [`keys`]: how a row's key is built; the only place that does.
+//! * [`ids`]: identifier types, and validation rules for user-chosen IDs.
+//! * [`space`]: the table of key spaces, and the [`space::Reader`] that the store implements.
+//! * [`keys`]: the only module that constructs row keys.
 //! * [`record`]: the stored values.
-//! * [`command`]: what may be asked of the state: a closed set.
-//! * [`outcome`]: what the state answers: done with a result, or refused with a reason.
-//! * [`mod@apply`]: the one function that decides.
-//! * [`audit`]: how entries of the audit log are chained.
+//! * [`command`]: the closed set of commands.
+//! * [`outcome`]: the result of a command: success with a value, or rejection with a reason.
+//! * [`mod@apply`]: the state transition function.
+//! * [`audit`]: hash chaining of audit log entries.
 //! * [`query`]: typed reads, used by `apply` and by all readers of a view.
 #![forbid(unsafe_code)]
 
@@ -40,8 +40,8 @@ pub use command::{Actor, Command, Envelope};
 pub use outcome::{Outcome, Refusal, RefusalKind};
 pub use space::{Family, ReadError, Reader, Space};
 
-/// The newest version of commands and records that this build understands; it understands all before.
+/// The latest version of commands and records that this build supports. It supports all earlier ones too.
 ///
-/// A command newer than the cluster's version is never proposed, and that is never above the lowest
-/// member's; a data directory of a newer cluster is refused at start. [`command::version`] says more.
+/// A command newer than the cluster version is never proposed, and the cluster version never exceeds the
+/// lowest member's. A data directory from a newer cluster is rejected at startup. See [`command::version`].
 pub const VERSION: u16 = 8;

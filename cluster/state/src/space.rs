@@ -1,13 +1,13 @@
-//! The one table of key spaces.
+//! The table of all key spaces.
 //!
-//! Every replicated row lives in a [`Space`]; its full key in the store is the space's byte followed
-//! by the key below; [`crate::keys`] builds it. Text components (`org`, `app`, `document`) are written by [`crate::codec::Key`]:
-//! each is escaped and terminated, so that no component can run into the next and an organisation's
-//! rows are one contiguous range. Numbers are big-endian, so key order is numeric order.
+//! Every replicated row belongs to a [`Space`]. Its full key in the store is the space's byte followed by
+//! the key documented below, which [`crate::keys`] builds. [`crate::codec::Key`] escapes and terminates
+//! each text component (`org`, `app`, `document`), so that components can't run into each other and an
+//! organization's rows form one contiguous range. Numbers are big-endian, so key order is numeric order.
 
 use thiserror::Error;
 
-/// Column families: rows that are written, compacted and dropped alike live together.
+/// Column families, which group rows with similar write, compaction and deletion patterns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Family {
     /// Small records that requests read by key.
@@ -34,7 +34,7 @@ impl Family {
 
 macro_rules! spaces {
     ($($(#[$doc:meta])* $name:ident = $byte:literal in $family:ident, $label:literal;)*) => {
-        /// A key space: what kind of row a key names.
+        /// A key space, which determines the kind of row that a key refers to.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[repr(u8)]
         pub enum Space { $($(#[$doc])* $name = $byte,)* }
@@ -68,98 +68,105 @@ macro_rules! spaces {
 spaces! {
     /// key: a [`crate::record::ClusterKey`] byte; value: the cluster's settings, epoch and clock.
     Cluster = 0x01 in Records, "cluster";
-    /// key: node id (16 hexadecimal digits as text); value: [`crate::record::RemovedNode`]: ids that never come back.
+    /// key: node ID (16 hexadecimal digits as text); value: [`crate::record::RemovedNode`]: retired IDs.
     RemovedNode = 0x02 in Records, "removed_node";
     /// key: `org`; value: [`crate::record::OrganizationRow`].
     Organization = 0x10 in Records, "organization";
-    /// key: `org`; value: [`crate::record::OrganizationCounters`]: what quotas and positions are
-    /// checked against. Outlives the organisation, so that an organisation created again under the
-    /// same id never reuses a sequence.
+    /// key: `org`; value: [`crate::record::OrganizationCounters`]: totals for checking quotas and
+    /// positions. Outlives the organization, so that one re-created with the same ID never reuses a sequence.
     OrganizationCounters = 0x11 in Records, "organization_counters";
     /// key: `org app`; value: [`crate::record::Formation`].
     Formation = 0x12 in Records, "formation";
     /// key: `org app`; value: [`crate::record::SealedSecret`]: the formation's genesis.
     Genesis = 0x13 in Records, "genesis";
-    /// key: mesh id (8 ASCII bytes); value: [`crate::record::MeshIdOwner`]. Mesh ids are unique in the cluster.
+    /// key: mesh ID (8 ASCII bytes); value: [`crate::record::MeshIdOwner`]. Mesh IDs are unique in the cluster.
     MeshId = 0x14 in Records, "mesh_id";
-    /// key: `org app` + peer id; value: [`crate::record::Peer`]: where a mesh node was last seen.
+    /// key: `org app` + peer ID; value: [`crate::record::Peer`]: where a mesh node was last seen.
     Peer = 0x15 in Records, "peer";
     /// key: `org app node`; value: [`crate::record::Certificate`]: the newest one of that mesh node.
     Certificate = 0x16 in Records, "certificate";
-    /// key: `org app` + subject key (32 bytes); value: the mesh node's id as text. A key has one node id.
+    /// key: `org app` + subject key (32 bytes); value: the mesh node's ID as text. A key has one node ID.
     CertificateSubject = 0x17 in Records, "certificate_subject";
-    /// key: `org app` + subject key (32 bytes); value: [`crate::record::Revocation`]. Ends with the formation only.
+    /// key: `org app` + subject key (32 bytes); value: [`crate::record::Revocation`]. Deleted only with the
+    /// formation.
     Revocation = 0x18 in Records, "revocation";
-    /// key: `org app` + issuer's key (32 bytes) + `node`; value: empty. Certificates that the authority didn't sign.
+    /// key: `org app` + issuer's key (32 bytes) + `node`; value: empty. Certificates that the authority
+    /// didn't sign.
     DelegatedCertificate = 0x19 in Records, "delegated_certificate";
-    /// key: `org` + token id; value: [`crate::record::EnrollmentToken`].
+    /// key: `org` + token ID; value: [`crate::record::EnrollmentToken`].
     EnrollmentToken = 0x1a in Records, "enrollment_token";
-    /// key: `org app` + token id; value: empty. A formation's tokens.
+    /// key: `org app` + token ID; value: empty. A formation's tokens.
     FormationToken = 0x1b in Records, "formation_token";
     /// key: `org app` + subject key (32 bytes); value: [`crate::record::EnrollmentRequest`].
     EnrollmentRequest = 0x1c in Records, "enrollment_request";
-    /// key: `org app` + be32 [`crate::record::Due`] + be64 time in ms + node id or public key;
+    /// key: `org app` + be32 [`crate::record::Due`] + be64 time in ms + node ID or public key;
     /// value: empty. Schedules expiries and removals.
     EnrollmentDue = 0x1d in Records, "enrollment_due";
-    /// key: `org app`; value: [`crate::record::EnrollmentCounters`]: what a formation's limits are checked against.
+    /// key: `org app`; value: [`crate::record::EnrollmentCounters`]: totals for checking a formation's limits.
     EnrollmentCounters = 0x1e in Records, "enrollment_counters";
-    /// key: `org`; value: [`crate::record::EnrollmentWindow`]: the enrolments of the last hour.
+    /// key: `org`; value: [`crate::record::EnrollmentWindow`]: the enrollments of the last hour.
     EnrollmentWindow = 0x1f in Records, "enrollment_window";
-    /// key: `org` + sink id; value: [`crate::record::Sink`].
+    /// key: `org` + sink ID; value: [`crate::record::Sink`].
     Sink = 0x20 in Records, "sink";
-    /// key: `org` + sink id; value: [`crate::record::SealedSecret`]: the sink's credentials.
+    /// key: `org` + sink ID; value: [`crate::record::SealedSecret`]: the sink's credentials.
     SinkCredentials = 0x21 in Records, "sink_credentials";
-    /// key: `org` + sink id; value: [`crate::record::Cursor`].
+    /// key: `org` + sink ID; value: [`crate::record::Cursor`].
     Cursor = 0x22 in Records, "cursor";
-    /// key: `org` + sink id + be64 sequence; value: [`crate::record::DeadLetter`].
+    /// key: `org` + sink ID + be64 sequence; value: [`crate::record::DeadLetter`].
     Letter = 0x23 in Records, "letter";
     /// key: as above; value: [`crate::record::JournalRow`] of that one event.
     LetterEvent = 0x24 in Journal, "letter_event";
-    /// key: `org` + sink id; value: [`crate::record::SinkHistory`].
+    /// key: `org` + sink ID; value: [`crate::record::SinkHistory`].
     SinkHistory = 0x25 in Records, "sink_history";
-    /// key: node id (16 hexadecimal digits as text); value: [`crate::record::NodeKeys`]: which keys a node can use.
+    /// key: node ID (16 hexadecimal digits as text); value: [`crate::record::NodeKeys`]: which keys a node
+    /// can use.
     NodeKeys = 0x28 in Records, "node_keys";
-    /// key: `org app` + [`crate::record::source_network`]; value: how many of its requests wait for an operator, at least 1.
+    /// key: `org app` + [`crate::record::source_network`]; value: its number of pending requests, at least 1.
     EnrollmentSource = 0x29 in Records, "enrollment_source";
-    /// key: `org app node`; value: the key (32 bytes) that was revoked last under this node id. Ends with the formation only.
+    /// key: `org app node`; value: the most recently revoked key (32 bytes) of this node ID. Deleted only
+    /// with the formation.
     RevokedNode = 0x2a in Records, "revoked_node";
     /// key: be16 [`crate::record::Formation::mesh_slot`]; value: [`crate::record::MeshIdOwner`],
     /// the slot's formation.
     MeshSlot = 0x2b in Records, "mesh_slot";
-    /// key: `org` in small letters; value: the organisation's id as it is written. Only for
-    /// organisations created since version 6.
+    /// key: lowercased `org`; value: the organization's ID in its original case. Only for organizations
+    /// created since version 6.
     OrganizationName = 0x2c in Records, "organization_name";
     /// key: `principal key`; value: [`crate::record::IdempotencyRecord`].
     Idempotency = 0x30 in Records, "idempotency";
-    /// key: be64 expiry time in ms + `principal key`; value: empty. Finds what to forget in O(1).
+    /// key: be64 expiry time in ms + `principal key`; value: empty. Finds expired records in O(1).
     IdempotencyExpiry = 0x31 in Records, "idempotency_expiry";
-    /// key: `owner id`; value: [`crate::record::Provider`]. The owner is `org`, or the empty component for the platform.
+    /// key: `owner id`; value: [`crate::record::Provider`]. The owner is `org`, or the empty component for
+    /// the platform.
     Provider = 0x32 in Records, "provider";
     /// key: `owner id`; value: [`crate::record::SealedSecret`]: the provider's secret.
     ProviderSecret = 0x33 in Records, "provider_secret";
     /// key: `owner id`; value: [`crate::record::RoleBinding`].
     RoleBinding = 0x34 in Records, "role_binding";
-    /// key: the provider's `owner id` + 1 for a group or 0 + `name binding`; value: the same binding, found by its grantee.
+    /// key: the provider's `owner id` + 1 for a group or 0 + `name binding`; value: a copy of the binding,
+    /// indexed by grantee.
     GranteeRole = 0x35 in Records, "grantee_role";
     /// key: `owner id`; value: [`crate::record::ApiToken`].
     ApiToken = 0x36 in Records, "api_token";
     /// key: `owner id`; value: [`crate::record::Session`].
     Session = 0x37 in Records, "session";
-    /// key: `org`; value: empty. Organisations in which dangerous acts take two people.
+    /// key: `org`; value: empty. Organizations in which dangerous actions require two people.
     TwoPersonRule = 0x38 in Records, "two_person_rule";
     /// key: `org id`; value: [`crate::record::Approval`].
     Approval = 0x39 in Records, "approval";
-    /// key: a proof's hash in hexadecimal; value: empty. Proofs of providers that were used and have not ended yet.
+    /// key: a credential's hash in hexadecimal; value: empty. Used provider credentials that have not expired.
     UsedProof = 0x3a in Records, "used_proof";
-    /// key: be64 time in ms + a space's byte + a key there; value: empty. Rows to forget. The key 0 holds the time reached.
+    /// key: be64 time in ms + a space's byte + a key in that space; value: empty. Rows scheduled for purging.
+    /// The key 0 holds the time up to which rows have been purged.
     Expiry = 0x3b in Records, "expiry";
-    /// key: `org` + rule id; value: [`crate::record::AdmissionRule`].
+    /// key: `org` + rule ID; value: [`crate::record::AdmissionRule`].
     AdmissionRule = 0x3c in Records, "admission_rule";
-    /// key: `org`; value: the log index of the last change to any of the organisation's admission rules.
+    /// key: `org`; value: the log index of the last change to any of the organization's admission rules.
     RulesRevision = 0x3d in Records, "rules_revision";
-    /// key: chain (`org`, or the empty component for the cluster's chain) + be64 number; value: [`crate::record::AuditEntry`].
+    /// key: chain (`org`, or the empty component for the cluster's chain) + be64 number; value:
+    /// [`crate::record::AuditEntry`].
     Audit = 0x40 in Records, "audit";
-    /// key: chain; value: [`crate::record::AuditHead`], for a chain whose head isn't in an organisation's row.
+    /// key: chain; value: [`crate::record::AuditHead`], for a chain whose head isn't in an organization's row.
     AuditHead = 0x41 in Records, "audit_head";
     /// key: the cluster's chain + `audit`; value: [`crate::record::SealedSecret`]: the key that signs checkpoints.
     AuditKey = 0x42 in Records, "audit_key";
@@ -167,32 +174,34 @@ spaces! {
     AuditMark = 0x43 in Records, "audit_mark";
     /// key: chain; value: [`crate::record::Forwarding`].
     Forwarding = 0x44 in Records, "forwarding";
-    /// key: chain + `audit`; value: [`crate::record::SealedSecret`]: the forwarding's credentials.
+    /// key: chain + `audit`; value: [`crate::record::SealedSecret`]: audit forwarding credentials.
     ForwardingCredentials = 0x45 in Records, "forwarding_credentials";
-    /// key: owner (written as a chain is) + be64 log index; value: [`crate::record::Job`].
+    /// key: owner (encoded like a chain) + be64 log index; value: [`crate::record::Job`].
     Job = 0x46 in Records, "job";
     /// key: `org` + be64 last sequence of the row; value: [`crate::record::JournalRow`].
     Journal = 0x50 in Journal, "journal";
     /// key: `org app document`; value: [`crate::record::Document`].
     Document = 0x60 in Records, "document";
-    /// key: `org app document` + be64 document sequence of the first; value: [`crate::record::ChangeRow`].
+    /// key: `org app document` + be64 document sequence of the first change; value:
+    /// [`crate::record::ChangeRow`].
     DocumentChange = 0x61 in Documents, "document_change";
     /// key: `org app document` + be32 part; value: up to 1 MiB of the document's saved form.
     DocumentBase = 0x62 in Documents, "document_base";
-    /// key: `org app document` + 32-byte change hash; value: be64 document sequence, then a [`crate::record::Arrival`] if known.
-    /// Outlives the journal.
+    /// key: `org app document` + 32-byte change hash; value: be64 document sequence, then a
+    /// [`crate::record::Arrival`] if known. Outlives the journal.
     ChangeIndex = 0x63 in Documents, "change_index";
-    /// key: `org app` + event id (32 bytes); value: empty. Snapshots and tombstones, whose identity is no change hash.
+    /// key: `org app` + event ID (32 bytes); value: empty. Snapshots and tombstones, which are not
+    /// identified by a change hash.
     EventIndex = 0x64 in Documents, "event_index";
-    /// key: `org app document` + 32-byte staging id + be32 part; value: one part of a payload too
+    /// key: `org app document` + 32-byte staging ID + be32 part; value: one part of a payload too
     /// large for one command, kept until used.
     ChangePart = 0x65 in Documents, "change_part";
 }
 
-/// The one table of spaces whose values are [`crate::record::SealedSecret`]s, in key order.
+/// All key spaces whose values are [`crate::record::SealedSecret`]s, in key order.
 ///
-/// Re-wrapping goes through these: a sealed secret that stands in another space would be lost when its old
-/// key is taken away. Their keys begin with `org` and the id of the record that the secret belongs to.
+/// A rewrap scans only these, so an encrypted secret in any other space would be lost when its old key is
+/// removed. Their keys start with `org` and the ID of the record that the secret belongs to.
 pub const SEALED: &[Space] = &[
     Space::Genesis,
     Space::SinkCredentials,
@@ -201,7 +210,7 @@ pub const SEALED: &[Space] = &[
     Space::ForwardingCredentials,
 ];
 
-/// A row could not be read: the store is damaged or gone. Applying stops; the node ends.
+/// A row could not be read because the store is corrupt or unavailable. The node stops applying and exits.
 #[derive(Debug, Error)]
 pub enum ReadError {
     /// The store failed.
@@ -209,7 +218,7 @@ pub enum ReadError {
     Store {
         /// Name of the key space.
         space: &'static str,
-        /// What the store said.
+        /// The store's error.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
@@ -218,18 +227,18 @@ pub enum ReadError {
     Decode {
         /// Name of the key space.
         space: &'static str,
-        /// What the decoder said.
+        /// The decoder's error message.
         reason: String,
     },
 }
 
 /// Reads rows of one consistent view of the state.
 pub trait Reader {
-    /// Shows the value under `key` to `see`; returns whether there is a row.
+    /// Passes the value under `key` to `see`, and returns whether the row exists.
     fn look(&self, space: Space, key: &[u8], see: &mut dyn FnMut(&[u8]))
     -> Result<bool, ReadError>;
 
-    /// Returns a copy of the value under `key`, `None` where there is no row.
+    /// Returns a copy of the value under `key`, or `None` if there is no row.
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Vec<u8>>, ReadError> {
         let mut value = None;
         self.look(space, key, &mut |bytes| value = Some(bytes.to_vec()))?;

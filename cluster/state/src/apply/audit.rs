@@ -1,4 +1,4 @@
-//! Writing the audit log: without the entry there is no effect.
+//! Writing the audit log. An audited command never takes effect without its entry.
 
 use super::chain::ChainEnd;
 use super::details::Draft;
@@ -17,21 +17,21 @@ use crate::space::{ReadError, Space};
 /// The result of an audit entry whose action succeeded.
 pub(super) const DONE: &str = "done";
 
-/// What is to be written once.
+/// The fields of an entry to append.
 pub(super) struct NewEntry<'e> {
     /// The caller that the entry is attributed to.
     pub(super) actor: &'e Actor,
     /// What was done or attempted.
     pub(super) action: AuditAction,
-    /// The resource that the action was aimed at.
+    /// The resource that the action targeted.
     pub(super) target: &'e str,
-    /// `done`, or the refusal's code.
+    /// `done`, or the rejection code.
     pub(super) result: &'e str,
-    /// How many refusals the entry counts; 1 for everything else.
+    /// Number of rejections aggregated in the entry; 1 for all other entries.
     pub(super) count: u32,
 }
 
-/// What a request is about, noted before it is decided.
+/// A request's action and target, captured before the request is applied.
 pub(super) struct Subject {
     action: AuditAction,
     org: Option<OrgId>,
@@ -41,7 +41,7 @@ pub(super) struct Subject {
 }
 
 impl Subject {
-    /// Notes what a request is about; `None` for commands that write their own entries.
+    /// Captures a request's action and target; `None` for commands that write their own entries.
     pub(super) fn of(
         overlay: &Overlay<'_>,
         command: &Command,
@@ -64,8 +64,8 @@ impl Subject {
         let certificate = |action, org: &OrgId, app: &AppId, node: &str| {
             in_formation(action, "certificate", org, app, node)
         };
-        // The request names the token alone; a reader of a formation's log looks for its tokens
-        // too.
+        // The request specifies only the token, but readers of a formation's log expect its tokens to
+        // be included.
         let token = |action, org: &OrgId, id: &TokenId| {
             Ok::<_, ReadError>(match query::token(overlay, org, id)? {
                 Some(token) => in_formation(action, "token", org, &token.app_id, id.as_str()),
@@ -156,7 +156,7 @@ impl Subject {
             Command::DiscardLetters(c) => {
                 let (action, org, target) =
                     sink(Action::DiscardLetters, &c.org_id, c.sink_id.as_str());
-                // The entry is the only remaining record of the discarded letters and the reason.
+                // The entry is the only remaining record of the discarded dead letters and the reason.
                 (action, org, format!("{target}: {}", c.reason.trim()))
             }
             Command::SeekSink(c) => {
@@ -196,8 +196,8 @@ impl Subject {
     }
 }
 
-/// Writes the entry of a request: into its organisation's chain if that existed before or exists
-/// now, else into the cluster's.
+/// Writes a request's entry to its organization's chain if the organization existed before or exists after
+/// the request, and otherwise to the cluster's chain.
 pub(super) fn record_request(
     overlay: &mut Overlay<'_>,
     entry: &Entry,
@@ -210,7 +210,7 @@ pub(super) fn record_request(
     };
     let result = match outcome {
         Outcome::Refused(refusal) => refusal.code.as_str(),
-        // Each refusal in the command already has its own entry.
+        // Each rejection in the command already has its own entry.
         _ if action == AuditAction::Refused => return Ok(()),
         _ => DONE,
     };
@@ -227,7 +227,7 @@ pub(super) fn record_request(
     }
 }
 
-/// Writes the entry of leader work that was done, into the cluster's chain.
+/// Writes the entry of a successful leader-only command to the cluster's chain.
 pub(super) fn record_done(
     overlay: &mut Overlay<'_>,
     entry: &Entry,
@@ -238,7 +238,7 @@ pub(super) fn record_done(
     append(overlay, entry, None, NewEntry { actor, action, target, result: DONE, count: 1 })
 }
 
-/// Writes an entry at the end of a chain.
+/// Appends an entry to a chain.
 pub(super) fn append(
     overlay: &mut Overlay<'_>,
     entry: &Entry,
@@ -248,7 +248,7 @@ pub(super) fn append(
     append_detailed(overlay, entry, chain, new, Vec::new()).map(drop)
 }
 
-/// Writes an entry with details at the end of a chain, and returns the entry's number.
+/// Appends an entry with details to a chain, and returns the entry's number.
 pub(super) fn append_detailed(
     overlay: &mut Overlay<'_>,
     entry: &Entry,
@@ -277,13 +277,13 @@ pub(super) fn append_detailed(
     };
     written.hash = entry_hash(&written);
     let head = AuditHead { number: written.number, hash: written.hash };
-    // Numbers only grow, so there is nothing under this one yet.
+    // Entry numbers only increase, so this key is unused.
     overlay.put_fresh(Space::Audit, keys::audit(chain, written.number), codec::encode(&written));
     end.move_to(overlay, &head)?;
     Ok(head.number)
 }
 
-/// Shortens the actor's texts, because audit entries are never deleted.
+/// Truncates the actor's fields, because audit entries are never deleted.
 fn bounded(actor: &Actor) -> Actor {
     Actor {
         principal: shown(&actor.principal).to_owned(),

@@ -1,11 +1,12 @@
-//! Deletes a record with all rows that depend on the record. The ranges may be large; a deletion is
-//! one command, and has all their keys in memory.
+//! Cascading deletion of a record and all rows that depend on it. The ranges may be large, and a deletion
+//! is a single command that holds all their keys in memory.
 
 use super::overlay::Overlay;
 use crate::keys::KeyRange;
 use crate::space::{ReadError, Space};
 
-/// Spaces whose keys begin with `org app` and which end with the formation. Its mesh id and its slot have others.
+/// Key spaces whose keys start with `org app`, deleted with the formation. Its mesh ID and slot are keyed
+/// differently.
 const OF_FORMATION: &[Space] = &[
     Space::Formation,
     Space::Genesis,
@@ -28,7 +29,7 @@ const OF_FORMATION: &[Space] = &[
     Space::ChangePart,
 ];
 
-/// Spaces whose keys begin with `org` and which end only with the organisation.
+/// Key spaces whose keys start with `org`, deleted only with the organization.
 const OF_ORGANIZATION: &[Space] = &[
     Space::EnrollmentToken,
     Space::EnrollmentWindow,
@@ -51,7 +52,7 @@ const OF_ORGANIZATION: &[Space] = &[
     Space::Journal,
 ];
 
-/// Deletes a formation's rows in `range`, its mesh id and slot excepted.
+/// Deletes a formation's rows in `range`, except its mesh ID and slot.
 pub(super) fn delete_formation_rows(
     rows: &mut Overlay<'_>,
     range: &KeyRange,
@@ -59,8 +60,8 @@ pub(super) fn delete_formation_rows(
     delete(rows, OF_FORMATION, range)
 }
 
-/// Deletes an organisation's rows in `range`, except the organisation's record, counters and audit
-/// chain, and the mesh ids and slots of its formations.
+/// Deletes an organization's rows in `range`, except the organization's record, counters and audit
+/// chain, and the mesh IDs and slots of its formations.
 pub(super) fn delete_organization_rows(
     rows: &mut Overlay<'_>,
     range: &KeyRange,

@@ -1,12 +1,12 @@
-//! Stores the end of each audit chain, and the marks that point into a chain.
+//! Stores the head of each audit chain, and the marks that point into a chain.
 //!
 //! ```text
-//!  row of an organisation   organisation ‖ end of its chain       while it exists
-//!  row of its own           end of the chain                      the cluster's, and those of organisations that are gone
+//!  organization's row   organization ‖ chain head   while the organization exists
+//!  separate row         chain head                  for the cluster and for deleted organizations
 //! ```
 //!
-//! A request reads its organisation's row anyway, so the audit entry costs no further read. In a
-//! large state, finding two rows in table files was a third of a write's work.
+//! A request reads its organization's row anyway, so the audit entry needs no additional read. With a large
+//! state, looking up two rows in SST files accounted for a third of the cost of a write.
 
 use minicbor::Decoder;
 
@@ -17,30 +17,30 @@ use crate::keys;
 use crate::record::{AuditHead, AuditMark};
 use crate::space::{ReadError, Reader, Space};
 
-/// The end of a chain, about to move.
+/// The head of a chain that is about to be advanced.
 pub(super) struct ChainEnd {
-    /// The chain's end before the new entry.
+    /// The chain's head before the new entry.
     pub(super) head: AuditHead,
     key: Vec<u8>,
     place: Place,
 }
 
 enum Place {
-    /// A row of its own.
+    /// A separate row.
     Own,
-    /// Behind its organisation, whose bytes these are.
+    /// Appended to the organization's record, whose encoding is `bytes`.
     Organization {
         bytes: Vec<u8>,
-        /// The chain's end had a row of its own so far, because the organisation was deleted and is
-        /// now created again.
+        /// The head has been in a separate row, because the organization was deleted and is being
+        /// re-created.
         leaves_own: bool,
     },
 }
 
 impl ChainEnd {
-    /// Reads the end of a chain; `None` names the cluster's chain.
+    /// Reads the head of a chain; `None` selects the cluster's chain.
     pub(super) fn of(overlay: &Overlay<'_>, chain: Option<&OrgId>) -> Result<Self, ReadError> {
-        // A chain's head has the same key as its organisation.
+        // A chain's head has the same key as its organization.
         let key = keys::audit_head(chain);
         let row = match chain {
             Some(_) => overlay.get(Space::Organization, &key)?.map(cut_head).transpose()?,
@@ -61,7 +61,7 @@ impl ChainEnd {
         Ok(Self { head: head.unwrap_or_default(), key, place })
     }
 
-    /// Stores the chain's new end.
+    /// Stores the chain's new head.
     pub(super) fn move_to(
         self,
         overlay: &mut Overlay<'_>,
@@ -80,7 +80,7 @@ impl ChainEnd {
     }
 }
 
-/// Cuts the end of the chain off an organisation's row, if it is there.
+/// Splits the chain head off an organization's row, if present.
 fn cut_head(mut row: Vec<u8>) -> Result<(Vec<u8>, Option<AuditHead>), ReadError> {
     let damaged = |reason| ReadError::Decode { space: Space::Organization.name(), reason };
     let mut decoder = Decoder::new(&row);

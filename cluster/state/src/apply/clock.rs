@@ -1,4 +1,4 @@
-//! The cluster's clock: the newest stamp applied, never below an earlier one.
+//! The cluster's clock: the latest applied timestamp, which never decreases.
 
 use super::idempotency;
 use super::overlay::Overlay;
@@ -7,7 +7,7 @@ use crate::query;
 use crate::record::ClusterKey;
 use crate::space::{ReadError, Space};
 
-/// Moves the clock to an entry's stamp, forgets answers that expired, and returns the time.
+/// Advances the clock to an entry's timestamp, purges expired idempotency records, and returns the time.
 pub(super) fn advance(overlay: &mut Overlay<'_>, time_ms: u64) -> Result<u64, ReadError> {
     let before = query::clock(overlay)?;
     let mut clock = before;

@@ -1,4 +1,4 @@
-//! Cursors: how far each sink has acknowledged. Only a new round moves one backwards.
+//! Cursors: the acknowledged position of each sink. Only a new round moves a cursor backward.
 
 use super::version;
 use super::work::{Decided, Work, refuse};
@@ -10,7 +10,7 @@ use crate::query;
 use crate::record::{CURSOR_RANGES_MAX, Cursor, OrganizationCounters, SinkStart};
 use crate::space::Space;
 
-/// Moves cursors. An invalid advance is dropped without affecting the rest.
+/// Advances cursors. An invalid advance is dropped without affecting the rest.
 pub(super) fn commit(work: &mut Work<'_>, command: CommitCursors) -> Decided {
     for advance in command.advances {
         let CursorAdvance { org_id, sink_id, acknowledged, ahead, round } = advance;
@@ -41,7 +41,7 @@ pub(super) fn write(
     Ok(work.rows.put_record(Space::Cursor, keys::sink(org, sink), &cursor)?)
 }
 
-/// Sets a cursor, whatever the sink has acknowledged.
+/// Positions a cursor, regardless of what the sink has acknowledged.
 pub(super) fn place(
     cursor: &mut Cursor,
     to: SeekTarget,
@@ -67,7 +67,7 @@ pub(super) fn place(
     Ok(())
 }
 
-/// Prepares the cursor of a sink that is enabled again, where events that the sink lacks were trimmed meanwhile.
+/// Adjusts the cursor of a re-enabled sink if events that it has not received were trimmed in the meantime.
 pub(super) fn catch_up_with_trimming(
     work: &mut Work<'_>,
     org: &OrgId,
@@ -86,7 +86,8 @@ pub(super) fn catch_up_with_trimming(
     }
     cursor.missed = Some((cursor.acknowledged + 1, counters.journal_trimmed));
     if Some(cursor.acknowledged) < counters.numbered_through && !cursor.is_catching_up() {
-        // Documents from before the upgrade don't say whether they changed after this cursor, so the sink gets all of them.
+        // Documents from before the upgrade don't record whether they changed after this cursor, so the
+        // sink receives all of them.
         cursor.acknowledged = 0;
         cursor.ahead.clear();
         cursor.round = Some(work.entry.index);
@@ -95,8 +96,8 @@ pub(super) fn catch_up_with_trimming(
     write(work, (org, sink), cursor)
 }
 
-/// Counts an event as acknowledged. A cursor without room for a further range stays unchanged; the
-/// event's dead letter records the same fact.
+/// Marks an event as acknowledged. If the cursor can't hold another range, it is left unchanged, because
+/// the event's dead letter records the same fact.
 pub(super) fn acknowledge(cursor: &mut Cursor, sequence: u64) {
     if sequence <= cursor.acknowledged {
         return;
@@ -115,7 +116,7 @@ pub(super) fn acknowledge(cursor: &mut Cursor, sequence: u64) {
     absorb(cursor);
 }
 
-/// Lets the watermark take in the ranges that it has reached.
+/// Merges the ranges that the watermark has reached into the watermark.
 fn absorb(cursor: &mut Cursor) {
     let Cursor { acknowledged, ahead, .. } = cursor;
     ahead.retain(|&(first, last)| {
@@ -127,13 +128,13 @@ fn absorb(cursor: &mut Cursor) {
     });
 }
 
-/// Whether an advance is well-formed: ranges ascending, disjoint, apart from the watermark, and
-/// nothing beyond the newest event.
+/// Whether an advance is well-formed: its ranges are ascending, disjoint and not adjacent to the watermark,
+/// and nothing is beyond the newest event.
 fn is_within_journal(acknowledged: u64, ahead: &[(u64, u64)], journal_last: u64) -> bool {
     if acknowledged > journal_last || ahead.len() > CURSOR_RANGES_MAX {
         return false;
     }
-    // The event right above the watermark isn't acknowledged, else the watermark would be higher.
+    // The event right above the watermark isn't acknowledged, or the watermark would be higher.
     let mut above = acknowledged.saturating_add(1);
     ahead.iter().all(|&(first, last)| {
         let good = above < first && first <= last && last <= journal_last;
@@ -142,14 +143,14 @@ fn is_within_journal(acknowledged: u64, ahead: &[(u64, u64)], journal_last: u64)
     })
 }
 
-/// Whether nothing that counted as acknowledged is taken back at the same watermark. A higher
-/// watermark may come with fewer ranges: a cursor holds a limited number of them.
+/// Whether an advance moves forward. At the same watermark it must keep everything already acknowledged. A
+/// higher watermark may come with fewer ranges, because a cursor holds only a limited number of them.
 fn is_forward(stored: &Cursor, acknowledged: u64, ahead: &[(u64, u64)]) -> bool {
     match acknowledged.cmp(&stored.acknowledged) {
         std::cmp::Ordering::Less => false,
         std::cmp::Ordering::Greater => true,
         std::cmp::Ordering::Equal => stored.ahead.iter().all(|&(first, last)| {
-            // Ranges that touch each other cover what one long range covered.
+            // Adjacent new ranges can together cover one long stored range.
             let mut next = first;
             for &(new_first, new_last) in ahead {
                 if new_first <= next && next <= new_last {

@@ -1,4 +1,4 @@
-//! What the leader reports of a sink: attempts, failures, catching up, and halts.
+//! The leader's sink status reports: attempts, failures, catch-ups and halts.
 
 use super::audit::{self, NewEntry};
 use super::work::{Decided, Work, check_revision};
@@ -8,7 +8,8 @@ use crate::outcome::Outcome;
 use crate::query;
 use crate::record::AuditAction;
 
-/// Notes news of a sink, unless the sink was changed since: the news may be about another destination then.
+/// Records a sink status update, unless the sink has been modified in the meantime, in which case the
+/// update may refer to a different destination.
 pub(super) fn report(work: &mut Work<'_>, actor: &Actor, command: ReportSink) -> Decided {
     let ReportSink { org_id, sink_id, revision, news, .. } = command;
     let sink = sink::existing(work, &org_id, &sink_id)?;

@@ -10,15 +10,15 @@ use crate::query;
 use crate::record::{Arrival, ChangeRow, Divergence, Document, StoredChange};
 use crate::space::{Reader, Space};
 
-/// Bytes of one part of a base; the last may have fewer.
+/// Size in bytes of one part of a base; the last part may be smaller.
 const BASE_PART_BYTES: usize = 1 << 20;
 /// A row of changes is closed at this size, because a compaction may have to rewrite the row.
 const CHANGE_ROW_BYTES: usize = 64 << 10;
 
-/// The cluster's version from which on a snapshot brings a deleted document back.
+/// The first cluster version in which a snapshot re-creates a deleted document.
 const REVIVED_FROM: u16 = 5;
 
-/// What [`crate::command::EventBody::Extension`] brings.
+/// The contents of a [`crate::command::EventBody::Extension`].
 pub(super) struct Extension {
     pub(super) heads: Vec<Hash32>,
     pub(super) deps: Vec<Hash32>,
@@ -38,23 +38,23 @@ pub(super) struct OpenDocument<'d> {
     pub(super) record: Document,
     /// Whether the document had a head record when it was opened.
     pub(super) existed: bool,
-    /// The newest changes, which have no row yet.
+    /// The newest changes, which have not been written to a row yet.
     newest: NewestChanges,
-    /// The encoded [`Arrival`] of the changes that are added; empty where the command names no sender.
+    /// The encoded [`Arrival`] of the added changes; empty if the command specifies no sender.
     arrival: Vec<u8>,
 }
 
-/// Changes that follow one another and will share a row.
+/// Consecutive changes that will share a row.
 #[derive(Default)]
 struct NewestChanges {
-    /// Sequence of the first.
+    /// Sequence of the first change.
     first: u64,
     changes: Vec<StoredChange>,
     bytes: usize,
 }
 
 impl<'d> OpenDocument<'d> {
-    /// Reads the head record, or begins an empty document.
+    /// Reads the head record, or starts with an empty document.
     pub(super) fn open(
         work: &Work<'_>,
         org: &'d OrgId,
@@ -68,7 +68,7 @@ impl<'d> OpenDocument<'d> {
         Ok(Self { org, app, key, row, record, existed, newest, arrival: Vec::new() })
     }
 
-    /// Sets the arrival of the changes that are added from here on.
+    /// Sets the arrival for all changes added after this call.
     pub(super) fn note_arrival(&mut self, arrival: Arrival) {
         self.arrival = codec::encode(&arrival);
     }
@@ -84,7 +84,7 @@ impl<'d> OpenDocument<'d> {
         Ok(work.rows.put_record(Space::Document, self.row, &self.record)?)
     }
 
-    /// Adds a change as the next event. `None`: it is known. Refuses one whose ancestors aren't.
+    /// Adds a change as the next event; `None` if it is a duplicate. Rejects a change with missing ancestors.
     pub(super) fn add_change(
         &mut self,
         work: &mut Work<'_>,
@@ -110,9 +110,8 @@ impl<'d> OpenDocument<'d> {
         Ok(Some(sequence))
     }
 
-    /// Adds several changes as the next event; `None` if the event is known or the document
-    /// deleted. Refuses changes with missing ancestors, and heads that leave out a part of the
-    /// document.
+    /// Adds several changes as the next event; `None` if the event is a duplicate or the document is deleted.
+    /// Rejects changes with missing ancestors, and heads that omit part of the document.
     pub(super) fn extend(
         &mut self,
         work: &mut Work<'_>,
@@ -151,9 +150,9 @@ impl<'d> OpenDocument<'d> {
         Ok(Some(sequence))
     }
 
-    /// Replaces everything by a saved form as the next event. `None`: it is known.
+    /// Replaces the whole document with a saved form as the next event; `None` if the event is a duplicate.
     ///
-    /// From cluster version 5 on this brings a deleted document back.
+    /// Since cluster version 5, this re-creates a deleted document.
     pub(super) fn replace(
         &mut self,
         work: &mut Work<'_>,
@@ -182,7 +181,7 @@ impl<'d> OpenDocument<'d> {
         Ok(Some(sequence))
     }
 
-    /// Deletes the document as the next event; its index stays. `None`: it is known.
+    /// Deletes the document as the next event, keeping its index; `None` if the event is a duplicate.
     pub(super) fn bury(&mut self, work: &mut Work<'_>, event_id: &Hash32) -> Decided<Option<u64>> {
         if !self.index_event(work, event_id)? {
             return Ok(None);
@@ -195,8 +194,8 @@ impl<'d> OpenDocument<'d> {
         Ok(Some(sequence))
     }
 
-    /// Records which device holds which version, as the next event. Returns `None` if the event is
-    /// known, or if the document has no content to disagree on.
+    /// Records which device holds which version, as the next event. Returns `None` if the event is a
+    /// duplicate, or if the document has no content to disagree on.
     pub(super) fn record_versions(
         &mut self,
         work: &mut Work<'_>,
@@ -219,7 +218,7 @@ impl<'d> OpenDocument<'d> {
         Ok(Some(sequence))
     }
 
-    /// Replaces the base and the changes up to `through` by a saved form. No event.
+    /// Replaces the base and the changes up to `through` with a saved form. Emits no event.
     pub(super) fn compact(
         &mut self,
         work: &mut Work<'_>,
@@ -266,7 +265,7 @@ impl<'d> OpenDocument<'d> {
         Ok(())
     }
 
-    /// Puts what an event adds behind the other changes.
+    /// Appends an event's data after the existing changes.
     fn store_change(&mut self, work: &mut Work<'_>, sequence: u64, change: StoredChange) {
         let bytes = change.bytes.len();
         self.record.changes += 1;
@@ -285,20 +284,20 @@ impl<'d> OpenDocument<'d> {
     fn write_changes(&mut self, work: &mut Work<'_>) {
         let NewestChanges { first, changes, .. } = std::mem::take(&mut self.newest);
         if let Some(row) = ChangeRow::of(changes) {
-            // Every event of a document has a sequence of its own.
+            // Every event of a document has a unique sequence, so the key is unused.
             let key = keys::document_change(&self.row, first);
             work.rows.put_fresh(Space::DocumentChange, key, codec::encode(&row));
         }
     }
 
-    /// Gives the next event its place.
+    /// Assigns the next event its document sequence.
     fn next_event(&mut self, work: &Work<'_>) -> u64 {
         self.record.document_sequence += 1;
         self.record.last_modified = work.entry.now;
         self.record.document_sequence
     }
 
-    /// Whether a change with these ancestors can't be known, without looking for it.
+    /// Whether a change with these dependencies is certain to be new, without an index lookup.
     ///
     /// In a document that has only grown change by change, every known change is a head or a head's
     /// ancestor. So a change that builds on a head must be new, which is the usual case.
@@ -308,7 +307,7 @@ impl<'d> OpenDocument<'d> {
         only_grown && deps.iter().any(|dep| self.record.heads.binary_search(dep).is_ok())
     }
 
-    /// Refuses a change whose dependency is missing.
+    /// Rejects a change whose dependency is missing.
     fn check_ancestor(&self, work: &Work<'_>, hash: &Hash32, dep: &Hash32) -> Decided<()> {
         if self.has_change(work, dep)? {
             return Ok(());
@@ -352,7 +351,7 @@ impl<'d> OpenDocument<'d> {
         Ok(())
     }
 
-    /// Writes a base where there is none.
+    /// Writes a base. The document must not already have one.
     fn write_base(&mut self, work: &mut Work<'_>, saved: &[u8]) -> Decided<()> {
         self.record.base_parts = 0;
         for part in saved.chunks(BASE_PART_BYTES) {
@@ -365,7 +364,7 @@ impl<'d> OpenDocument<'d> {
     }
 }
 
-/// Refuses a saved form that can't be one: a document without bytes couldn't be read any more.
+/// Rejects an empty saved form, which would make the document unreadable.
 pub(super) fn check_saved_form(saved: &[u8]) -> Decided<()> {
     if saved.is_empty() {
         let detail = "a document's saved form can't be empty";
@@ -374,9 +373,9 @@ pub(super) fn check_saved_form(saved: &[u8]) -> Decided<()> {
     Ok(())
 }
 
-/// Gives the documents from before cluster version 6 a [`Document::sequence`]. The true sequences
-/// may have been trimmed, so the documents are numbered from 1. Each document has had an event, so
-/// these numbers end before the next event's.
+/// Assigns a [`Document::sequence`] to documents from before cluster version 6. The real sequences may have
+/// been trimmed, so the documents are numbered from 1. Each document has had at least one event, so these
+/// numbers are all below the next event's sequence.
 pub(super) fn number_all(work: &mut Work<'_>) -> Decided<()> {
     for organization in query::organizations(&work.rows, None, usize::MAX)? {
         let org = &organization.org_id;

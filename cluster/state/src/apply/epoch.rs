@@ -9,7 +9,7 @@ use crate::outcome::Outcome;
 use crate::record::{AuditAction, ClusterEpoch, ClusterKey};
 use crate::space::Space;
 
-/// Makes the entry's index the epoch, and drops what older epochs staged and never used.
+/// Sets the epoch to the entry's index, and deletes unused staged parts from earlier epochs.
 pub(super) fn claim(work: &mut Work<'_>, actor: &Actor, command: &ClaimEpoch) -> Decided {
     let epoch = Epoch(work.entry.index);
     let record = ClusterEpoch { epoch, node: command.node, term: command.term };

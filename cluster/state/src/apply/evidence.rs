@@ -1,4 +1,4 @@
-//! Commands whose subject is the audit log itself: accesses, checkpoints and forwarding.
+//! Commands that operate on the audit log itself: accesses, checkpoints and forwarding.
 
 use super::audit::{DONE, NewEntry, append_detailed};
 use super::chain::set_mark;
@@ -14,7 +14,8 @@ use crate::space::{Reader, Space};
 /// Writes one entry per access.
 pub(super) fn record_accesses(work: &mut Work<'_>, command: RecordAccesses) -> Decided {
     for access in command.accesses {
-        // Accesses arrive late. By now the id may belong to a new organisation, whose people must not see them.
+        // Accesses are recorded with a delay. The ID may since have been reused by a new organization,
+        // whose users must not see them.
         let chain = match &access.organization {
             Some((org, created_at)) => query::organization(&work.rows, org)?
                 .is_some_and(|now| now.created_at == *created_at)
@@ -55,7 +56,7 @@ pub(super) fn sign(work: &mut Work<'_>, actor: &Actor, command: &SignAudit) -> D
     Ok(Outcome::Done)
 }
 
-/// Sets or ends a forwarding. A changed forwarding keeps its positions.
+/// Configures or disables audit forwarding. Changing the settings keeps the positions.
 pub(super) fn set_forwarding(work: &mut Work<'_>, command: SetForwarding) -> Decided {
     let SetForwarding { org_id, expected_revision, settings, credentials } = command;
     let owner = org_id.as_ref();
@@ -84,7 +85,7 @@ pub(super) fn set_forwarding(work: &mut Work<'_>, command: SetForwarding) -> Dec
     Ok(Outcome::Done)
 }
 
-/// Moves a position of a forwarding forwards, and notes or clears its failure.
+/// Advances an audit forwarding position, and records or clears the failure.
 pub(super) fn report_forwarding(work: &mut Work<'_>, command: &ReportForwarding) -> Decided {
     let owner = command.org_id.as_ref();
     let stored = query::forwarding(&work.rows, owner)?;

@@ -1,4 +1,4 @@
-//! Fencing: a deposed leader's late work is refused.
+//! Fencing: late commands from a deposed leader are rejected.
 
 use super::overlay::Overlay;
 use super::work::Entry;
@@ -7,10 +7,10 @@ use crate::outcome::{Refusal, RefusalKind, code};
 use crate::query;
 use crate::space::ReadError;
 
-/// Returns a refusal of leader work, unless the proposer's term and epoch are current.
+/// Returns a rejection for a leader-only command unless the proposer's term and epoch are current.
 ///
-/// The term catches work that was proposed in an earlier term and reached a later leader's log; the
-/// epoch catches work that an older leadership began.
+/// The term check catches commands that were proposed in an earlier term but reached a later leader's log.
+/// The epoch check catches work that was started under an earlier leadership.
 pub(super) fn check(
     overlay: &Overlay<'_>,
     entry: &Entry,
@@ -22,7 +22,7 @@ pub(super) fn check(
         let detail = format!("proposed in term {}, logged in term {}", fence.term, entry.term);
         return refused(code::STALE_TERM, detail);
     }
-    // These two commands come before their leader has an epoch.
+    // These two commands are proposed before their leader has an epoch.
     if matches!(command, Command::ClaimEpoch(_) | Command::InitializeCluster(_)) {
         return Ok(None);
     }

@@ -15,10 +15,10 @@ use crate::record::{
 };
 use crate::space::{ReadError, Space};
 
-/// Characters of a mesh id.
+/// Length of a mesh ID, in characters.
 const MESH_ID_BYTES: usize = 8;
 
-/// Creates a formation with its genesis, active.
+/// Creates an active formation with its genesis.
 pub(super) fn create(work: &mut Work<'_>, command: CreateFormation) -> Decided {
     let CreateFormation {
         org_id,
@@ -47,7 +47,7 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateFormation) -> Decided {
         return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
     }
     if query::mesh_id_owner(&work.rows, &mesh_id)?.is_some() {
-        // The refusal doesn't name the owner, which may be another organisation.
+        // The rejection doesn't reveal the owner, which may be another organization.
         let detail = format!("the mesh id {mesh_id} is taken; make a new genesis");
         return refuse(RefusalKind::Conflict, code::MESH_ID_TAKEN, detail);
     }
@@ -81,7 +81,7 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateFormation) -> Decided {
     write(work, formation)
 }
 
-/// Changes a formation.
+/// Updates a formation.
 pub(super) fn update(work: &mut Work<'_>, command: UpdateFormation) -> Decided {
     let mut formation = existing(work, &command.org_id, &command.app_id)?;
     check_revision(command.expected_revision, formation.revision)?;
@@ -111,7 +111,7 @@ pub(super) fn delete(work: &mut Work<'_>, command: &DeleteFormation) -> Decided 
     check_revision(*expected_revision, formation.revision)?;
     work.rows.delete(Space::MeshId, keys::mesh_id(&formation.mesh_id))?;
     slots::free(&mut work.rows, &formation)?;
-    // Tokens are found by their ids alone, so they aren't in the formation's range.
+    // Tokens are keyed by organization and token ID, so they aren't in the formation's range.
     for token in query::tokens(&work.rows, org_id, app_id, None, usize::MAX)? {
         work.rows.delete(Space::EnrollmentToken, keys::token(org_id, &token.token_id))?;
     }
@@ -126,8 +126,8 @@ pub(super) fn delete(work: &mut Work<'_>, command: &DeleteFormation) -> Decided 
     Ok(Outcome::Done)
 }
 
-/// Lets existing formations keep taking changes from any node with their secret. Otherwise the
-/// upgrade would cut off their nodes without certificates.
+/// Configures existing formations to keep accepting changes from any node with their secret. Otherwise the
+/// upgrade would disconnect nodes that have no certificate.
 pub(super) fn keep_access_by_secret(rows: &mut Overlay<'_>) -> Result<(), ReadError> {
     let mut formations = Vec::new();
     let range = keys::whole_space();
@@ -138,7 +138,7 @@ pub(super) fn keep_access_by_secret(rows: &mut Overlay<'_>) -> Result<(), ReadEr
     for mut formation in formations {
         let settings = formation.enrollment_settings();
         let mesh_access = settings.mesh_access.or(Some(MeshAccess::Secret));
-        // The revision stays: a client's `If-Match` is about what clients write.
+        // Keep the revision, because `If-Match` only covers writes by clients.
         formation.enrollment = Some(EnrollmentSettings { mesh_access, ..settings });
         let key = keys::formation(&formation.org_id, &formation.app_id);
         rows.put_record(Space::Formation, key, &formation)?;

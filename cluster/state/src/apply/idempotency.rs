@@ -1,4 +1,4 @@
-//! Answers kept for clients that retry: one effect per key, whatever was lost on the way.
+//! Results stored for clients that retry, so that each key takes effect once even if messages are lost.
 
 use super::overlay::Overlay;
 use super::work::Entry;
@@ -10,25 +10,25 @@ use crate::query;
 use crate::record::IdempotencyRecord;
 use crate::space::{ReadError, Reader, Space};
 
-/// Most expired answers that one entry forgets. An entry keeps at most one, so a backlog shrinks.
+/// Maximum number of expired records that one entry purges. An entry adds at most one, so a backlog shrinks.
 const FORGOTTEN_PER_ENTRY_MAX: usize = 16;
 
-/// What is known of a request before it is decided.
+/// The result of looking up a request's idempotency key.
 pub(super) enum Known {
-    /// No answer is kept, so the request is decided now.
+    /// No result is stored, so the request must be applied.
     New,
-    /// The request was decided before, and gets the same answer again.
+    /// The request was already applied, and gets the same result again.
     Answered {
         /// The outcome of the first attempt.
         outcome: Outcome,
-        /// The log index at which the request was first decided.
+        /// The log index at which the request was first applied.
         index: u64,
     },
     /// The idempotency key can't be used for this request.
     Refused(Refusal),
 }
 
-/// Looks for the answer to a request that may be a retry.
+/// Looks up the stored result of a request that may be a retry.
 pub(super) fn look_up(
     overlay: &Overlay<'_>,
     entry: &Entry,
@@ -61,7 +61,7 @@ pub(super) fn look_up(
     }
 }
 
-/// Keeps the answer to a request, unless a retry may be answered otherwise.
+/// Stores a request's result, unless a retry could produce a different one.
 pub(super) fn keep(
     overlay: &mut Overlay<'_>,
     entry: &Entry,
@@ -100,7 +100,8 @@ pub(super) fn keep(
     )
 }
 
-/// Forgets answers that expired from `from` to before `now`; returns up to which time all are forgotten.
+/// Purges records that expired at or after `from` and before `now`. Returns the time before which all
+/// records have been purged.
 pub(super) fn forget_expired(
     overlay: &mut Overlay<'_>,
     from: u64,
@@ -131,8 +132,8 @@ fn key_is_valid(key: &str) -> bool {
     (1..=IDEMPOTENCY_KEY_BYTES_MAX).contains(&key.len())
 }
 
-/// Whether an answer is kept for retries. A temporary refusal isn't, because a retry may succeed.
-/// Neither is the refusal of a reused key, which must keep the first request's answer.
+/// Whether a result is stored for retries. A temporary rejection isn't, because a retry may succeed. Neither
+/// is the rejection of a reused key, which must not overwrite the first request's result.
 fn is_kept(outcome: &Outcome) -> bool {
     match outcome {
         Outcome::Refused(refusal) => {

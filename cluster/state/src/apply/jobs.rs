@@ -1,4 +1,4 @@
-//! Jobs: begun, advanced, cancelled and forgotten.
+//! Starting, advancing, canceling and evicting jobs.
 
 use std::mem::discriminant;
 
@@ -11,7 +11,7 @@ use crate::query;
 use crate::record::{DeadLetter, JOBS_KEPT, Job, JobProgress, JobState, JobTask, LetterState};
 use crate::space::Space;
 
-/// Begins a verification or a backup.
+/// Starts a verification or a backup.
 pub(super) fn start(work: &mut Work<'_>, actor: &Actor, command: &StartJob) -> Decided {
     let owner = command.owner();
     if let Some(org) = owner {
@@ -61,8 +61,8 @@ pub(super) fn add(
     write(work, job, JobProgress::default())
 }
 
-/// Stores the results of an organisation's redrives that have ended. Called before an operator's command changes letters,
-/// from which those results are derived.
+/// Stores the results of an organization's finished redrives. Called before an operator's command modifies
+/// the dead letters from which those results are derived.
 pub(super) fn finish_redrives(work: &mut Work<'_>, org: &OrgId) -> Decided<()> {
     for job in query::jobs(&work.rows, Some(org))? {
         let progress = query::job_progress(&work.rows, &job)?;
@@ -73,7 +73,7 @@ pub(super) fn finish_redrives(work: &mut Work<'_>, org: &OrgId) -> Decided<()> {
     Ok(())
 }
 
-/// Ends a job. The letters that a redrive has not delivered count as refused again.
+/// Cancels a job. Dead letters that a redrive has not delivered return to the rejected state.
 pub(super) fn cancel(work: &mut Work<'_>, command: &CancelJob) -> Decided {
     let job = query::job(&work.rows, command.org_id.as_ref(), command.index)?;
     let job = found(job, || format!("job that began at log index {}", command.index))?;
@@ -96,7 +96,7 @@ pub(super) fn cancel(work: &mut Work<'_>, command: &CancelJob) -> Decided {
     Ok(Outcome::Done)
 }
 
-/// Notes the leader's progress, unless the job was cancelled or forgotten meanwhile.
+/// Records the leader's progress, unless the job was canceled or evicted in the meantime.
 pub(super) fn report(work: &mut Work<'_>, command: ReportJob) -> Decided {
     let job = query::job(&work.rows, command.org_id.as_ref(), command.index)?;
     if let Some(job) = job.filter(|job| job.finished_at.is_none()) {

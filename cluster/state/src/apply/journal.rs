@@ -1,4 +1,4 @@
-//! Journalling observed events: one command, one row.
+//! Journaling observed events. Each command writes one journal row.
 //!
 //! ```text
 //!   batches ─► per document: known? ─► ancestors? ─► document rows, index
@@ -29,7 +29,7 @@ use crate::space::Space;
 /// What one command adds to the journal.
 struct Batch {
     organization: Organization,
-    /// Formations that the command names.
+    /// Formations that the command refers to.
     formations: BTreeMap<AppId, NamedFormation>,
     runs: Vec<EventRun>,
     known: u32,
@@ -63,7 +63,7 @@ pub(super) fn append(work: &mut Work<'_>, command: AppendChanges) -> Decided {
         append_document(work, &mut batch, &org_id, events)?;
     }
     for (app_id, named) in &batch.formations {
-        // The revision stays: a client's `If-Match` is about what clients write.
+        // Keep the revision, because `If-Match` only covers writes by clients.
         if named.changed {
             let key = keys::formation(&org_id, app_id);
             work.rows.put_record(Space::Formation, key, &named.formation)?;
@@ -170,8 +170,7 @@ fn append_document(
     open.close(work)
 }
 
-/// Reads an event that came in parts. The command doesn't show the event's content, so the event's
-/// version is checked here.
+/// Decodes a staged event. Its content isn't visible in the command, so its version is checked here.
 fn staged_event(work: &Work<'_>, bytes: &[u8]) -> Decided<Result<NewEvent, String>> {
     let event = match codec::decode::<NewEvent>(bytes) {
         Ok(event) => event,
@@ -212,7 +211,7 @@ fn active_formation(work: &Work<'_>, org: &OrgId, app: &AppId) -> Decided<Format
     }
 }
 
-/// Writes the journal row and gives the events their sequences.
+/// Writes the journal row and assigns the events their sequences.
 fn write_row(work: &mut Work<'_>, org: &OrgId, batch: Batch) -> Decided {
     let Batch { organization, runs, known, .. } = batch;
     if runs.is_empty() {
@@ -234,7 +233,7 @@ fn write_row(work: &mut Work<'_>, org: &OrgId, batch: Batch) -> Decided {
     }
     counters.journal_last = last;
     counters.journal_bytes = bytes;
-    // Sequences only grow, even where an organisation is created again.
+    // Sequences only increase, even if an organization is re-created.
     work.rows.put_fresh(Space::Journal, keys::journal(org, last), row);
     work.rows.put_record(Space::OrganizationCounters, keys::organization(org), &counters)?;
     work.effects.journal = true;

@@ -1,13 +1,13 @@
-//! Dead letters: events that leave a sink's queue because its destination refuses them.
+//! Dead letters: events that are moved out of a sink's queue because its destination rejects them.
 //!
 //! ```text
-//!   journal row ──refused──► dead letter ──redrive──► due ──delivered──► gone
+//!   journal row ──rejected─► dead letter ──redrive──► due ──delivered──► deleted
 //!                                 ▲                    │
-//!                                 └──── refused again ─┘
+//!                                 └─── rejected again ─┘
 //! ```
 //!
-//! The event is copied out of the journal in the command that moves the sink's cursor past it, so that the journal can be
-//! trimmed behind the cursor as always.
+//! The command that advances the sink's cursor past an event also copies the event out of the journal, so
+//! that the journal can be trimmed up to the cursor as usual.
 
 use super::work::{Decided, Work, refuse};
 use super::{cursors, jobs, sink, staging, version};
@@ -26,10 +26,10 @@ use crate::record::{
 };
 use crate::space::{ReadError, Space};
 
-/// Notes what became of a sink's refused events.
+/// Records the outcome of a sink's rejected events.
 pub(super) fn settle(work: &mut Work<'_>, command: SettleLetters) -> Decided {
     let SettleLetters { fence, org_id, sink_id, report } = command;
-    // The sink may be deleted since.
+    // The sink may have been deleted in the meantime.
     let Some(mut cursor) = query::cursor(&work.rows, &org_id, &sink_id)? else {
         return Ok(Outcome::Done);
     };
@@ -67,7 +67,7 @@ pub(super) fn settle(work: &mut Work<'_>, command: SettleLetters) -> Decided {
     Ok(Outcome::Done)
 }
 
-/// Marks refused dead letters as due.
+/// Marks rejected dead letters as due.
 pub(super) fn redrive(work: &mut Work<'_>, actor: &Actor, command: &RedriveLetters) -> Decided {
     let RedriveLetters { org_id, sink_id, choice } = command;
     let of = (org_id, sink_id);
@@ -112,7 +112,8 @@ pub(super) fn discard(work: &mut Work<'_>, command: &DiscardLetters) -> Decided 
     decided(work, of, letters.len() as u64)
 }
 
-/// Ends a redrive or a discard. Either makes room, so a sink that was suspended for want of room goes on.
+/// Completes a redrive or a discard. Either frees capacity, so a sink that was suspended at its dead-letter
+/// limit resumes.
 fn decided(work: &mut Work<'_>, of: (&OrgId, &SinkId), letters: u64) -> Decided {
     let sink = sink::existing(work, of.0, of.1)?;
     if letters > 0 && sink.halt.is_some_and(|halt| halt.cause == HaltCause::LettersFull) {
@@ -142,8 +143,8 @@ fn chosen(
     Ok(letters)
 }
 
-/// Returns a journal row with one event alone; `None` where the journal doesn't hold it any more. Events that follow one
-/// another share rows, so the row that was read last is kept.
+/// Returns a journal row that contains only this event; `None` if it is no longer in the journal.
+/// Consecutive events share rows, so the last row read is cached.
 fn event_row(
     work: &Work<'_>,
     org: &OrgId,

@@ -1,4 +1,4 @@
-//! Recording changes of the cluster's members; the change itself is consensus' business.
+//! Recording membership changes. The consensus layer makes the change itself.
 
 use super::audit;
 use super::settings;
@@ -10,10 +10,10 @@ use crate::query;
 use crate::record::{AuditAction, RemovedNode};
 use crate::space::Space;
 
-/// The result in the entry: the change follows, and isn't known to be made yet.
+/// The audit entry's result. The change is made afterward, so it isn't known to have succeeded yet.
 const DECIDED: &str = "decided";
 
-/// Writes the audit entry, and retires the id of a node that is removed.
+/// Writes the audit entry, and retires the ID of a node that is removed.
 pub(super) fn record(work: &mut Work<'_>, actor: &Actor, command: RecordMembership) -> Decided {
     if !query::is_initialized(&work.rows)? {
         return Ok(settings::not_initialized().into());
@@ -74,7 +74,7 @@ fn check_not_removed(work: &Work<'_>, member: &MemberRecord) -> Decided<()> {
     }
 }
 
-/// Notes that the id never comes back; done again it changes nothing.
+/// Permanently retires the node's ID. Idempotent.
 fn retire(work: &mut Work<'_>, member: &MemberRecord) -> Decided<()> {
     if query::removed_node(&work.rows, member.node)?.is_some() {
         return Ok(());
@@ -86,7 +86,7 @@ fn retire(work: &mut Work<'_>, member: &MemberRecord) -> Decided<()> {
         removed_at: work.entry.now,
         index: work.entry.index,
     };
-    // The report of a removed node's sealing keys is of no further use.
+    // A removed node's report of its encryption keys is no longer needed.
     work.rows.delete(Space::NodeKeys, keys::node_keys(member.node))?;
     Ok(work.rows.put_record(Space::RemovedNode, keys::removed_node(member.node), &removed)?)
 }

@@ -1,12 +1,12 @@
-//! Deciding: one entry, one outcome, and the rows that change.
+//! Applying log entries. Each entry produces one outcome and a set of row changes.
 //!
 //! ```text
-//!   entry ─► clock ─┬─ request ──► kept answer? ─► decide ─► audit entry ─► keep the answer
-//!                   └─ leader work ─► fence ─► decide
+//!   entry ─► clock ─┬─ client request ─► stored result? ─► apply ─► audit entry ─► store the result
+//!                   └─ leader-only command ─► fence ─► apply
 //! ```
 //!
-//! A command is decided on an overlay of its own, which is dropped if the command is refused: each
-//! family's file may refuse at any point, and nothing half-done can stay.
+//! Each command is applied to its own overlay, which is dropped if the command is rejected. A handler can
+//! therefore reject at any point without leaving partial changes.
 
 mod access;
 mod audit;
@@ -55,51 +55,51 @@ use crate::outcome::{Outcome, RefusalKind};
 use crate::query;
 use crate::space::ReadError;
 
-/// Where an entry stands and when the leader stamped it.
+/// An entry's position in the log and the leader's timestamp for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryPosition {
     /// The entry's log index, which becomes the revision of the records that it writes.
     pub index: u64,
-    /// The term of the leader that appended the entry, by which leader work is fenced.
+    /// The term of the leader that appended the entry, used to fence leader-only commands.
     pub term: u64,
     /// Unix time in ms by the leader's clock when the entry was proposed.
     pub time_ms: u64,
 }
 
-/// What applying an entry gave.
+/// The result of applying an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
-    /// The answer for the command's proposer.
+    /// The result for the command's proposer.
     pub outcome: Outcome,
-    /// The index of the entry that did it: an earlier one where this is the answer to a retry.
+    /// The index of the entry that applied the command. For a retry, this is an earlier entry.
     pub index: u64,
-    /// What the node's own workers should look at.
+    /// The changes that the node's workers should be notified of.
     pub effects: Effects,
 }
 
-/// What changed, for workers that wait. Running them is the node's business, never `apply`'s.
+/// What changed, for notifying workers. The node runs the workers; `apply` never does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Effects {
-    /// Organisations, formations, sinks or settings.
+    /// Organizations, formations, sinks or settings changed.
     pub configuration: bool,
-    /// Formations: what the observer keeps links to. Documents that a formation gains don't count.
+    /// Formations changed, which affects the observer's links. Adding documents to one doesn't set this.
     pub formations: bool,
     /// Whether a sink was created, changed or deleted.
     pub sinks: bool,
     /// The cluster's settings changed.
     pub settings: bool,
-    /// New journal rows, or an organisation is gone with all of its own.
+    /// Journal rows were appended, or an organization was deleted with its journal.
     pub journal: bool,
     /// A sink's cursor changed.
     pub cursors: bool,
-    /// Keys that are revoked.
+    /// Keys were revoked.
     pub revocations: bool,
     /// Dead letters were redriven or discarded.
     pub letters: bool,
 }
 
 impl Effects {
-    /// Returns the effects that either value has.
+    /// Returns the union of both sets of effects.
     #[must_use]
     pub fn or(self, other: Effects) -> Effects {
         Effects {
@@ -115,13 +115,13 @@ impl Effects {
     }
 }
 
-/// An entry can't be applied: the node must stop, because going on would make it differ.
+/// An entry can't be applied. The node must stop, because continuing would make its state diverge.
 #[derive(Debug, Error)]
 pub enum ApplyError {
     /// The store failed.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The cluster began with a version that this build doesn't understand any more.
+    /// The cluster was initialized with a version that this build no longer supports.
     #[error(
         "could not apply log entry {index}: the cluster begins with version {version}, this build \
          understands {} and later; use the build that ran before",
@@ -130,25 +130,25 @@ pub enum ApplyError {
     TooOld {
         /// The log index of the entry at which the node stops.
         index: u64,
-        /// The cluster version that the entry names.
+        /// The cluster version that the entry specifies.
         version: u16,
     },
-    /// The entry is not something this build understands.
+    /// This build doesn't support the entry.
     #[error(
         "could not understand log entry {index}: {reason}; a newer version of peat-gateway wrote it"
     )]
     Unknown {
         /// The log index of the entry at which the node stops.
         index: u64,
-        /// What the decoder said.
+        /// The decoder's error message.
         reason: String,
     },
 }
 
-/// Decides one entry, and writes the changed rows into the overlay.
+/// Applies one entry, and writes the changed rows to the overlay.
 ///
 /// # Errors
-/// See [`ApplyError`]: the node must stop. A refused command is no error.
+/// See [`ApplyError`]; the node must stop. A rejected command is not an error.
 pub fn apply(
     overlay: &mut Overlay<'_>,
     position: &EntryPosition,
@@ -178,7 +178,7 @@ pub fn apply(
     }
 }
 
-/// Decides leader work: fenced, and its answer isn't kept.
+/// Applies a leader-only command. It is fenced, and its result is not stored.
 fn leader_work(
     overlay: &mut Overlay<'_>,
     entry: Entry,
@@ -196,7 +196,7 @@ fn leader_work(
             let parts = staging::named_by(&command);
             let decided =
                 attempt(overlay, entry, &actor.principal, |work| decide(work, actor, command))?;
-            // A command refused as unavailable is proposed again unchanged, and still needs its
+            // A command rejected as unavailable is proposed again unchanged, and still needs its
             // staged parts.
             if let Outcome::Refused(refusal) = &decided.0
                 && refusal.kind != RefusalKind::Unavailable
@@ -209,7 +209,7 @@ fn leader_work(
     Ok(Applied { outcome, index: entry.index, effects })
 }
 
-/// Decides a client's request: once per idempotency key, and never without its audit entry.
+/// Applies a client request, once per idempotency key and always together with its audit entry.
 fn request(
     overlay: &mut Overlay<'_>,
     entry: Entry,

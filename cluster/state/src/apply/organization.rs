@@ -1,4 +1,4 @@
-//! Applies the commands that create, change and delete organisations.
+//! Applies the commands that create, change and delete organizations.
 
 use super::cascade;
 use super::slots;
@@ -12,11 +12,10 @@ use crate::query;
 use crate::record::{Organization, OrganizationQuotas, OrganizationRow};
 use crate::space::{ReadError, Reader, Space};
 
-/// The cluster's version from which on ids of organisations differ in more than their case.
+/// The first cluster version in which organization IDs must be unique regardless of case.
 const NAMES_FROM: u16 = 6;
 
-/// Creates an organisation. One created again goes on with the sequences and the audit chain of its
-/// predecessor.
+/// Creates an organization. A re-created organization continues its predecessor's sequences and audit chain.
 pub(super) fn create(work: &mut Work<'_>, command: CreateOrganization) -> Decided {
     let CreateOrganization { org_id, display_name, quotas } = command;
     if let Err(invalid) = OrgId::parse(org_id.as_str()) {
@@ -51,12 +50,12 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateOrganization) -> Decide
         revision: work.entry.index,
         changed: work.last_change()?,
     };
-    // If the organisation existed before, this command's audit entry brings the old chain's end
+    // If the organization existed before, writing this command's audit entry moves the old chain's head
     // into the row.
     write(work, OrganizationRow { organization, audit_head: None })
 }
 
-/// Changes an organisation. A quota below the current use deletes nothing, and refuses additions.
+/// Updates an organization. Lowering a quota below current usage deletes nothing, but blocks additions.
 pub(super) fn update(work: &mut Work<'_>, command: UpdateOrganization) -> Decided {
     let mut row = existing(work, &command.org_id)?;
     let organization = &mut row.organization;
@@ -71,10 +70,10 @@ pub(super) fn update(work: &mut Work<'_>, command: UpdateOrganization) -> Decide
     write(work, row)
 }
 
-/// Deletes an organisation and its contents.
+/// Deletes an organization and its contents.
 ///
-/// The organisation's counters stay, emptied: an organisation created again under the same id must
-/// not reuse sequences that consumers have seen. Its audit chain stays too.
+/// The organization's counters row is kept with its usage reset, because an organization re-created with
+/// the same ID must not reuse sequences that consumers have seen. Its audit chain is kept too.
 pub(super) fn delete(work: &mut Work<'_>, command: &DeleteOrganization) -> Decided {
     let org = &command.org_id;
     let OrganizationRow { organization, audit_head } = existing(work, org)?;
@@ -107,8 +106,8 @@ pub(super) fn delete(work: &mut Work<'_>, command: &DeleteOrganization) -> Decid
     Ok(Outcome::Done)
 }
 
-/// Finds another organisation whose id differs in case only. Organisations from before version 6
-/// aren't in the list of names, so the usual spellings are looked for.
+/// Finds another organization whose ID differs only in case. Organizations from before version 6 aren't in
+/// the name index, so the common capitalizations are also checked.
 fn spelt_otherwise(work: &Work<'_>, org: &OrgId) -> Result<Option<String>, ReadError> {
     if let Some(id) = work.rows.get(Space::OrganizationName, &keys::organization_name(org))? {
         return Ok(Some(String::from_utf8_lossy(&id).into_owned()));

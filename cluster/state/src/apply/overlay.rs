@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   store's view ◄── overlay of a batch ◄── overlay of one command
-//!                      (absorbs it if the command is done, drops it if it is refused)
+//!                      (merged into the batch on success, dropped on rejection)
 //! ```
 //!
 //! Entries are applied one after another onto one overlay; the store then writes all changed rows
@@ -33,22 +33,22 @@ pub struct Overlay<'v> {
 /// Changed rows by space and key.
 type Rows = BTreeMap<Space, BTreeMap<Vec<u8>, Slot>>;
 
-/// A key that we wrote, with its value now.
+/// A key written in this overlay, with its current value.
 type OurRow<'s> = (&'s [u8], Option<&'s [u8]>);
 
 /// A key that was written.
 struct Slot {
-    /// What the view has.
+    /// The value in the underlying view.
     before: Before,
-    /// The value now.
+    /// The current value.
     now: Option<Vec<u8>>,
 }
 
-/// What the view has under a key.
+/// A key's value in the underlying view.
 enum Before {
     Nothing,
     Value(Vec<u8>),
-    /// A value that is only needed to take it out of the state hash: a deletion may be of gigabytes.
+    /// Only the row's hash, which suffices to remove it from the state hash. A deletion may cover gigabytes.
     Number(RowNumber),
 }
 
@@ -59,7 +59,7 @@ impl Slot {
 }
 
 impl Before {
-    /// Whether the value now is the same.
+    /// Whether the current value equals the original one.
     fn is(&self, space: Space, key: &[u8], now: Option<&[u8]>) -> bool {
         match (self, now) {
             (Before::Nothing, None) => true,
@@ -78,14 +78,14 @@ pub(super) struct Changed(Rows);
 pub(super) struct Deleted {
     /// The number of deleted rows.
     pub(super) rows: u64,
-    /// Bytes of their values.
+    /// Total size of their values, in bytes.
     pub(super) bytes: u64,
-    /// The last one's key.
+    /// The key of the last deleted row.
     pub(super) last_key: Option<Vec<u8>>,
 }
 
 impl<'v> Overlay<'v> {
-    /// Begins on a view.
+    /// Creates an empty overlay on top of a view.
     pub fn new(base: &'v dyn Reader) -> Self {
         Self { base, rows: BTreeMap::new(), bytes: 0 }
     }
@@ -99,7 +99,7 @@ impl<'v> Overlay<'v> {
         self.set(space, key, Some(value))
     }
 
-    /// Writes a row under a key that has none now: the value in the view is known without reading it.
+    /// Writes a row under an unused key, without reading the underlying view.
     ///
     /// The caller must know that the key is unused: from a counter that only grows, such as the
     /// head of an audit chain, or from having just read or deleted the row.
@@ -117,7 +117,7 @@ impl<'v> Overlay<'v> {
         }
     }
 
-    /// Writes a row where there is none; returns whether it did.
+    /// Writes a row only if it doesn't exist; returns whether it was written.
     pub(super) fn put_new(
         &mut self,
         space: Space,
@@ -150,7 +150,7 @@ impl<'v> Overlay<'v> {
         self.put(space, key, codec::encode(record))
     }
 
-    /// Deletes a row; no row is no error.
+    /// Deletes a row. A missing row is not an error.
     ///
     /// # Errors
     /// The old value could not be read.
@@ -180,7 +180,7 @@ impl<'v> Overlay<'v> {
         deleted.last_key = rows.last().map(|(key, _)| key.clone());
         let slots = self.rows.entry(space).or_default();
         for (key, number) in rows {
-            // A row that isn't ours was read from the view, so the scan's value is the one before.
+            // A row that isn't in the overlay came from the view, so the scanned value is the original.
             let slot =
                 slots.entry(key).or_insert(Slot { before: Before::Number(number), now: None });
             slot.now = None;
@@ -191,7 +191,7 @@ impl<'v> Overlay<'v> {
     /// Reads a record.
     ///
     /// # Errors
-    /// The store failed, or the bytes are no such record.
+    /// The store failed, or the bytes can't be decoded as this record type.
     pub fn record<T>(&self, space: Space, key: &[u8]) -> Result<Option<T>, ReadError>
     where
         T: for<'b> Decode<'b, ()>,
@@ -199,7 +199,7 @@ impl<'v> Overlay<'v> {
         crate::query::record(self, space, key)
     }
 
-    /// Returns the changed rows in key order, and corrects `hash` by them.
+    /// Returns the changed rows in key order, and updates `hash` accordingly.
     pub fn finish(self, hash: &mut StateHash) -> Vec<RowChange> {
         let mut changes = Vec::with_capacity(self.len());
         for (space, rows) in self.rows {
@@ -226,7 +226,7 @@ impl<'v> Overlay<'v> {
         Changed(self.rows)
     }
 
-    /// Takes over the changes of an overlay whose view was this one.
+    /// Merges the changes of an overlay that was layered on this one.
     pub(super) fn absorb(&mut self, changed: Changed) {
         for (space, rows) in changed.0 {
             self.bytes +=
@@ -247,7 +247,7 @@ impl<'v> Overlay<'v> {
         }
     }
 
-    /// Rows that were written or deleted.
+    /// Number of rows written or deleted.
     pub fn len(&self) -> usize {
         self.rows.values().map(BTreeMap::len).sum()
     }
@@ -257,12 +257,12 @@ impl<'v> Overlay<'v> {
         self.rows.values().all(BTreeMap::is_empty)
     }
 
-    /// Bytes of all values written so far, overwritten ones included: when to end a batch.
+    /// Total bytes of all values written, including overwritten ones. Used to decide when to end a batch.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Gives a key another value.
+    /// Sets or deletes a key's value.
     fn set(&mut self, space: Space, key: Vec<u8>, now: Option<Vec<u8>>) -> Result<(), ReadError> {
         match self.rows.entry(space).or_default().entry(key) {
             Entry::Occupied(occupied) => occupied.into_mut().now = now,
@@ -275,7 +275,7 @@ impl<'v> Overlay<'v> {
         Ok(())
     }
 
-    /// Our rows of a range, in the order in which a scan visits them.
+    /// The overlay's own rows in a range, in scan order.
     fn ours<'s>(
         &'s self,
         space: Space,

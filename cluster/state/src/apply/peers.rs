@@ -1,4 +1,4 @@
-//! Where mesh nodes were last seen, so that the next leader dials them at once.
+//! Records where mesh nodes were last seen, so that the next leader can dial them immediately.
 
 use super::work::{Decided, Work, refuse};
 use crate::command::{PEERS_PER_COMMAND_MAX, RememberPeers};
@@ -9,10 +9,10 @@ use crate::query;
 use crate::record::{PEER_ADDRESS_BYTES_MAX, PEER_ADDRESSES_MAX, PEERS_PER_FORMATION_MAX, Peer};
 use crate::space::Space;
 
-/// Hex characters of an endpoint id.
+/// Length of an endpoint ID, in hex characters.
 const PEER_ID_BYTES: usize = 64;
 
-/// Remembers peers; beyond the limit the peers seen longest ago are forgotten.
+/// Stores peers, evicting the least recently seen ones above the limit.
 pub(super) fn remember(work: &mut Work<'_>, command: RememberPeers) -> Decided {
     let RememberPeers { org_id, app_id, peers, .. } = command;
     if peers.len() > PEERS_PER_COMMAND_MAX {
@@ -26,7 +26,7 @@ pub(super) fn remember(work: &mut Work<'_>, command: RememberPeers) -> Decided {
     let mut met_new = false;
     for mut peer in peers {
         check(&peer)?;
-        // A time to come would keep the peer for ever.
+        // A timestamp in the future would exempt the peer from eviction indefinitely.
         peer.last_seen = peer.last_seen.min(work.entry.now);
         met_new |= query::peer(&work.rows, &org_id, &app_id, &peer.peer_id)?.is_none();
         let key = keys::peer(&org_id, &app_id, &peer.peer_id);
@@ -38,8 +38,7 @@ pub(super) fn remember(work: &mut Work<'_>, command: RememberPeers) -> Decided {
     Ok(Outcome::Done)
 }
 
-/// Forgets the oldest disconnected peers beyond the limit. Reads all peers, and so runs only when a
-/// peer is added.
+/// Evicts the oldest disconnected peers above the limit. Scans all peers, so it runs only when one is added.
 fn forget_oldest(work: &mut Work<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
     let mut seen: Vec<(u64, String)> = Vec::new();
     let epoch = query::epoch(&work.rows)?.map(|current| current.epoch);

@@ -1,4 +1,4 @@
-//! Raises the cluster's version, and converts the rows that the new version stores differently.
+//! Raises the cluster's version, and migrates the rows that the new version stores differently.
 
 use super::work::{Decided, Work};
 use super::{audit, documents, formation, settings, slots};

@@ -1,4 +1,4 @@
-//! Refusals that nodes collected, written into the audit log.
+//! Writes the rejections that nodes collected to the audit log.
 
 use super::audit::{NewEntry, append};
 use super::work::{Decided, Work, refuse};
@@ -7,7 +7,7 @@ use crate::outcome::{Outcome, RefusalKind, code};
 use crate::query;
 use crate::record::AuditAction;
 
-/// Writes one entry per refusal, into its organisation's chain where that exists.
+/// Writes one entry per rejection, to its organization's chain if the organization exists.
 pub(super) fn record(work: &mut Work<'_>, command: RecordRefusals) -> Decided {
     let count = command.refusals.len();
     if count > REFUSALS_PER_COMMAND_MAX {

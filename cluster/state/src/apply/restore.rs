@@ -1,4 +1,4 @@
-//! Restoring: the rows of one cluster become the first state of another.
+//! Restore: the rows of one cluster become the initial state of another.
 //!
 //! ```text
 //!   rows of the old cluster ──raise, one by one──► rows ──Restoration::step, until done──► new cluster
@@ -6,12 +6,12 @@
 //!     surviving disk               documents                origin and the audit entry
 //! ```
 //!
-//! The old cluster's writes after the backup are lost, but sinks may have their events and clients
-//! their indexes. So these numbers must never be reused: the log index, every epoch and revision,
-//! every organisation's `sequence` and every document's `document_sequence` go on [`RAISE`] higher.
-//! Rows that are in the journal keep the sequences under which they may have been delivered.
-//! Answers that are kept for retries stay, because the backup contains their effects. The seal
-//! domain stays, so that secrets open with the same key.
+//! The old cluster's writes after the backup are lost, but sinks may have received their events and clients
+//! may have seen their indexes, so those numbers must never be reused. The log index, every epoch and
+//! revision, every organization's `sequence` and every document's `document_sequence` therefore continue
+//! [`RAISE`] higher. Journal rows keep their sequences, under which they may already have been delivered.
+//! Idempotency records are kept, because the backup contains their effects. The seal domain is kept, so
+//! that secrets decrypt with the same key.
 
 use std::borrow::Cow;
 
@@ -29,60 +29,59 @@ use crate::record::{
 };
 use crate::space::{ReadError, Reader, Space};
 
-/// By how much a restore raises the log index and all sequences: more than a cluster writes between a
-/// backup and its loss.
+/// The amount that a restore adds to the log index and all sequences. It exceeds what a cluster writes
+/// between a backup and its loss.
 pub const RAISE: u64 = 1_000_000_000;
-/// Cursors that one step looks at.
+/// Number of cursors processed per step.
 const CURSORS_PER_STEP: usize = 1_024;
 
 /// The new cluster's identity and origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Facts {
-    /// The new cluster's id.
+    /// The new cluster's ID.
     pub cluster_id: [u8; 16],
-    /// The old cluster's id.
+    /// The old cluster's ID.
     pub from_cluster: [u8; 16],
-    /// The old cluster's last entry that is contained.
+    /// The last log index of the old cluster that the state includes.
     pub from_index: u64,
     /// Hash of the old cluster's state at that entry.
     pub from_state_hash: Hash32,
-    /// What was read, for the audit log: `snapshot <file>` or `disk of node <id>`.
+    /// The source of the state, for the audit log: `snapshot <file>` or `disk of node <id>`.
     pub source: String,
-    /// The operator that the audit entry of the restore names.
+    /// The operator recorded in the restore's audit entry.
     pub actor: Actor,
     /// Unix time in ms by the clock of the restoring machine.
     pub time_ms: u64,
     /// Term of the new cluster's first position.
     pub term: u64,
-    /// Set where the state comes from a backup, which may be outdated; `None` for the newest
-    /// existing state.
+    /// Set if the state comes from a backup, which may be outdated; `None` for the latest existing state.
     pub backup: Option<Backup>,
 }
 
-/// The options for restoring a backup, which knows nothing of later revocations, token uses or
-/// closed formations.
+/// Options for restoring a backup, which does not reflect later revocations, token uses or closed
+/// formations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Backup {
-    /// Whether enrolment tokens stay valid. A token that was used up after the backup would admit
-    /// devices again.
+    /// Whether enrollment tokens stay valid. A token that was exhausted after the backup would admit devices
+    /// again.
     pub keeps_tokens: bool,
-    /// Whether the new cluster delivers and observes meshes without an operator's word.
+    /// Whether the new cluster starts delivering and observing meshes without an operator releasing it.
     pub is_released: bool,
 }
 
-/// Returns a log index or sequence as it is after a restore.
+/// Returns the value of a log index or sequence after a restore.
 ///
-/// `None` where no number is left; that takes eighteen billion restores.
+/// Returns `None` on overflow, which takes eighteen billion restores.
 pub fn raised(number: u64) -> Option<u64> {
     number.checked_add(RAISE)
 }
 
-/// Converts a row of the old cluster. Every row goes through here, in any order, before the first
-/// [`Restoration::step`]. `ends_tokens`: enrolment tokens admit nobody any more, and API tokens end
+/// Converts a row of the old cluster. Every row must be converted, in any order, before the first
+/// [`Restoration::step`]. If `ends_tokens` is set, enrollment tokens are revoked and API tokens are expired
 /// until they are rotated.
 ///
 /// # Errors
-/// The row is no such record.
+/// The row can't be decoded as its key space's record type.
 pub fn raise(space: Space, value: &[u8], ends_tokens: bool) -> Result<Cow<'_, [u8]>, ReadError> {
     let wrong = |reason: String| ReadError::Decode { space: space.name(), reason };
     let next = |number| raised(number).ok_or_else(|| wrong("a sequence has no room".to_owned()));
@@ -114,11 +113,11 @@ pub fn raise(space: Space, value: &[u8], ends_tokens: bool) -> Result<Cow<'_, [u
     }))
 }
 
-/// What is left to do once all rows are raised; in steps, so that no step holds much.
+/// The work that remains after all rows are converted. It runs in steps to bound memory use.
 #[derive(Debug)]
 pub struct Restoration {
     facts: Facts,
-    /// The last cursor that was looked at.
+    /// The key of the last cursor processed.
     after: Vec<u8>,
 }
 
@@ -128,7 +127,7 @@ impl Restoration {
         Self { facts, after: Vec::new() }
     }
 
-    /// The log index of the new cluster's first state: no entry of it is at or below.
+    /// The log index of the new cluster's initial state. All of its entries have higher indexes.
     pub fn index(&self) -> u64 {
         raised(self.facts.from_index).unwrap_or(u64::MAX)
     }
@@ -146,8 +145,8 @@ impl Restoration {
         Ok(false)
     }
 
-    /// Moves fully caught-up cursors to the raised end of the journal. Cursors that lag skip the
-    /// gap on reaching it.
+    /// Moves fully caught-up cursors to the raised end of the journal. Lagging cursors skip the gap when
+    /// they reach it.
     fn raise_cursors(&mut self, overlay: &mut Overlay<'_>) -> Result<bool, ReadError> {
         let (start, end) = keys::after(keys::whole_space(), &self.after);
         let mut page: Vec<(Vec<u8>, Cursor)> = Vec::new();
@@ -181,9 +180,9 @@ impl Restoration {
             let key = keys::cluster(ClusterKey::Settings);
             overlay.put_record(Space::Cluster, key, &settings)?;
         }
-        // The old cluster's nodes are not the new one's, which say by themselves which keys they have.
+        // The old cluster's nodes are not members of the new one, whose nodes report their own keys.
         overlay.delete_range(Space::NodeKeys, &keys::whole_space(), &|_| true)?;
-        // A session may have been ended, and an approval used, after the snapshot was saved.
+        // A session may have been revoked, or an approval used, after the snapshot was saved.
         for space in [Space::Session, Space::Approval] {
             overlay.delete_range(space, &keys::whole_space(), &|_| true)?;
         }
@@ -214,18 +213,18 @@ impl Restoration {
     }
 }
 
-/// What is done with a row: its space, key and value.
+/// A callback that receives a row's key space, key and value.
 pub type Visit<'v, E> = dyn FnMut(Space, &[u8], &[u8]) -> Result<(), E> + 'v;
 
-/// Visits every row of a state in the order in which a store wants them: family by family, by key.
+/// Visits every row of a state in the order that a store expects: by column family, then by key.
 ///
 /// # Errors
-/// The rows can't be read, or what `visit` says.
+/// The rows can't be read, or `visit` returned an error.
 pub fn each_row<E: From<ReadError>>(
     reader: &dyn Reader,
     visit: &mut Visit<'_, E>,
 ) -> Result<(), E> {
-    // Above every key: text holds no 0xff, and a number has eight of them at most.
+    // Greater than every key: text never contains 0xff, and a number has at most eight such bytes.
     let end = [0xff; 16];
     for family in crate::space::Family::ALL {
         for space in Space::ALL.iter().copied().filter(|space| space.family() == family) {

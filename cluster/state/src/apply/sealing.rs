@@ -1,5 +1,5 @@
-//! Keys that seal secrets. Nothing here opens an envelope: the leader that re-wrapped an envelope
-//! has checked that the secret is the same.
+//! Encryption keys for secrets. This module never decrypts an envelope: the leader that rewrapped it has
+//! already verified that the secret is unchanged.
 
 use super::audit;
 use super::settings;
@@ -15,10 +15,10 @@ use crate::query;
 use crate::record::{AuditAction, ClusterKey, ClusterSettings, KeyRewrap, NodeKeys, SealedSecret};
 use crate::space::{SEALED, Space};
 
-/// Most keys that a node names; it has a handful.
+/// Maximum number of keys that a node can report. In practice it has only a few.
 const KEYS_PER_NODE_MAX: usize = 16;
 
-/// Notes which keys a node can use.
+/// Records which keys a node can use.
 pub(super) fn report(work: &mut Work<'_>, command: ReportKeys) -> Decided {
     let ReportKeys { node, keys: names } = command;
     if names.len() > KEYS_PER_NODE_MAX {
@@ -31,7 +31,7 @@ pub(super) fn report(work: &mut Work<'_>, command: ReportKeys) -> Decided {
     Ok(Outcome::Done)
 }
 
-/// Begins to re-wrap everything under a key.
+/// Starts rewrapping all secrets under a key.
 pub(super) fn begin(work: &mut Work<'_>, command: BeginRewrap) -> Decided {
     let BeginRewrap { key, key_check, rows_per_second, total } = command;
     if !REWRAP_ROWS_PER_SECOND.contains(&rows_per_second) {
@@ -57,7 +57,7 @@ pub(super) fn begin(work: &mut Work<'_>, command: BeginRewrap) -> Decided {
     Ok(Outcome::Rewrap(rewrap))
 }
 
-/// Decides an export of credentials, whose only effect is its audit entry.
+/// Applies a credentials export, whose only effect is its audit entry.
 pub(super) fn export(work: &mut Work<'_>, command: &ExportCredentials) -> Decided {
     let ExportCredentials { org_id, app_id } = command;
     found(query::formation(&work.rows, org_id, app_id)?, || {
@@ -66,7 +66,7 @@ pub(super) fn export(work: &mut Work<'_>, command: &ExportCredentials) -> Decide
     Ok(Outcome::Done)
 }
 
-/// Replaces envelopes and moves on.
+/// Replaces envelopes and advances the rewrap's position.
 pub(super) fn rewrap(work: &mut Work<'_>, actor: &Actor, command: RewrapSecrets) -> Decided {
     let under_way = query::key_rewrap(&work.rows)?
         .filter(|rewrap| rewrap.index == command.rewrap && rewrap.finished_at.is_none());
@@ -90,8 +90,8 @@ pub(super) fn rewrap(work: &mut Work<'_>, actor: &Actor, command: RewrapSecrets)
     Ok(Outcome::Done)
 }
 
-/// Finishes the re-wrapping where this pass found nothing and nothing can come late any more; else
-/// begins the next pass.
+/// Finishes the rewrap if this pass found nothing and no late writes can still arrive. Otherwise starts the
+/// next pass.
 fn end_pass(work: &mut Work<'_>, actor: &Actor, rewrap: &mut KeyRewrap) -> Decided<()> {
     let now = work.entry.now;
     if rewrap.found == 0 && rewrap.pass_began_at >= rewrap.began_at + REWRAP_LATE_WRITES_MS {

@@ -9,7 +9,7 @@ use crate::query;
 use crate::record::{AuditAction, ClusterKey, ClusterOrigin, ClusterSettings};
 use crate::space::Space;
 
-/// Writes the first settings; done again it changes nothing.
+/// Writes the initial settings. Repeating it is a no-op.
 pub(super) fn initialize(
     work: &mut Work<'_>,
     actor: &Actor,
@@ -24,7 +24,7 @@ pub(super) fn initialize(
     Ok(Outcome::Done)
 }
 
-/// Checks and stores the settings that the command gives; the others stay.
+/// Validates and stores the settings that the command specifies; the others are unchanged.
 pub(super) fn update(work: &mut Work<'_>, command: &UpdateSettings) -> Decided {
     let Some(mut settings) = query::settings(&work.rows)? else {
         return Ok(not_initialized().into());
@@ -59,14 +59,14 @@ pub(super) fn update(work: &mut Work<'_>, command: &UpdateSettings) -> Decided {
     Ok(Outcome::Done)
 }
 
-/// Writes the settings; workers that wait for them look again.
+/// Writes the settings and notifies the workers that watch them.
 pub(super) fn write(work: &mut Work<'_>, settings: &ClusterSettings) -> Decided<()> {
     work.effects.configuration = true;
     work.effects.settings = true;
     Ok(work.rows.put_record(Space::Cluster, keys::cluster(ClusterKey::Settings), settings)?)
 }
 
-/// The answer to every request before the cluster is initialised.
+/// The rejection returned for every request until the cluster is initialized.
 pub(super) fn not_initialized() -> Refusal {
     Refusal::new(
         RefusalKind::Unavailable,

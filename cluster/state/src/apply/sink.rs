@@ -1,4 +1,4 @@
-//! Sinks, their credentials and where they begin.
+//! Sinks, their credentials and their start positions.
 
 use super::work::{Decided, Work, check_revision, found, refuse, shown};
 use super::{cascade, cursors, sink_history, version};
@@ -13,7 +13,7 @@ use crate::record::{
 };
 use crate::space::Space;
 
-/// Creates a sink with its cursor, enabled.
+/// Creates an enabled sink with its cursor.
 pub(super) fn create(work: &mut Work<'_>, command: CreateSink) -> Decided {
     let CreateSink {
         org_id,
@@ -73,7 +73,7 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateSink) -> Decided {
     write(work, sink)
 }
 
-/// Changes a sink.
+/// Updates a sink.
 pub(super) fn update(work: &mut Work<'_>, command: UpdateSink) -> Decided {
     let UpdateSink {
         org_id,
@@ -121,21 +121,21 @@ pub(super) fn update(work: &mut Work<'_>, command: UpdateSink) -> Decided {
     }
 }
 
-/// Enables a sink that stood still.
+/// Re-enables a halted sink.
 pub(super) fn resume(work: &mut Work<'_>, sink: Sink) -> Decided {
     cursors::catch_up_with_trimming(work, &sink.org_id, &sink.sink_id)?;
     sink_history::begin_anew(work, &sink)?;
     write(work, Sink { enabled: true, halt: None, ..sink })
 }
 
-/// Stops delivery to a sink; the sink no longer holds the journal.
+/// Stops delivery to a sink, which then no longer blocks journal trimming.
 pub(super) fn halt(work: &mut Work<'_>, sink: Sink, cause: HaltCause) -> Decided {
     let is_noted = version::current(&work.rows)? >= DELIVERY_FROM;
     let halt = is_noted.then_some(Halt { cause, since: work.entry.now });
     write(work, Sink { enabled: false, halt, ..sink })
 }
 
-/// Sets a sink's cursor. The sink gets a new revision, so that the leader starts its worker anew.
+/// Moves a sink's cursor. The sink gets a new revision, so that the leader restarts its worker.
 pub(super) fn seek(work: &mut Work<'_>, command: &SeekSink) -> Decided {
     let SeekSink { org_id, sink_id, expected_revision, to } = command;
     let sink = existing(work, org_id, sink_id)?;
@@ -166,13 +166,13 @@ pub(super) fn delete(work: &mut Work<'_>, command: &DeleteSink) -> Decided {
     Ok(Outcome::Done)
 }
 
-/// Returns a sink, or refuses the command.
+/// Returns a sink, or rejects the command.
 pub(super) fn existing(work: &Work<'_>, org: &OrgId, sink: &SinkId) -> Decided<Sink> {
     let record = query::sink(&work.rows, org, sink)?;
     found(record, || format!("sink '{}/{}'", shown(org.as_str()), shown(sink.as_str())))
 }
 
-/// Gives a sink a name that no other sink of its organisation has; an empty name removes the old one.
+/// Sets a sink's name, which must be unique in its organization. An empty name removes the existing one.
 fn rename(work: &Work<'_>, sink: &mut Sink, name: String) -> Decided<()> {
     if name.len() > NAME_BYTES_MAX {
         let detail = format!("a sink's name may have {NAME_BYTES_MAX} bytes, not {}", name.len());
@@ -202,8 +202,8 @@ fn write(work: &mut Work<'_>, mut sink: Sink) -> Decided {
     Ok(Outcome::Sink(Box::new(sink)))
 }
 
-/// Credentials are sealed for one record version: two writers that sealed for the same one can't
-/// both win, and an older envelope can't come back.
+/// Stores a sink's credentials. They are encrypted for one record version, so only one of two concurrent
+/// writers succeeds, and an older envelope can't be replayed.
 fn write_credentials(
     work: &mut Work<'_>,
     record: &mut Sink,
@@ -225,7 +225,7 @@ fn check_sink_type(kind: &SinkKind) -> Decided<()> {
     let fits = |text: &str| text.len() <= SINK_TEXT_BYTES_MAX;
     let begins = |url: &str, schemes: &[&str]| schemes.iter().any(|s| url.starts_with(s));
     let wrong = match kind {
-        // The name becomes a directory: nothing may lead out of the sink root.
+        // The name becomes a directory, so it must not be able to escape the sink root.
         SinkKind::File { name } => OrgId::parse(name).err().map(|_| {
             format!("a file sink's name must have 1 to {NAME_BYTES_MAX} letters, digits, '_', '-'")
         }),

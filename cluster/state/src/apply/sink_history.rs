@@ -8,7 +8,7 @@ use crate::query;
 use crate::record::{ATTEMPTS_KEPT, Attempt, Sink, Trouble};
 use crate::space::Space;
 
-/// Forgets that a sink's destination failed: an operator has done something about the failure.
+/// Clears a sink's failure state after an operator has intervened.
 pub(super) fn begin_anew(work: &mut Work<'_>, sink: &Sink) -> Decided<()> {
     if version::current(&work.rows)? < DELIVERY_FROM {
         return Ok(());

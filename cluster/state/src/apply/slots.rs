@@ -1,4 +1,4 @@
-//! Mesh slots: each formation's own place among the ports of a node.
+//! Mesh slots: each formation's dedicated offset in a node's port range.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +9,10 @@ use crate::query;
 use crate::record::{Formation, MESH_SLOTS_MAX, MeshIdOwner};
 use crate::space::{ReadError, Reader, Space};
 
-/// The cluster's version from which on formations have slots.
+/// The first cluster version in which formations have slots.
 pub(super) const SLOTS_FROM: u16 = 5;
 
-/// Gives a new formation the lowest free slot; `None` where none is free, or where the cluster has none yet.
+/// Assigns the lowest free slot to a new formation; `None` if none is free or the cluster version has no slots.
 pub(super) fn take(rows: &mut Overlay<'_>, owner: &MeshIdOwner) -> Result<Option<u16>, ReadError> {
     if version::current(rows)? < SLOTS_FROM {
         return Ok(None);
@@ -32,7 +32,7 @@ pub(super) fn free(rows: &mut Overlay<'_>, formation: &Formation) -> Result<(), 
     }
 }
 
-/// Gives the formations that exist their slots, oldest first. For a cluster that has none yet.
+/// Assigns slots to existing formations, oldest first. Only for a cluster that has no slots yet.
 pub(super) fn give_all(rows: &mut Overlay<'_>) -> Result<(), ReadError> {
     let mut oldest = BTreeSet::new();
     let range = keys::whole_space();
@@ -45,7 +45,7 @@ pub(super) fn give_all(rows: &mut Overlay<'_>) -> Result<(), ReadError> {
     })?;
     for (slot, (_, org_id, app_id)) in (0..).zip(oldest) {
         let Some(mut formation) = query::formation(rows, &org_id, &app_id)? else { continue };
-        // The revision stays: a client's `If-Match` is about what clients write.
+        // Keep the revision, because `If-Match` only covers writes by clients.
         formation.mesh_slot = Some(slot);
         rows.put_record(Space::Formation, keys::formation(&org_id, &app_id), &formation)?;
         let owner = MeshIdOwner { org_id, app_id };
@@ -54,7 +54,7 @@ pub(super) fn give_all(rows: &mut Overlay<'_>) -> Result<(), ReadError> {
     Ok(())
 }
 
-/// Goes through the slots from 0 on to the first gap.
+/// Scans the slots from 0 and returns the first gap.
 fn lowest_free(rows: &Overlay<'_>) -> Result<Option<u16>, ReadError> {
     let mut slot = 0;
     let (start, end) = keys::whole_space();

@@ -13,11 +13,11 @@ use crate::keys;
 use crate::outcome::{Outcome, RefusalKind, code};
 use crate::space::{ReadError, Reader, Space};
 
-/// The first cluster version in which a refused command deletes its staged parts. In earlier
+/// The first cluster version in which a rejected command deletes its staged parts. In earlier
 /// versions the parts stay until the next leader's first entry.
 const TAKEN_ALONG: u16 = 4;
 
-/// The keys of the parts that a command names.
+/// Returns the keys of the parts that a command refers to.
 pub(super) fn named_by(command: &Command) -> Vec<Vec<u8>> {
     let mut named = Vec::new();
     let mut add = |org, app, document, id, parts: u32| {
@@ -49,7 +49,7 @@ pub(super) fn named_by(command: &Command) -> Vec<Vec<u8>> {
     named
 }
 
-/// Deletes the parts that a refused command named: a retry stages them again.
+/// Deletes the parts that a rejected command referred to. A retry stages them again.
 pub(super) fn forget(rows: &mut Overlay<'_>, parts: Vec<Vec<u8>>) -> Result<(), ReadError> {
     if parts.is_empty() || version::current(rows)? < TAKEN_ALONG {
         return Ok(());
@@ -57,7 +57,7 @@ pub(super) fn forget(rows: &mut Overlay<'_>, parts: Vec<Vec<u8>>) -> Result<(), 
     parts.into_iter().try_for_each(|key| rows.delete(Space::ChangePart, key))
 }
 
-/// Stores one part; a part that is staged again replaces itself.
+/// Stores one part. Staging the same part again overwrites it.
 pub(super) fn stage(work: &mut Work<'_>, command: StagePart) -> Decided {
     let StagePart { org_id, app_id, document, id, part, bytes, .. } = command;
     check_document_key(&document)?;
@@ -73,7 +73,7 @@ pub(super) fn stage(work: &mut Work<'_>, command: StagePart) -> Decided {
     Ok(Outcome::Done)
 }
 
-/// Joins staged parts, checks them against their id, and deletes them.
+/// Concatenates staged parts, verifies them against their ID, and deletes them.
 pub(super) fn take(
     work: &mut Work<'_>,
     (org, app, document): (&OrgId, &AppId, &DocumentKey),
@@ -105,7 +105,7 @@ pub(super) fn take(
     Ok(joined)
 }
 
-/// Refuses a key that no document may have.
+/// Rejects an invalid document key.
 pub(super) fn check_document_key(document: &DocumentKey) -> Decided<()> {
     match DocumentKey::parse(document.as_str()) {
         Ok(_) => Ok(()),

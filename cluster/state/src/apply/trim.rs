@@ -1,4 +1,4 @@
-//! Trimming the journal behind the slowest enabled sink.
+//! Trimming the journal up to the slowest enabled sink.
 
 use super::work::{Decided, Work, refuse};
 use crate::command::TrimJournal;
@@ -7,9 +7,9 @@ use crate::outcome::{Outcome, RefusalKind, code};
 use crate::query;
 use crate::space::Space;
 
-/// Most rows that one command deletes.
+/// Maximum number of rows that one command deletes.
 const TRIMMED_ROWS_MAX: u64 = 256;
-/// Most bytes of rows that one command deletes, the last row excepted: deleted rows are held in
+/// Maximum number of bytes that one command deletes, not counting the last row. Deleted rows are held in
 /// memory until the batch is written.
 const TRIMMED_BYTES_MAX: u64 = 8 << 20;
 

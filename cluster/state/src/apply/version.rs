@@ -1,4 +1,4 @@
-//! Reads the cluster's version, and refuses commands that need a newer one.
+//! Reads the cluster's version, and rejects commands that need a newer one.
 
 use super::overlay::Overlay;
 use crate::command::{Command, FIRST_VERSION};
@@ -11,9 +11,9 @@ pub(super) fn current(overlay: &Overlay<'_>) -> Result<u16, ReadError> {
     Ok(query::settings(overlay)?.map_or(FIRST_VERSION, |settings| settings.version))
 }
 
-/// Returns a refusal if a command needs a newer version than the cluster has.
+/// Returns a rejection if a command needs a newer version than the cluster has.
 ///
-/// The proposer checks too, but only this check sees the version at the entry's place in the log.
+/// The proposer also checks, but only this check sees the version at the entry's position in the log.
 pub(super) fn check(
     overlay: &Overlay<'_>,
     command: &Command,

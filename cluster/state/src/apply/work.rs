@@ -1,4 +1,4 @@
-//! The context in which one command is decided: an overlay of rows, and the entry's position.
+//! The context in which one command is applied: an overlay of rows, and the entry's position.
 
 use super::overlay::Overlay;
 use super::{ApplyError, Effects, version};
@@ -9,20 +9,20 @@ use crate::query;
 use crate::record::{Formation, LastChange, Organization};
 use crate::space::ReadError;
 
-/// Where the entry stands, with the cluster's clock after it.
+/// The entry's position, and the cluster's clock after advancing it for the entry.
 #[derive(Clone, Copy)]
 pub(super) struct Entry {
     /// The entry's log index, which becomes the revision of the records that it writes.
     pub(super) index: u64,
-    /// The term of the leader that appended the entry, by which leader work is fenced.
+    /// The term of the leader that appended the entry, used to fence leader-only commands.
     pub(super) term: u64,
-    /// The cluster's clock, Unix ms: never below an earlier entry's.
+    /// The cluster's clock, in Unix ms; never less than an earlier entry's.
     pub(super) now: u64,
 }
 
-/// A command being decided.
+/// A command being applied.
 pub(super) struct Work<'w> {
-    /// All rows, with what this command changed.
+    /// All rows, including this command's changes.
     pub(super) rows: Overlay<'w>,
     /// The position and time of the command's entry.
     pub(super) entry: Entry,
@@ -32,9 +32,9 @@ pub(super) struct Work<'w> {
     principal: &'w str,
 }
 
-/// Why a decision ended early.
+/// Why applying a command stopped early.
 pub(super) enum Halt {
-    /// The command is refused; its changes are dropped.
+    /// The command is rejected; its changes are dropped.
     Refused(Refusal),
     /// The store failed; the node stops.
     Read(ReadError),
@@ -46,15 +46,15 @@ impl From<ReadError> for Halt {
     }
 }
 
-/// What deciding gives.
+/// The result of a command handler.
 pub(super) type Decided<T = Outcome> = Result<T, Halt>;
 
-/// Refuses the command.
+/// Rejects the command.
 pub(super) fn refuse<T>(kind: RefusalKind, code: &str, detail: impl Into<String>) -> Decided<T> {
     Err(Halt::Refused(Refusal::new(kind, code, detail)))
 }
 
-/// Decides on an overlay of its own; keeps its changes only if the command isn't refused.
+/// Runs a handler on its own overlay, and keeps the changes only if the command isn't rejected.
 pub(super) fn attempt(
     overlay: &mut Overlay<'_>,
     entry: Entry,
@@ -76,14 +76,15 @@ pub(super) fn attempt(
 }
 
 impl Work<'_> {
-    /// Returns what a record notes of this command; `None` while the cluster may have older builds, which note nothing.
+    /// Returns the last-change metadata for records that this command writes; `None` while the cluster may
+    /// include older builds, which don't record it.
     pub(super) fn last_change(&self) -> Result<Option<LastChange>, ReadError> {
         let is_noted = version::current(&self.rows)? >= IDENTITY_FROM;
         Ok(is_noted
             .then(|| LastChange { by: shown(self.principal).to_owned(), at: self.entry.now }))
     }
 
-    /// Returns the organisation that contains a command's target.
+    /// Returns the organization that contains a command's target.
     pub(super) fn parent_organization(&self, org: &OrgId) -> Decided<Organization> {
         match query::organization(&self.rows, org)? {
             Some(organization) => Ok(organization),
@@ -95,7 +96,7 @@ impl Work<'_> {
         }
     }
 
-    /// The formation in which leader work is to be done.
+    /// Returns the formation that contains a command's target.
     pub(super) fn parent_formation(&self, org: &OrgId, app: &AppId) -> Decided<Formation> {
         match query::formation(&self.rows, org, app)? {
             Some(formation) => Ok(formation),
@@ -108,7 +109,7 @@ impl Work<'_> {
     }
 }
 
-/// Refuses a command on something that doesn't exist.
+/// Rejects a command whose target doesn't exist.
 pub(super) fn found<T>(record: Option<T>, what: impl FnOnce() -> String) -> Decided<T> {
     match record {
         Some(record) => Ok(record),
@@ -116,7 +117,7 @@ pub(super) fn found<T>(record: Option<T>, what: impl FnOnce() -> String) -> Deci
     }
 }
 
-/// Refuses a command whose `If-Match` names another revision.
+/// Rejects a command whose `If-Match` doesn't match the revision.
 pub(super) fn check_revision(expected: Option<u64>, revision: u64) -> Decided<()> {
     match expected {
         Some(expected) if expected != revision => refuse(
@@ -128,10 +129,10 @@ pub(super) fn check_revision(expected: Option<u64>, revision: u64) -> Decided<()
     }
 }
 
-/// Most bytes of a text from a command that are repeated in a detail or in the audit log.
+/// Maximum number of bytes of a command's string that are echoed in an error detail or in the audit log.
 const SHOWN_BYTES_MAX: usize = 1024;
 
-/// Cuts a text of unknown length to what may be repeated.
+/// Truncates a string of arbitrary length so that it can be echoed.
 pub(super) fn shown(text: &str) -> &str {
     let end = text.floor_char_boundary(SHOWN_BYTES_MAX.min(text.len()));
     text.get(..end).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! Commands on the audit log. In each, an `org_id` of `None` names the cluster's chain.
+//! Audit log commands. In each, an `org_id` of `None` refers to the cluster's chain.
 
 use minicbor::{Decode, Encode};
 
@@ -6,7 +6,7 @@ use super::{Actor, Fence};
 use crate::ids::OrgId;
 use crate::record::{AuditAction, AuditDetail, Checkpoint, ForwardingSettings, SealedSecret};
 
-/// Writes accesses into the audit log that changed no state, and that a node has collected.
+/// Writes a node's batch of accesses that changed no state to the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RecordAccesses {
     /// Each becomes one entry.
@@ -14,13 +14,13 @@ pub struct RecordAccesses {
     pub accesses: Vec<AccessRecord>,
 }
 
-/// Equal accesses of one caller, counted together.
+/// Identical accesses by one caller, aggregated into one record.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AccessRecord {
-    /// The organisation's id and creation time. If that organisation is gone, the entry goes into the cluster's chain.
+    /// The organization's ID and creation time. If it has been deleted, the entry goes to the cluster's chain.
     #[n(0)]
     pub organization: Option<(OrgId, u64)>,
-    /// The caller, with the id of the first request.
+    /// The caller, with the ID of the first request.
     #[n(1)]
     pub actor: Actor,
     /// The kind of access.
@@ -32,12 +32,12 @@ pub struct AccessRecord {
     /// Number of requests.
     #[n(4)]
     pub count: u32,
-    /// When the requests came, and what else the entry shall say.
+    /// The times of the requests, and any other details for the entry.
     #[n(5)]
     pub details: Vec<AuditDetail>,
 }
 
-/// Appends a checkpoint to a chain. Refused: `not_found`, `already_exists`.
+/// Appends a checkpoint to a chain. Rejected with: `not_found`, `already_exists`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SignAudit {
     /// The chain that was signed.
@@ -46,21 +46,23 @@ pub struct SignAudit {
     /// Signed by the proposer, because `apply` holds no key.
     #[n(1)]
     pub checkpoint: Checkpoint,
-    /// The signing key, with the cluster's first checkpoint.
+    /// The signing key, included with the cluster's first checkpoint.
     #[n(2)]
     pub new_key: Option<SealedSecret>,
 }
 
-/// Sets or ends the forwarding of a chain. Refused: `not_found`, `organization_not_found`, `precondition_failed`.
+/// Configures or disables forwarding of a chain.
+///
+/// Rejected with: `not_found`, `organization_not_found`, `precondition_failed`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SetForwarding {
-    /// The owner of the forwarding.
+    /// The owner of the forwarding configuration.
     #[n(0)]
     pub org_id: Option<OrgId>,
-    /// The revision of `If-Match`.
+    /// The revision from `If-Match`.
     #[n(1)]
     pub expected_revision: Option<u64>,
-    /// `None` ends the forwarding and forgets its positions.
+    /// `None` disables forwarding and deletes its positions.
     #[n(2)]
     pub settings: Option<ForwardingSettings>,
     /// Replaces the stored credentials; `None` deletes them.
@@ -68,19 +70,19 @@ pub struct SetForwarding {
     pub credentials: Option<SealedSecret>,
 }
 
-/// Notes what the destination of a forwarding has acknowledged, or why the destination failed.
+/// Records what a forwarding destination has acknowledged, or why it failed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ReportForwarding {
-    /// Refused if stale.
+    /// The proposer's fencing token. The command is rejected if it is stale.
     #[n(0)]
     pub fence: Fence,
-    /// The owner of the forwarding.
+    /// The owner of the forwarding configuration.
     #[n(1)]
     pub org_id: Option<OrgId>,
-    /// A report about replaced settings changes nothing.
+    /// The revision of the settings. A report for an outdated revision is ignored.
     #[n(2)]
     pub revision: u64,
-    /// A chain, and the number up to which the destination has that chain.
+    /// A chain, and the last entry number of it that the destination has received.
     #[n(3)]
     pub reached: Option<(Option<OrgId>, u64)>,
     /// Why the attempt failed.

@@ -1,4 +1,4 @@
-//! Requests on certificates of mesh nodes. They come signed: `apply` holds no key.
+//! Commands for mesh node certificates. Certificates arrive already signed, because `apply` holds no key.
 
 use minicbor::{Decode, Encode};
 
@@ -8,7 +8,7 @@ use crate::record::{Tier, Voucher};
 /// A certificate that the proposer has already signed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SignedCertificate {
-    /// The mesh node's id.
+    /// The mesh node's ID.
     #[n(0)]
     pub node_id: MeshNodeId,
     /// The public key that is certified.
@@ -23,7 +23,7 @@ pub struct SignedCertificate {
     /// Unix time in ms from which the certificate is valid.
     #[n(4)]
     pub issued_at: u64,
-    /// Unix time in ms from which the certificate isn't valid any more; 0 is never.
+    /// When the certificate expires, in Unix ms; 0 means never.
     #[n(5)]
     pub expires_at: u64,
     /// The public key of the signer.
@@ -34,13 +34,13 @@ pub struct SignedCertificate {
     pub encoded: Vec<u8>,
 }
 
-/// What entitles a key to its certificate.
+/// The basis on which a key is issued a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Entitlement {
     /// The formation's policy is open.
     #[n(0)]
     Open,
-    /// A token's secret was shown.
+    /// The device presented a token's secret.
     #[n(1)]
     Token {
         /// The token whose use is counted.
@@ -53,19 +53,19 @@ pub enum Entitlement {
     /// An operator approves the key's request.
     #[n(2)]
     Request,
-    /// An operator ordered the certificate.
+    /// An operator requested the certificate.
     #[n(3)]
     Operator,
-    /// The issuer is a mesh node of the formation that may enrol others.
+    /// The issuer is a mesh node of the formation that may enroll others.
     #[n(4)]
     Delegate,
-    /// A proof of the organisation's identity provider was checked, and an admission rule admits its holder.
+    /// A credential from the organization's identity provider was verified, and an admission rule allows it.
     #[n(5)]
     Provider {
-        /// Whose proof it was, and which rule matched.
+        /// The credential's holder and the rule that matched.
         #[n(0)]
         voucher: Box<Voucher>,
-        /// Unix time in ms from which on the proof is refused anyway, so that its use can be forgotten.
+        /// When the credential expires, in Unix ms. Its use need not be tracked after that.
         #[n(1)]
         proof_ends_at: u64,
         /// The [`crate::query::rules_revision`] at which the rules were evaluated.
@@ -74,61 +74,60 @@ pub enum Entitlement {
     },
 }
 
-/// Spends the entitlement, stores a certificate and counts it, in one step.
+/// Atomically consumes the entitlement, stores the certificate and updates the counters.
 ///
-/// A key that asks again, after a lost answer, gets its existing certificate and uses up nothing;
-/// only an operator's order replaces that certificate. Refused: `formation_not_found`,
+/// A key that retries after a lost response gets its existing certificate and consumes nothing. Only an
+/// operator's request replaces that certificate. Rejected with: `formation_not_found`,
 /// `formation_suspended`, `invalid_node_id`, `invalid_certificate`, `node_id_taken`, `key_taken`,
 /// `key_revoked`, `policy_forbids`, `token_refused`, `request_not_found`, `issuer_refused`,
 /// `quota_exceeded`, `enrollment_quota_exceeded`, `proof_used`, `rules_changed`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct IssueCertificate {
-    /// The organisation that owns the formation.
+    /// The organization that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation in whose mesh the certificate counts.
+    /// The formation that the certificate is valid in.
     #[n(1)]
     pub app_id: AppId,
     /// The new certificate, signed by the proposing node.
     #[n(2)]
     pub certificate: SignedCertificate,
-    /// The ground on which the key is certified, which `apply` checks and uses up.
+    /// The basis for issuing the certificate, which `apply` validates and consumes.
     #[n(3)]
     pub entitlement: Entitlement,
 }
 
-/// Replaces a certificate by one for the same key, node id, tier and permissions, once two thirds
-/// of its time are over; before that the command changes nothing and returns the existing
-/// certificate.
+/// Replaces a certificate with one for the same key, node ID, tier and permissions, once two thirds of its
+/// lifetime have elapsed. Before that, the command is a no-op and returns the existing certificate.
 ///
-/// Refused: `not_found`, `precondition_failed` where the newest certificate is another one,
+/// Rejected with: `not_found`, `precondition_failed` (if the certificate is not the latest),
 /// `certificate_revoked`, `certificate_expired`, `invalid_certificate`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RenewCertificate {
-    /// The organisation that owns the formation.
+    /// The organization that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation in whose mesh the certificate counts.
+    /// The formation that the certificate is valid in.
     #[n(1)]
     pub app_id: AppId,
     /// The new certificate, signed by the proposing node.
     #[n(2)]
     pub certificate: SignedCertificate,
-    /// The certificate whose key asked.
+    /// The serial number of the certificate whose key requested the renewal.
     #[n(3)]
     pub current_serial: u64,
 }
 
-/// Revokes a mesh node's certificate, and its key for ever.
+/// Revokes a mesh node's certificate and permanently revokes its key.
 ///
-/// Refused: `not_found`, `certificate_revoked`, `invalid_reason`; `node_id_taken` where an ejection
-/// names no key although the node id has had several keys.
+/// Rejected with: `not_found`, `certificate_revoked`, `invalid_reason`, or `node_id_taken` if an ejection
+/// specifies no key and the node ID has had several keys.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RevokeCertificate {
-    /// The organisation that owns the formation.
+    /// The organization that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation in whose mesh the certificate counts.
+    /// The formation that the certificate is valid in.
     #[n(1)]
     pub app_id: AppId,
     /// The mesh node whose certificate is revoked.
@@ -140,7 +139,7 @@ pub struct RevokeCertificate {
     /// Whether the certificates that the node signed are revoked too, transitively.
     #[n(4)]
     pub eject: bool,
-    /// The certificate's key: the node id's current holder, or a revoked former holder. `None`
+    /// The certificate's key: the node ID's current holder, or a revoked former holder. `None`
     /// means the current holder.
     #[n(5)]
     pub subject: Option<PublicKey>,

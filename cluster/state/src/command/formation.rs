@@ -1,42 +1,42 @@
-//! Requests on formations.
+//! Commands for formations.
 
 use minicbor::{Decode, Encode};
 
 use crate::ids::{AppId, OrgId};
 use crate::record::{EnrollmentPolicy, EnrollmentSettings, FormationStatus, SealedSecret};
 
-/// Creates a formation and its genesis in one step.
+/// Atomically creates a formation and its genesis.
 ///
-/// Refused: `organization_not_found`, `already_exists`, `mesh_id_taken`, `quota_exceeded`.
+/// Rejected with: `organization_not_found`, `already_exists`, `mesh_id_taken`, `quota_exceeded`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CreateFormation {
-    /// The organisation that gets the formation, and whose quota counts.
+    /// The organization that owns the formation and whose quota applies.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation's id.
+    /// The formation's ID.
     #[n(1)]
     pub app_id: AppId,
-    /// Derived from the genesis by the proposer: 8 upper-case hex characters.
+    /// Derived from the genesis by the proposer: 8 uppercase hex characters.
     #[n(2)]
     pub mesh_id: String,
-    /// What a device needs in order to be enrolled.
+    /// The requirements for enrolling a device.
     #[n(3)]
     pub enrollment_policy: EnrollmentPolicy,
-    /// The genesis, sealed before it was proposed; record version 1.
+    /// The genesis, encrypted before it was proposed; record version 1.
     #[n(4)]
     pub genesis: SealedSecret,
     /// Addresses of mesh nodes to dial.
     #[n(5)]
     pub static_peers: Vec<String>,
-    /// How certificates are made; `None` is the default.
+    /// Certificate issuance settings; `None` uses the defaults.
     #[n(6)]
     pub enrollment: Option<EnrollmentSettings>,
 }
 
-/// Changes a formation; fields that are `None` stay. Refused: `not_found`, `precondition_failed`.
+/// Updates a formation; `None` fields are unchanged. Rejected with: `not_found`, `precondition_failed`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UpdateFormation {
-    /// The organisation that owns the formation.
+    /// The organization that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
     /// The formation to change.
@@ -45,7 +45,7 @@ pub struct UpdateFormation {
     /// The revision that the client saw (`If-Match`).
     #[n(2)]
     pub expected_revision: Option<u64>,
-    /// The new rule for what a device needs in order to be enrolled.
+    /// The new enrollment policy.
     #[n(3)]
     pub enrollment_policy: Option<EnrollmentPolicy>,
     /// Suspends or resumes the observation of the mesh.
@@ -54,7 +54,7 @@ pub struct UpdateFormation {
     /// Addresses of mesh nodes to dial.
     #[n(5)]
     pub static_peers: Option<Vec<String>>,
-    /// How certificates are made.
+    /// Certificate issuance settings.
     #[n(6)]
     pub enrollment: Option<EnrollmentSettings>,
 }
@@ -62,7 +62,7 @@ pub struct UpdateFormation {
 /// Deletes a formation with its genesis, peers and documents. Its events stay in the journal.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteFormation {
-    /// The organisation that owns the formation.
+    /// The organization that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
     /// The formation to delete.

@@ -1,4 +1,4 @@
-//! Commands on jobs. A job is named by its owner (`None`: the cluster) and the log index at which it began.
+//! Commands for jobs. A job is identified by its owner (`None` for the cluster) and its starting log index.
 
 use minicbor::{Decode, Encode};
 
@@ -6,19 +6,21 @@ use super::Fence;
 use crate::ids::OrgId;
 use crate::record::JobProgress;
 
-/// Begins a job. Refused: `organization_not_found`; `already_exists` while the owner has such a job running.
+/// Starts a job.
+///
+/// Rejected with: `organization_not_found`, or `already_exists` if the owner already has such a job running.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum StartJob {
-    /// Verifies an organisation's audit chain, or the cluster's.
+    /// Verifies an organization's audit chain, or the cluster's.
     #[n(0)]
     Verify(#[n(0)] Option<OrgId>),
-    /// Has the members save a snapshot.
+    /// Instructs the members to save a snapshot.
     #[n(1)]
     Backup,
 }
 
 impl StartJob {
-    /// Returns the organisation that will own the job.
+    /// Returns the organization that will own the job.
     pub fn owner(&self) -> Option<&OrgId> {
         match self {
             StartJob::Verify(chain) => chain.as_ref(),
@@ -27,7 +29,7 @@ impl StartJob {
     }
 }
 
-/// Ends a running job; a finished job stays as it is. Refused: `not_found`.
+/// Cancels a running job; a finished job is unchanged. Rejected with: `not_found`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CancelJob {
     /// The job's owner.
@@ -38,10 +40,10 @@ pub struct CancelJob {
     pub index: u64,
 }
 
-/// Notes the progress of a running job.
+/// Records the progress of a running job.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ReportJob {
-    /// Refused if stale.
+    /// The proposer's fencing token. The command is rejected if it is stale.
     #[n(0)]
     pub fence: Fence,
     /// The job's owner.

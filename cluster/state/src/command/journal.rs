@@ -6,24 +6,24 @@ use super::leader::Fence;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use crate::record::{Divergence, EventKind, Wrapping};
 
-/// Most bytes of one part of an event or saved form that is too large for one command.
+/// Maximum size in bytes of one part of an event or saved form that is too large for one command.
 pub const PART_BYTES_MAX: usize = 900 << 10;
-/// Most bytes of an event that is staged in parts: a change of 16 MiB and as much of patches.
+/// Maximum size in bytes of an event staged in parts: a 16 MiB change plus the same amount of patches.
 pub const STAGED_BYTES_MAX: usize = 36 << 20;
 
-/// Most parts of one staged event or saved form.
+/// Maximum number of parts in one staged event or saved form.
 pub const STAGED_PARTS_MAX: u32 = 64;
 
 /// Journals a batch of observed events: one log entry, one journal row.
 ///
-/// Events that are known already (by change hash, or by event id for snapshots and tombstones) are
-/// skipped: a mesh node that syncs again after a failover adds nothing.
+/// Duplicate events (detected by change hash, or by event ID for snapshots and tombstones) are skipped, so
+/// a mesh node that resyncs after a failover adds nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AppendChanges {
-    /// The proposer's leadership; a deposed leader's command is refused.
+    /// The proposer's fencing token. Commands from a deposed leader are rejected.
     #[n(0)]
     pub fence: Fence,
-    /// The organisation whose journal gets the events.
+    /// The organization whose journal gets the events.
     #[n(1)]
     pub org_id: OrgId,
     /// In the order in which they were observed; a document may occur more than once.
@@ -34,7 +34,8 @@ pub struct AppendChanges {
     pub rows: RowForm,
 }
 
-/// How the events of a command become rows. The command says it, because all nodes must write the same.
+/// How a command's events are laid out in rows. Part of the command, because all nodes must write
+/// identical rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum RowForm {
@@ -43,10 +44,10 @@ pub enum RowForm {
     Shared,
 }
 
-/// Events of one document, in its order.
+/// Events of one document, in document order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DocumentBatch {
-    /// The formation in whose mesh the document lives.
+    /// The formation that contains the document.
     #[n(0)]
     pub app_id: AppId,
     /// The document that all events of the batch belong to.
@@ -55,33 +56,33 @@ pub struct DocumentBatch {
     /// The events in the document's order; never empty.
     #[n(2)]
     pub events: Vec<SequencedEvent>,
-    /// The mesh node that sent the events. Needs version 7.
+    /// The mesh node that sent the events. Requires version 7.
     #[n(3)]
     pub sender: Option<PublicKey>,
 }
 
-/// An event, or where its parts are.
+/// An inline event, or a reference to its staged parts.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum SequencedEvent {
     /// The event itself.
     #[n(0)]
     Inline(#[n(0)] NewEvent),
-    /// An event that was staged before; its CBOR bytes are the parts in order.
+    /// A previously staged event. Its CBOR encoding is the concatenation of the parts.
     ///
     /// The command deletes its parts. After an unknown outcome, the leader stages the parts again
     /// before retrying.
     #[n(1)]
     Staged {
-        /// The id under which the parts were staged.
+        /// The ID under which the parts were staged.
         #[n(0)]
         id: Hash32,
-        /// How many there are.
+        /// The number of parts.
         #[n(1)]
         parts: u32,
     },
 }
 
-/// An event that the leader observed. `apply` assigns the id and the sequences.
+/// An event that the leader observed. `apply` assigns the ID and the sequences.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct NewEvent {
     /// Automerge change hash; SHA-256 of sorted heads (snapshot) or of the payload (tombstone).
@@ -93,19 +94,19 @@ pub struct NewEvent {
     /// What changed, as JSON text.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub patches: Vec<u8>,
-    /// What is stored.
+    /// The data to store.
     #[n(3)]
     pub body: EventBody,
-    /// See [`crate::record::JournalEvent::wrapping`]. Needs version 8.
+    /// See [`crate::record::JournalEvent::wrapping`]. Requires version 8.
     #[n(4)]
     pub wrapping: Option<Wrapping>,
-    /// Becomes [`crate::record::Document::too_deep`]. Needs version 8.
+    /// Becomes [`crate::record::Document::too_deep`]. Requires version 8.
     #[n(5)]
     pub too_deep: Option<bool>,
 }
 
 impl NewEvent {
-    /// Returns the kind that goes into the event's id.
+    /// Returns the kind that goes into the event's ID.
     pub fn kind(&self) -> EventKind {
         match self.body {
             EventBody::Change { .. } => EventKind::Change,
@@ -117,20 +118,20 @@ impl NewEvent {
     }
 }
 
-/// What an event leaves in the document.
+/// The effect of an event on the stored document.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum EventBody {
-    /// One change. All of `deps` must be committed or earlier in the same batch, else the command is refused.
+    /// One change. Rejected unless all of `deps` are committed or appear earlier in the same batch.
     #[n(0)]
     Change {
-        /// The hashes of the changes that this change builds on.
+        /// The hashes of the changes that this change depends on.
         #[n(0)]
         deps: Vec<Hash32>,
         /// The change as a raw Automerge chunk.
         #[cbor(n(1), with = "minicbor::bytes")]
         bytes: Vec<u8>,
     },
-    /// The whole document as it is now (after the merge or replacement that the observer decided).
+    /// The whole current document, after the observer has merged or replaced it.
     #[n(1)]
     Snapshot {
         /// The document's heads, sorted.
@@ -143,35 +144,35 @@ pub enum EventBody {
         #[cbor(n(2), with = "minicbor::bytes")]
         saved: Vec<u8>,
     },
-    /// The document is deleted: base and changes go, the index stays, later changes are refused.
+    /// Deletes the document: removes its base and changes, keeps the index, and ignores later changes.
     #[n(2)]
     Tombstone,
-    /// Like [`EventBody::Snapshot`], for a state that contains all committed changes: only the new
-    /// changes are stored, so that a long history doesn't make an update dearer.
+    /// Like [`EventBody::Snapshot`], for a state that contains all committed changes. Only the new changes
+    /// are stored, so the cost of an update does not grow with the document's history.
     ///
-    /// The new changes together take one place among the document's changes. The command is refused
-    /// where one of `deps` isn't committed, or where the document has a change that the extension
-    /// lacks. Needs cluster version 5.
+    /// The new changes are stored as a single entry in the document's change list. The command is rejected
+    /// if one of `deps` isn't committed, or if the document has a change that the extension lacks. Requires
+    /// cluster version 5.
     #[n(3)]
     Extension {
         /// The document's heads, sorted.
         #[n(0)]
         heads: Vec<Hash32>,
-        /// What the new changes build on, themselves excepted.
+        /// The dependencies of the new changes, excluding the new changes themselves.
         #[n(1)]
         deps: Vec<Hash32>,
         /// Hashes of all new changes.
         #[n(2)]
         hashes: Vec<Hash32>,
-        /// The new changes: Automerge chunks, one after the other.
+        /// The new changes, as concatenated Automerge chunks.
         #[cbor(n(3), with = "minicbor::bytes")]
         changes: Vec<u8>,
     },
-    /// Records which device holds which version, and leaves the content as it is. To sinks it is a
-    /// snapshot of the current content. Needs cluster version 8.
+    /// Records which device holds which version, without changing the content. Sinks receive it as a
+    /// snapshot of the current content. Requires cluster version 8.
     #[n(4)]
     Versions {
-        /// Hashes of a new alternative's changes, so that they count as known.
+        /// Hashes of a new alternative's changes, so that they are treated as known.
         #[n(0)]
         hashes: Vec<Hash32>,
         /// Replaces the document's record. Without alternatives, it clears the diverged mark.
@@ -183,26 +184,26 @@ pub enum EventBody {
     },
 }
 
-/// Stores one part of something too large for one command. Parts of an id that is never used are
-/// dropped when the next epoch is claimed.
+/// Stores one part of a payload that is too large for one command. Parts that are never used are deleted
+/// when the next epoch is claimed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StagePart {
-    /// The proposer's leadership; a deposed leader's command is refused.
+    /// The proposer's fencing token. Commands from a deposed leader are rejected.
     #[n(0)]
     pub fence: Fence,
-    /// The organisation that owns the formation.
+    /// The organization that owns the formation.
     #[n(1)]
     pub org_id: OrgId,
-    /// The formation in whose mesh the document lives.
+    /// The formation that contains the document.
     #[n(2)]
     pub app_id: AppId,
     /// The document that the staged bytes belong to.
     #[n(3)]
     pub document: DocumentKey,
-    /// SHA-256 of all parts together; checked when they are used.
+    /// SHA-256 of the concatenated parts; verified when they are used.
     #[n(4)]
     pub id: Hash32,
-    /// This part's number, from 0.
+    /// This part's zero-based number.
     #[n(5)]
     pub part: u32,
     /// The part's bytes, at most [`PART_BYTES_MAX`].
@@ -210,22 +211,22 @@ pub struct StagePart {
     pub bytes: Vec<u8>,
 }
 
-/// Replaces a document's base and the changes that it covers by one saved form. No event.
+/// Replaces a document's base and the covered changes with one saved form. Emits no event.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CompactDocument {
-    /// The proposer's leadership; a deposed leader's command is refused.
+    /// The proposer's fencing token. Commands from a deposed leader are rejected.
     #[n(0)]
     pub fence: Fence,
-    /// The organisation that owns the formation.
+    /// The organization that owns the formation.
     #[n(1)]
     pub org_id: OrgId,
-    /// The formation in whose mesh the document lives.
+    /// The formation that contains the document.
     #[n(2)]
     pub app_id: AppId,
     /// The document whose changes are replaced by the saved form.
     #[n(3)]
     pub document: DocumentKey,
-    /// The document sequence up to which the saved form covers everything; later changes stay.
+    /// The last document sequence that the saved form covers; later changes are kept.
     #[n(4)]
     pub through: u64,
     /// The saved form: inline, or staged parts.
@@ -239,13 +240,13 @@ pub enum SavedForm {
     /// The saved document itself, small enough for one command.
     #[n(0)]
     Inline(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
-    /// Names the parts in which a larger saved document was staged.
+    /// A reference to the staged parts of a larger saved document.
     #[n(1)]
     Staged {
-        /// The id under which the parts were staged.
+        /// The ID under which the parts were staged.
         #[n(0)]
         id: Hash32,
-        /// How many there are.
+        /// The number of parts.
         #[n(1)]
         parts: u32,
     },

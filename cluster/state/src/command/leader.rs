@@ -1,18 +1,17 @@
-//! Leader work: fenced by term and epoch.
+//! Leader-only commands, fenced by term and epoch.
 
 use minicbor::{Decode, Encode};
 
 use crate::ids::{AppId, Epoch, NodeId, OrgId, SinkId};
 use crate::record::Peer;
 
-/// The term and epoch under which a leader proposes. `apply` refuses a command with an outdated
-/// fence.
+/// The term and epoch under which a leader proposes. `apply` rejects a command with a stale fence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Fence {
-    /// The Raft term in which the command was proposed; must be its entry's term.
+    /// The Raft term in which the command was proposed; must match the term of its log entry.
     #[n(0)]
     pub term: u64,
-    /// The epoch that the leader claimed; must be the newest. `None` only before there is one.
+    /// The epoch that the leader claimed; must be the latest. `None` only before the first epoch.
     #[n(1)]
     pub epoch: Option<Epoch>,
 }
@@ -28,22 +27,22 @@ pub struct ClaimEpoch {
     pub node: NodeId,
 }
 
-/// Moves cursors forward, for several sinks at once.
+/// Advances the cursors of multiple sinks in one command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CommitCursors {
-    /// The proposer's leadership; a deposed leader's command is refused.
+    /// The proposer's fencing token. Commands from a deposed leader are rejected.
     #[n(0)]
     pub fence: Fence,
-    /// One advance per sink. An advance that would move backwards or past the journal is dropped,
+    /// One advance per sink. An advance that would move backward or past the journal is dropped,
     /// without affecting the rest.
     #[n(1)]
     pub advances: Vec<CursorAdvance>,
 }
 
-/// How far one sink has acknowledged.
+/// The acknowledged position of one sink.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CursorAdvance {
-    /// The sink's organisation.
+    /// The sink's organization.
     #[n(0)]
     pub org_id: OrgId,
     /// The sink whose cursor moves.
@@ -55,42 +54,42 @@ pub struct CursorAdvance {
     /// Acknowledged ranges above the cursor: inclusive, ascending, disjoint, at most 256.
     #[n(3)]
     pub ahead: Vec<(u64, u64)>,
-    /// The [`crate::record::Cursor::round`] in which the worker began.
+    /// The [`crate::record::Cursor::round`] in which the worker started.
     #[n(4)]
     pub round: Option<u64>,
 }
 
 /// Deletes journal rows whose last event is at or below `through`.
 ///
-/// Refused where an enabled sink's cursor is below `through`. One command deletes at most 256 rows
-/// and 8 MiB (at least one row); the leader asks again while
-/// [`crate::record::OrganizationCounters::journal_trimmed`] moves.
+/// Rejected if an enabled sink's cursor is below `through`. One command deletes at most 256 rows and 8 MiB,
+/// but at least one row. The leader repeats the command as long as
+/// [`crate::record::OrganizationCounters::journal_trimmed`] advances.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct TrimJournal {
-    /// The proposer's leadership; a deposed leader's command is refused.
+    /// The proposer's fencing token. Commands from a deposed leader are rejected.
     #[n(0)]
     pub fence: Fence,
-    /// The organisation whose journal is trimmed.
+    /// The organization whose journal is trimmed.
     #[n(1)]
     pub org_id: OrgId,
-    /// The last sequence that may go.
+    /// The last sequence that may be deleted.
     #[n(2)]
     pub through: u64,
 }
 
-/// Most peers in one [`RememberPeers`]; more are refused with `too_many_peers`.
+/// Maximum number of peers in one [`RememberPeers`]; more are rejected with `too_many_peers`.
 pub const PEERS_PER_COMMAND_MAX: usize = 64;
 
-/// Remembers where mesh nodes were reached, so that the next leader dials them at once.
+/// Records the addresses of mesh nodes, so that the next leader can dial them immediately.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RememberPeers {
-    /// The proposer's leadership; a deposed leader's command is refused.
+    /// The proposer's fencing token. Commands from a deposed leader are rejected.
     #[n(0)]
     pub fence: Fence,
-    /// The organisation that owns the formation.
+    /// The organization that owns the formation.
     #[n(1)]
     pub org_id: OrgId,
-    /// The formation in whose mesh the peers were met.
+    /// The formation that the peers belong to.
     #[n(2)]
     pub app_id: AppId,
     /// At most 64; each replaces the record of its `peer_id`.
@@ -101,10 +100,10 @@ pub struct RememberPeers {
 /// Raises the cluster's version, which enables that version's commands and locks older builds out.
 /// Does nothing if the cluster has already reached the version.
 ///
-/// Proposed only when every member has said that it understands the version.
+/// Proposed only after every member has reported that it supports the version.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RaiseVersion {
-    /// The proposer's leadership; a deposed leader's command is refused.
+    /// The proposer's fencing token. Commands from a deposed leader are rejected.
     #[n(0)]
     pub fence: Fence,
     /// The new version.

@@ -1,4 +1,4 @@
-//! Commands on dead letters.
+//! Commands for dead letters.
 
 use minicbor::{Decode, Encode};
 
@@ -6,40 +6,40 @@ use super::leader::Fence;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId, SinkId};
 use crate::record::{AnswerHeader, LetterChoice};
 
-/// Most entries of one report.
+/// Maximum number of entries in one report.
 pub const REPORT_ENTRIES_MAX: usize = 256;
 
-/// Says what became of events that a sink's destination refused, and moves its cursor past the
-/// events that are set aside.
+/// Records the outcome of events that a sink's destination rejected, and advances the sink's cursor past
+/// the dead-lettered events.
 ///
-/// What names an event that is neither in the journal nor a dead letter is passed over: somebody discarded it. Refused:
-/// `dead_letters_full`, where the sink has no room for all that is to be set aside.
+/// An entry whose event is neither in the journal nor a dead letter is skipped, because the event has been
+/// discarded. Rejected with `dead_letters_full` if the sink lacks capacity for all the new dead letters.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SettleLetters {
-    /// The proposer's leadership; a deposed leader's command is refused.
+    /// The proposer's fencing token. Commands from a deposed leader are rejected.
     #[n(0)]
     pub fence: Fence,
-    /// The organisation that owns the sink.
+    /// The organization that owns the sink.
     #[n(1)]
     pub org_id: OrgId,
-    /// The sink whose destination refused or took the events.
+    /// The sink whose destination rejected or accepted the events.
     #[n(2)]
     pub sink_id: SinkId,
-    /// The events to set aside, and the results of redriven letters.
+    /// The events to dead-letter, and the results of redriven dead letters.
     #[n(3)]
     pub report: LetterReport,
 }
 
-/// What happened to events beside a sink's queue.
+/// Updates to a sink's dead letters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct LetterReport {
-    /// Events that leave the queue, by sequence.
+    /// Events to dead-letter, ordered by sequence.
     #[n(0)]
     pub set_aside: Vec<Refused>,
-    /// Dead letters that the destination has now.
+    /// Dead letters that have been delivered.
     #[n(1)]
     pub delivered: Vec<u64>,
-    /// Dead letters that the destination refused again.
+    /// Dead letters that the destination rejected again.
     #[n(2)]
     pub refused: Vec<Refused>,
 }
@@ -49,7 +49,7 @@ impl LetterReport {
         self.set_aside.iter().chain(&self.refused).any(|event| event.answer_headers.is_some())
     }
 
-    /// Makes the report acceptable to a cluster below version 7.
+    /// Makes the report compatible with a cluster below version 7.
     pub fn drop_answer_headers(&mut self) {
         for event in self.set_aside.iter_mut().chain(&mut self.refused) {
             event.answer_headers = None;
@@ -57,22 +57,22 @@ impl LetterReport {
     }
 }
 
-/// An event that a destination refused, or that waits behind such a one.
+/// An event that a destination rejected, or that is blocked by a rejected event.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Refused {
-    /// The event's position in the organisation's journal.
+    /// The event's position in the organization's journal.
     #[n(0)]
     pub sequence: u64,
-    /// Attempts since the last report; 0 where the event only waits behind another.
+    /// Attempts since the last report; 0 if the event is only blocked by another.
     #[n(1)]
     pub attempts: u32,
-    /// What the destination answered last.
+    /// The destination's last response.
     #[n(2)]
     pub answer: String,
-    /// Where the event is, if the sink got it while catching up by content: the journal doesn't hold such events.
+    /// The staged event, if it was produced by a content catch-up. Such events are not in the journal.
     #[n(3)]
     pub staged: Option<StagedLetter>,
-    /// The headers of the last answer, where the destination speaks HTTP. Needs cluster version 7.
+    /// The headers of the last response, for HTTP destinations. Requires cluster version 7.
     #[n(4)]
     pub answer_headers: Option<Vec<AnswerHeader>>,
 }
@@ -94,30 +94,30 @@ pub struct StagedLetter {
     pub parts: u32,
 }
 
-/// Has refused dead letters delivered again. Refused: `not_found`.
+/// Schedules rejected dead letters for redelivery. Rejected with: `not_found`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RedriveLetters {
-    /// The organisation that owns the sink.
+    /// The organization that owns the sink.
     #[n(0)]
     pub org_id: OrgId,
     /// The sink whose dead letters are delivered again.
     #[n(1)]
     pub sink_id: SinkId,
-    /// Which of its dead letters.
+    /// Selects the dead letters.
     #[n(2)]
     pub choice: LetterChoice,
 }
 
-/// Gives dead letters up for good. Refused: `not_found`, `invalid_reason`.
+/// Permanently discards dead letters. Rejected with: `not_found`, `invalid_reason`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DiscardLetters {
-    /// The organisation that owns the sink.
+    /// The organization that owns the sink.
     #[n(0)]
     pub org_id: OrgId,
     /// The sink whose dead letters are discarded.
     #[n(1)]
     pub sink_id: SinkId,
-    /// Which of its dead letters.
+    /// Selects the dead letters.
     #[n(2)]
     pub choice: LetterChoice,
     /// The operator's reason, for the audit log.

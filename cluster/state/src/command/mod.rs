@@ -1,10 +1,10 @@
-//! What may be asked of the state: a closed set.
+//! The closed set of commands that the state machine accepts.
 //!
-//! A command is either a *request* of a client, proposed by any node and forwarded to the leader,
-//! or *leader work*, proposed only by the node that holds the epoch it carries, and never
-//! forwarded. A new variant gets the next number and a version; the variant is proposed only once
-//! every member can read it: [`version`] says how. A node that meets an unknown variant stops,
-//! because skipping the entry would make the nodes differ.
+//! A command is either a *client request*, which any node can propose and forward to the leader, or a
+//! *leader-only command*, which is proposed only by the node that holds its epoch and is never forwarded.
+//! A new variant gets the next number and a version, and is proposed only once every member can decode it
+//! (see [`version`]). A node that encounters an unknown variant stops, because skipping the entry would
+//! make the replicas diverge.
 
 mod access;
 mod audit;
@@ -71,27 +71,27 @@ pub use version::{
 
 use crate::ids::Hash32;
 
-/// Most bytes of one encoded envelope; the proposer splits a larger payload into staged parts.
+/// Maximum size in bytes of one encoded envelope; the proposer splits a larger payload into staged parts.
 pub const ENVELOPE_BYTES_MAX: usize = 1 << 20;
 
 /// A command with all the inputs that `apply` needs, in the form that the log stores.
 ///
-/// The leader's time stamp and the entry's position are outside, in [`crate::EntryPosition`].
+/// The leader's timestamp and the entry's position are passed separately, in [`crate::EntryPosition`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Envelope {
-    /// What [`Command::minimum_version`] says; a build of an older version stops here.
+    /// The result of [`Command::minimum_version`]. A build with an older version stops at this entry.
     #[n(0)]
     pub version: u16,
-    /// The caller that the command's audit entry names.
+    /// The caller recorded in the command's audit entry.
     #[n(1)]
     pub actor: Actor,
-    /// Present where the client may retry. Leader work ignores the key.
+    /// Set if the client may retry. Ignored for leader-only commands.
     #[n(2)]
     pub idempotency: Option<Idempotency>,
-    /// What is asked.
+    /// The command to apply.
     #[n(3)]
     pub command: Command,
-    /// Why the actor asks, for the audit log. Needs version 7.
+    /// The actor's reason, for the audit log. Requires version 7.
     #[n(4)]
     pub reason: Option<String>,
 }
@@ -109,9 +109,9 @@ impl Envelope {
         }
     }
 
-    /// Reads the version from the front of an encoded envelope; `None` if the bytes are no envelope.
+    /// Reads the version from the start of an encoded envelope; `None` if the bytes are not an envelope.
     ///
-    /// For nodes that pass an envelope on without decoding its command.
+    /// Used by nodes that forward an envelope without decoding its command.
     pub fn version_of(bytes: &[u8]) -> Option<u16> {
         let mut decoder = minicbor::Decoder::new(bytes);
         decoder.array().ok()?;
@@ -133,7 +133,7 @@ impl Envelope {
     }
 }
 
-/// The caller behind a command, as the audit log shows it.
+/// The caller that issued a command, as shown in the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
 pub struct Actor {
     /// `admin`, `loopback`, `node:<id>`, or a name with its provider in brackets.
@@ -142,19 +142,19 @@ pub struct Actor {
     /// The client's address without port; empty for nodes.
     #[n(1)]
     pub source: String,
-    /// The request's `x-request-id`; empty for leader work.
+    /// The request's `x-request-id`; empty for leader-only commands.
     #[n(2)]
     pub request_id: String,
-    /// How a person signed in, or which proof a device showed. Set from [`IDENTITY_FROM`] on only.
+    /// How a user signed in, or the type of credential a device presented. Only set since [`IDENTITY_FROM`].
     #[n(3)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
 }
 
-/// A client's promise that a request with the same key is the same request.
+/// A client's idempotency key. Requests with the same key must be identical.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Idempotency {
-    /// Chosen by the client, 1–255 bytes; belongs to the actor's principal.
+    /// Chosen by the client, 1–255 bytes; scoped to the actor's principal.
     #[n(0)]
     pub key: String,
     /// SHA-256 of method, path and body.
@@ -162,14 +162,14 @@ pub struct Idempotency {
     pub request_digest: Hash32,
 }
 
-/// Most bytes of an idempotency key.
+/// Maximum size in bytes of an idempotency key.
 pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 
 /// The closed set of commands. Numbers are never reused.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[allow(missing_docs, reason = "each variant's struct says what it does")]
 pub enum Command {
-    // Requests of clients.
+    // Client requests.
     #[n(1)]
     CreateOrganization(#[n(0)] CreateOrganization),
     #[n(2)]
@@ -236,7 +236,7 @@ pub enum Command {
     StartJob(#[n(0)] StartJob),
     #[n(100)]
     CancelJob(#[n(0)] CancelJob),
-    // Leader work.
+    // Leader-only commands.
     #[n(32)]
     InitializeCluster(#[n(0)] InitializeCluster),
     #[n(33)]
@@ -270,9 +270,9 @@ pub enum Command {
 }
 
 impl Command {
-    /// Returns the fence of leader work, `None` for a client's request.
+    /// Returns the fence of a leader-only command, or `None` for a client request.
     ///
-    /// `ClaimEpoch` and `InitializeCluster` carry a term but no epoch yet; they are leader work too.
+    /// `ClaimEpoch` and `InitializeCluster` are also leader-only. They carry a term but no epoch yet.
     pub fn fence(&self) -> Option<Fence> {
         match self {
             Command::InitializeCluster(c) => Some(Fence { term: c.term, epoch: None }),

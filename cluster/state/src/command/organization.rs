@@ -1,34 +1,36 @@
-//! Requests on organisations.
+//! Commands for organizations.
 
 use minicbor::{Decode, Encode};
 
 use crate::ids::OrgId;
 use crate::record::OrganizationQuotas;
 
-/// Creates an organisation. Refused: `already_exists`, `invalid_display_name`.
+/// Creates an organization. Rejected with: `already_exists`, `invalid_display_name`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CreateOrganization {
-    /// The id that the caller chose; unique in the cluster.
+    /// The ID that the caller chose; unique in the cluster.
     #[n(0)]
     pub org_id: OrgId,
-    /// The name that is shown to people, 1–1024 bytes.
+    /// The human-readable name, 1–1024 bytes.
     #[n(1)]
     pub display_name: String,
-    /// Limits on what the organisation may hold.
+    /// The organization's resource limits.
     #[n(2)]
     pub quotas: OrganizationQuotas,
 }
 
-/// Changes an organisation; fields that are `None` stay. Refused: `not_found`, `precondition_failed`, `invalid_display_name`.
+/// Updates an organization; `None` fields are unchanged.
+///
+/// Rejected with: `not_found`, `precondition_failed`, `invalid_display_name`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UpdateOrganization {
-    /// The organisation to change.
+    /// The organization to change.
     #[n(0)]
     pub org_id: OrgId,
     /// The revision that the client saw (`If-Match`).
     #[n(1)]
     pub expected_revision: Option<u64>,
-    /// A new name to show to people, 1–1024 bytes.
+    /// A new human-readable name, 1–1024 bytes.
     #[n(2)]
     pub display_name: Option<String>,
     /// Quotas to change.
@@ -36,7 +38,7 @@ pub struct UpdateOrganization {
     pub quotas: QuotaChanges,
 }
 
-/// Quotas to change; `None` stays.
+/// Quota updates; `None` fields are unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[allow(missing_docs, reason = "named and explained in OrganizationQuotas")]
 pub struct QuotaChanges {
@@ -54,10 +56,10 @@ pub struct QuotaChanges {
     pub max_journal_bytes: Option<u64>,
 }
 
-/// Deletes an organisation with its formations, sinks, documents and journal. Its audit chain stays.
+/// Deletes an organization with its formations, sinks, documents and journal. Its audit chain stays.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteOrganization {
-    /// The organisation to delete.
+    /// The organization to delete.
     #[n(0)]
     pub org_id: OrgId,
     /// The revision that the client saw (`If-Match`).

@@ -1,52 +1,51 @@
-//! Commands about sealing keys: the nodes' reports of their keys, and re-wrapping under another
-//! key.
+//! Commands for encryption keys: reporting each node's keys, and rewrapping secrets under a new key.
 
 use minicbor::{Decode, Encode};
 
 use super::Fence;
 use crate::ids::{AppId, Hash32, NodeId, OrgId};
 
-/// How many secrets a re-wrapping may look at in a second.
+/// Allowed range for the number of secrets that a rewrap scans per second.
 pub const REWRAP_ROWS_PER_SECOND: std::ops::RangeInclusive<u32> = 1..=10_000;
-/// How long after a re-wrapping began a write may still arrive that was sealed with the old key, ms: a node
-/// seals, proposes for up to ten seconds, and the proposal travels. The last pass begins later than that.
+/// How long after a rewrap starts a write encrypted with the old key can still arrive, in ms. This covers
+/// encryption, up to ten seconds of proposing, and network delay. The final pass starts after this window.
 pub const REWRAP_LATE_WRITES_MS: u64 = 15_000;
 
-/// Says which keys a node can use. Proposed by the node itself when that has changed.
+/// Reports which keys a node can use. The node proposes this itself whenever its keys change.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ReportKeys {
     /// The gateway node that has these keys.
     #[n(0)]
     pub node: NodeId,
-    /// The keys' names; the first is the key that the node's configuration would seal with.
+    /// The key names. The first is the key that the node is configured to encrypt with.
     #[n(1)]
     pub keys: Vec<String>,
 }
 
-/// Seals with a key from now on, and begins to re-wrap under it everything that is sealed already.
+/// Switches encryption to a key, and starts rewrapping all existing secrets under it.
 ///
-/// A re-wrapping that is under way ends. Refused: `invalid_settings`.
+/// Supersedes any rewrap in progress. Rejected with: `invalid_settings`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct BeginRewrap {
     /// The key's name.
     #[n(0)]
     pub key: String,
-    /// The cluster's key check, sealed with it: where a node reads which key to seal with.
+    /// The cluster's key check, encrypted with this key. Nodes read it to learn which key to encrypt with.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub key_check: Vec<u8>,
-    /// Most secrets that are looked at in a second.
+    /// Maximum number of secrets to scan per second.
     #[n(2)]
     pub rows_per_second: u32,
-    /// The number of sealed secrets, by which progress is shown.
+    /// The total number of encrypted secrets, for progress reporting.
     #[n(3)]
     pub total: u64,
 }
 
 /// Audits the export of a mesh's credentials. The credentials are shown only after this command is
-/// committed. Refused: `not_found`.
+/// committed. Rejected with: `not_found`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ExportCredentials {
-    /// The organisation that owns the formation.
+    /// The organization that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
     /// The formation whose credentials are shown.
@@ -54,30 +53,30 @@ pub struct ExportCredentials {
     pub app_id: AppId,
 }
 
-/// Replaces envelopes by envelopes under the new key, and advances the re-wrapping's position.
+/// Replaces envelopes with envelopes under the new key, and advances the rewrap's position.
 ///
-/// Refused with `stale_rewrap` where another re-wrapping has begun since.
+/// Rejected with `stale_rewrap` if another rewrap has started in the meantime.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RewrapSecrets {
-    /// The proposer's leadership; a deposed leader's command is refused.
+    /// The proposer's fencing token. Commands from a deposed leader are rejected.
     #[n(0)]
     pub fence: Fence,
-    /// The re-wrapping that this step belongs to, by its [`crate::record::KeyRewrap::index`].
+    /// The rewrap that this step belongs to, by its [`crate::record::KeyRewrap::index`].
     #[n(1)]
     pub rewrap: u64,
-    /// The re-wrapped rows. A row that changed since being read is left for the next pass.
+    /// The rewrapped rows. A row that changed since being read is left for the next pass.
     #[n(2)]
     pub rows: Vec<RewrappedRow>,
-    /// The last secret that was looked at: its space's byte and its key. Empty: the pass is at its end.
+    /// The last secret scanned: its key space byte followed by its key. Empty if the pass is complete.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub after: Vec<u8>,
-    /// Secrets that were looked at since the last command.
+    /// Number of secrets scanned since the last command.
     #[n(4)]
     pub looked_at: u32,
-    /// How many of the rows that were looked at can't be re-wrapped.
+    /// Number of scanned rows that could not be rewrapped.
     #[n(5)]
     pub failed: u32,
-    /// Why the first of the failed secrets can't be re-wrapped.
+    /// The error for the first secret that could not be rewrapped.
     #[n(6)]
     pub failure: Option<String>,
 }
@@ -85,7 +84,7 @@ pub struct RewrapSecrets {
 /// One secret under its new key.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RewrappedRow {
-    /// The byte of its space: one of [`crate::space::SEALED`].
+    /// The row's key space byte: one of [`crate::space::SEALED`].
     #[n(0)]
     pub space: u8,
     /// The row's key within its space.
@@ -94,7 +93,7 @@ pub struct RewrappedRow {
     /// SHA-256 of the envelope that was read.
     #[n(2)]
     pub before: Hash32,
-    /// The envelope that takes its place; the record version stays.
+    /// The replacement envelope. The record version is unchanged.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub envelope: Vec<u8>,
 }

@@ -1,16 +1,16 @@
-//! Which version of the cluster a command needs: the one table.
+//! The minimum cluster version of each command, defined in one table.
 //!
-//! A cluster has a version ([`crate::record::ClusterSettings::version`]): the newest that every
-//! member's build understands and that an upgrade was finished to. A command that needs more is
-//! refused before it is proposed, and refused by `apply` if it gets there all the same. So builds of
-//! two versions run side by side, and the older one can come back until the version is raised.
+//! A cluster's version ([`crate::record::ClusterSettings::version`]) is the latest version that every
+//! member's build supports and to which an upgrade has been finalized. A command that requires a newer
+//! version is rejected before it is proposed, and by `apply` if it reaches the log anyway. This lets builds
+//! of two versions run side by side, and allows a rollback until the version is raised.
 //!
 //! ```text
-//!   version 4   what the first release has               [`FIRST_VERSION`]
-//!   version 5   mesh slots, dialects of peers, extensions of documents, deleted documents that come back
-//!   version 6   which mesh nodes a formation takes changes from, restored clusters that wait for an operator,
-//!               ids of organisations that differ in more than their case, dead letters, described kinds of sinks,
-//!               their states and attempts, catching up by content, seeks
+//!   version 4   the features of the first release        [`FIRST_VERSION`]
+//!   version 5   mesh slots, peer dialects, document extensions, re-creation of deleted documents
+//!   version 6   per-formation mesh access, restored clusters held until an operator releases them,
+//!               case-insensitive uniqueness of organization IDs, dead letters, described sink kinds,
+//!               sink states and attempts, catching up by content, seeks
 //!   version 7   identity providers, roles, API tokens, sessions, approvals, how an actor signed in,
 //!               details of audit entries, audited reads, checkpoints, forwarding, jobs, senders of changes,
 //!               response headers of dead letters
@@ -18,51 +18,51 @@
 //!               unwrapping of peat-node's content
 //! ```
 //!
-//! # How to add a command, or a form of one
+//! # Adding a command or a new form of one
 //!
-//! 1. A new variant of [`Command`] gets the next free number, and its arm in
-//!    [`Command::minimum_version`]: the version of the release that brings it, today 8. The match has no
-//!    `_`, so that the compiler asks for the arm. A variant that the first release doesn't have and that claims its
-//!    version fails the test `commands_that_the_first_release_does_not_know_need_more`.
-//! 2. A new *form* of a variant (an optional field that is set, a new variant of an enum inside it, such
-//!    as another [`crate::record::SinkKind`], or a value that makes `apply` do something new) needs the
-//!    new version only in that form: the arm looks into the command, as that of `RememberPeers` does.
-//!    Older builds skip a field that they don't know, and then write a record without it: the nodes would
-//!    differ. What such a command writes (new record fields, new spaces, new audit actions) may
-//!    therefore be written by it alone.
-//! 3. A command that is proposed on a cluster of an older version gets
-//!    `version_not_enabled`; leader work asks `Handle::cluster_version` first, and waits.
-//! 4. While a release isn't out, its new commands share its version. The first change after a release
-//!    raises [`crate::VERSION`] by one, and pins that release in `tests/fixtures/compat`.
-//! 5. A change to how `apply` treats existing commands must depend on the cluster's version in the
-//!    state. Such a change takes a version that no build has yet, released or not: nodes of two
-//!    builds apply the same entries, and a node applies some entries again after a restart with
-//!    another build.
+//! 1. A new variant of [`Command`] gets the next free number and an arm in
+//!    [`Command::minimum_version`] with the version of the release that introduces it, currently 8. The
+//!    match has no `_` arm, so the compiler enforces this. A new variant that claims the first release's
+//!    version fails the test `commands_unknown_to_the_first_release_need_a_newer_version`.
+//! 2. A new *form* of a variant (an optional field that is set, a new variant of a nested enum such as
+//!    [`crate::record::SinkKind`], or a value that triggers new behavior in `apply`) requires the new
+//!    version only in that form. Its arm inspects the command, as the arm for `RememberPeers` does. Older
+//!    builds skip unknown fields and would write the record without them, making the replicas diverge.
+//!    Therefore only such a command may write the new data (record fields, key spaces, audit actions).
+//! 3. A command that is proposed on a cluster with an older version is rejected with
+//!    `version_not_enabled`. Leader tasks check `Handle::cluster_version` first, and wait.
+//! 4. All new commands of an unreleased version share that version. The first change after a release
+//!    increments [`crate::VERSION`] and pins that release in `tests/fixtures/compat`.
+//! 5. A change to how `apply` handles existing commands must be gated on the cluster version stored in
+//!    the state. It must use a version that no build has yet, released or not, because nodes with
+//!    different builds apply the same entries, and a node reapplies some entries after restarting with a
+//!    different build.
 //!
-//! What a command needs is never changed afterwards: the logs of running clusters depend on it.
+//! Never change a command's minimum version afterward: the logs of running clusters depend on it.
 
 use super::{
     Command, CreateFormation, Entitlement, EventBody, NewEvent, SequencedEvent, UpdateFormation,
 };
 use crate::record::{Peer, SinkFilter, SinkKind, SinkStart};
 
-/// The oldest version that a cluster can have; what every build understands.
+/// The oldest possible cluster version, which every build supports.
 pub const FIRST_VERSION: u16 = 4;
-/// The cluster's version from which on formations say which mesh nodes they take changes from.
+/// The first cluster version in which formations specify which mesh nodes they accept changes from.
 pub const ACCESS_FROM: u16 = 6;
-/// The cluster's version from which on a restored cluster can be released.
+/// The first cluster version in which a restored cluster can be released.
 pub const RELEASE_FROM: u16 = 6;
-/// The cluster's version from which on sinks have dead letters and states, and catch up by content.
+/// The first cluster version in which sinks have dead letters and states, and catch up by content.
 pub const DELIVERY_FROM: u16 = 6;
-/// The cluster's version from which on there are identity providers, roles, API tokens and sessions.
+/// The first cluster version with identity providers, roles, API tokens and sessions.
 pub const IDENTITY_FROM: u16 = 7;
 /// The first cluster version in which documents can be diverged and events name their sender.
 pub const DIVERGENCE_FROM: u16 = 8;
-/// The first cluster version with shared keys, records of uncertified devices, and sinks that unwrap peat-node's content.
+/// The first cluster version with shared keys, records of uncertified devices, and sinks that unwrap
+/// peat-node's content.
 pub const PEAT_NODE_FROM: u16 = 8;
 
 impl Command {
-    /// Returns the version that a cluster must have for this command, and a build to understand it.
+    /// Returns the minimum version that both the cluster and the build need for this command.
     ///
     /// The two commands that set the version need that version themselves, so that an older build
     /// stops at their entry, before anything that it could misread.
@@ -177,8 +177,8 @@ impl Command {
     }
 }
 
-/// Returns the version that a sink's kind and filter need. `has_new_option` says whether the command sets another field
-/// that the first release doesn't know.
+/// Returns the version that a sink's kind and filter require. `has_new_option` indicates whether the
+/// command sets any other field that the first release doesn't support.
 fn sink_version(kind: Option<&SinkKind>, filter: Option<&SinkFilter>, has_new_option: bool) -> u16 {
     let has_new_filter =
         filter.is_some_and(|filter| filter.kinds.is_some() || filter.key_prefixes.is_some());

@@ -12,7 +12,7 @@ use crate::space::{ReadError, Reader, Space};
 pub trait Scoped: for<'b> Decode<'b, ()> {
     /// The space that holds such records.
     const SPACE: Space;
-    /// What messages call such a record.
+    /// The name of this record type in messages.
     const NOUN: &'static str;
 }
 
@@ -41,12 +41,12 @@ impl Scoped for Approval {
     const NOUN: &'static str = "approval";
 }
 
-/// Returns the record with this id. A session or approval may have ended and not be forgotten yet.
+/// Returns the record with this ID. A session or approval may be expired but not yet purged.
 pub fn scoped<T: Scoped>(reader: &dyn Reader, id: &ScopedId) -> Result<Option<T>, ReadError> {
     record(reader, T::SPACE, &keys::scoped(id))
 }
 
-/// Returns an organisation's records by id, or with `None` the platform's records.
+/// Returns an organization's records, or the platform's for `None`, ordered by ID.
 pub fn owned_by<T: Scoped>(
     reader: &dyn Reader,
     owner: Option<&OrgId>,
@@ -54,7 +54,7 @@ pub fn owned_by<T: Scoped>(
     records(reader, T::SPACE, &keys::scoped_range(owner, ""), usize::MAX)
 }
 
-/// Returns a provider's sealed secret.
+/// Returns a provider's encrypted secret.
 pub fn provider_secret(
     reader: &dyn Reader,
     name: &ScopedId,
@@ -62,7 +62,7 @@ pub fn provider_secret(
     record(reader, Space::ProviderSecret, &keys::scoped(name))
 }
 
-/// Returns the roles of a person or a group, in all organisations.
+/// Returns the roles of a person or a group, in all organizations.
 pub fn bindings_of(reader: &dyn Reader, grantee: &Grantee) -> Result<Vec<RoleBinding>, ReadError> {
     records(reader, Space::GranteeRole, &keys::grantee_range(grantee), usize::MAX)
 }
@@ -75,7 +75,7 @@ pub fn bindings_at(
     records(reader, Space::GranteeRole, &keys::grantees_range(provider), usize::MAX)
 }
 
-/// Returns a principal's sessions, possibly including ended sessions.
+/// Returns a principal's sessions, possibly including expired ones.
 pub fn sessions_of(
     reader: &dyn Reader,
     owner: Option<&OrgId>,
@@ -85,7 +85,7 @@ pub fn sessions_of(
     records(reader, Space::Session, &range, usize::MAX)
 }
 
-/// Whether dangerous acts take two people in this organisation.
+/// Whether dangerous actions require two people in this organization.
 pub fn has_two_person_rule(reader: &dyn Reader, org: &OrgId) -> Result<bool, ReadError> {
     reader.has(Space::TwoPersonRule, &keys::organization(org))
 }

@@ -9,10 +9,10 @@ use crate::keys;
 use crate::record::{AuditAction, AuditEntry, AuditHead};
 use crate::space::{ReadError, Reader, Space};
 
-/// What walking a chain found.
+/// The result of verifying a chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuditVerdict {
-    /// Every entry is there and untouched, up to this head.
+    /// Every entry up to this head is present and unmodified.
     Intact(AuditHead),
     /// The chain is broken.
     Broken {
@@ -26,18 +26,18 @@ pub enum AuditVerdict {
 /// How a chain is broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuditFault {
-    /// The entry isn't there.
+    /// The entry is missing.
     Missing,
-    /// The entry doesn't name the hash of the one before.
+    /// The entry doesn't reference the previous entry's hash.
     Unlinked,
-    /// The entry's hash isn't that of its content.
+    /// The entry's hash doesn't match its content.
     Altered,
-    /// The chain's head names another end.
+    /// The chain's head doesn't match its last entry.
     WrongHead,
 }
 
 impl AuditFault {
-    /// Returns what is wrong with an entry that should follow `end`.
+    /// Checks an entry that should follow `end`, and returns the fault, if any.
     pub fn of(entry: &AuditEntry, end: AuditHead) -> Option<Self> {
         if entry.number.checked_sub(1) != Some(end.number) {
             Some(Self::Missing)
@@ -48,7 +48,7 @@ impl AuditFault {
         }
     }
 
-    /// Returns the word that reports show.
+    /// Returns the name used in reports.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Missing => "missing",
@@ -59,7 +59,7 @@ impl AuditFault {
     }
 }
 
-/// Returns the end of a chain; `None` names the cluster's chain.
+/// Returns the head of a chain; `None` selects the cluster's chain.
 pub fn audit_head(reader: &dyn Reader, chain: Option<&OrgId>) -> Result<AuditHead, ReadError> {
     if let Some(org) = chain
         && let Some(head) = organization_row(reader, org)?.and_then(|row| row.audit_head)
@@ -69,9 +69,9 @@ pub fn audit_head(reader: &dyn Reader, chain: Option<&OrgId>) -> Result<AuditHea
     Ok(record(reader, Space::AuditHead, &keys::audit_head(chain))?.unwrap_or_default())
 }
 
-/// Returns at most `limit` entries of a chain, the newest first, with numbers below `before`.
+/// Returns at most `limit` entries of a chain, newest first, with numbers below `before`.
 ///
-/// An organisation's chain outlives it.
+/// An organization's chain outlives it.
 pub fn audit_entries(
     reader: &dyn Reader,
     chain: Option<&OrgId>,
@@ -112,8 +112,8 @@ pub fn scan_audit(
     scan_records(reader, Space::Audit, &range, newest_first, &mut |_, entry| visit(entry))
 }
 
-/// Returns the number from which on a chain's entries were written at `time_ms` or later. The cluster's clock never goes
-/// back, so a binary search finds the number.
+/// Returns the number of the first entry written at or after `time_ms`. The cluster's clock is monotonic,
+/// which allows a binary search.
 pub fn audit_number_at(
     reader: &dyn Reader,
     chain: Option<&OrgId>,
@@ -130,8 +130,8 @@ pub fn audit_number_at(
     Ok(low)
 }
 
-/// Returns the entry that created the organisation which has this id now. Earlier entries of the chain belong to a deleted
-/// organisation of the same id.
+/// Returns the entry that created the organization that currently has this ID. Earlier entries in the chain
+/// belong to a deleted organization with the same ID.
 pub fn founding_entry(reader: &dyn Reader, org: &OrgId) -> Result<Option<AuditEntry>, ReadError> {
     let Some(organization) = organization(reader, org)? else { return Ok(None) };
     let later = audit_number_at(reader, Some(org), organization.created_at + 1)?;
@@ -144,10 +144,10 @@ pub fn founding_entry(reader: &dyn Reader, org: &OrgId) -> Result<Option<AuditEn
     Ok(founding)
 }
 
-/// Returns the organisations that have a chain, deleted ones included. For background work only.
+/// Returns the organizations that have a chain, deleted ones included. For background work only.
 pub fn audited_organizations(reader: &dyn Reader) -> Result<Vec<OrgId>, ReadError> {
     let (mut found, (start, end)) = (Vec::new(), keys::whole_space());
-    // Counters outlive their organisation, as its chain does.
+    // Counters outlive their organization, as its chain does.
     reader.scan(Space::OrganizationCounters, &start, &end, false, &mut |key, _| {
         found.extend(keys::organization_id(key));
         true

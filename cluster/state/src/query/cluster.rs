@@ -1,4 +1,4 @@
-//! Reads of what belongs to the cluster as a whole.
+//! Reads of cluster-wide state.
 
 use super::record;
 use crate::keys;
@@ -7,7 +7,7 @@ use crate::record::{
 };
 use crate::space::{ReadError, Reader, Space};
 
-/// Returns the cluster's settings, `None` before it is initialised.
+/// Returns the cluster's settings, `None` before it is initialized.
 pub fn settings(reader: &dyn Reader) -> Result<Option<ClusterSettings>, ReadError> {
     record(reader, Space::Cluster, &keys::cluster(ClusterKey::Settings))
 }
@@ -27,12 +27,12 @@ pub fn clock(reader: &dyn Reader) -> Result<ClusterClock, ReadError> {
     Ok(record(reader, Space::Cluster, &keys::cluster(ClusterKey::Clock))?.unwrap_or_default())
 }
 
-/// Returns where the state came from, `None` where the cluster was made empty.
+/// Returns the origin of the state, or `None` if the cluster was bootstrapped empty.
 pub fn origin(reader: &dyn Reader) -> Result<Option<ClusterOrigin>, ReadError> {
     record(reader, Space::Cluster, &keys::cluster(ClusterKey::Origin))
 }
 
-/// Returns the answer that is kept for a principal's idempotency key.
+/// Returns the stored result for a principal's idempotency key.
 pub fn idempotency_record(
     reader: &dyn Reader,
     principal: &str,

@@ -13,7 +13,7 @@ use crate::space::{ReadError, Reader, Space};
 pub struct DocumentContent {
     /// The document's head record.
     pub document: Document,
-    /// The saved form; empty where there is no base.
+    /// The saved form; empty if there is no base.
     pub base: Vec<u8>,
     /// The changes after the base, in document order.
     pub changes: Vec<StoredChange>,
@@ -29,8 +29,8 @@ pub fn document(
     record(reader, Space::Document, &keys::document(org, app, document))
 }
 
-/// Returns at most `limit` documents of a formation by key, starting behind `after`; deleted ones
-/// too.
+/// Returns at most `limit` documents of a formation, including deleted ones, ordered by key and starting
+/// after `after`.
 pub fn documents(
     reader: &dyn Reader,
     org: &OrgId,
@@ -49,7 +49,8 @@ pub fn documents(
     Ok(found)
 }
 
-/// Visits a formation's documents whose keys begin with `prefix` and follow `after`, by key, until `visit` returns `false`.
+/// Visits, in key order, a formation's documents whose keys start with `prefix` and sort after `after`.
+/// Stops when `visit` returns `false`.
 pub fn scan_documents(
     reader: &dyn Reader,
     (org, app): (&OrgId, &AppId),
@@ -87,7 +88,7 @@ pub fn arrival(
     encoded.map(|bytes| decode(Space::ChangeIndex, bytes)).transpose()
 }
 
-/// Returns the node id under which a device's key is or was certified, or else the key in hexadecimal.
+/// Returns the node ID under which a device's key is or was certified, or else the key in hexadecimal.
 pub fn device_name(
     reader: &dyn Reader,
     org: &OrgId,
@@ -101,8 +102,8 @@ pub fn device_name(
     Ok(name.map_or_else(|| key.to_string(), |name| name.to_string()))
 }
 
-/// Returns the documents of an organisation whose newest event is above sequence `after`, by that sequence: the first `limit`
-/// of them. Reads all head records of the organisation, so it is for background work only.
+/// Returns the first `limit` documents of an organization whose latest event is above sequence `after`,
+/// ordered by that sequence. Scans all of the organization's head records, so use it only in the background.
 pub fn documents_changed_after(
     reader: &dyn Reader,
     org: &OrgId,
@@ -134,7 +135,7 @@ pub fn documents_changed_after(
     Ok(found)
 }
 
-/// Returns all bytes of a document, `None` where there is none. A deleted one has no bytes.
+/// Returns all bytes of a document, or `None` if it doesn't exist. A deleted document has no bytes.
 pub fn document_content(
     reader: &dyn Reader,
     org: &OrgId,
@@ -155,7 +156,7 @@ pub fn document_content(
     Ok(Some(DocumentContent { document: head, base, changes }))
 }
 
-/// Whether a change of this document is committed, be it stored, compacted or replaced.
+/// Whether a change to this document is committed, even if it has since been compacted or replaced.
 pub fn has_change(
     reader: &dyn Reader,
     org: &OrgId,

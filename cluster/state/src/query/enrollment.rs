@@ -1,4 +1,4 @@
-//! Reads of certificates, revocations, enrolment tokens and requests.
+//! Reads of certificates, revocations, enrollment tokens and requests.
 
 use super::{damaged, record, records};
 use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey, TokenId};
@@ -19,8 +19,8 @@ pub fn certificate(
     record(reader, Space::Certificate, &keys::certificate(org, app, node))
 }
 
-/// Returns at most `limit` certificates of a formation by node id, starting behind `after`; expired
-/// and revoked certificates are included until forgotten.
+/// Returns at most `limit` certificates of a formation, ordered by node ID and starting after `after`.
+/// Expired and revoked certificates are included until they are purged.
 pub fn certificates(
     reader: &dyn Reader,
     org: &OrgId,
@@ -36,7 +36,7 @@ pub fn certificates(
 }
 
 /// Returns at most `limit` valid certificates of a formation that expire after `from` and up to `until`
-/// (Unix ms), the next one first.
+/// (Unix ms), ordered by expiration.
 pub fn certificates_expiring(
     reader: &dyn Reader,
     org: &OrgId,
@@ -84,7 +84,7 @@ pub fn count_expiring(reader: &dyn Reader, from: u64, until: u64) -> Result<u64,
     Ok(count)
 }
 
-/// Returns the node id that a key has in a formation.
+/// Returns the node ID that a key has in a formation.
 pub fn node_of_key(
     reader: &dyn Reader,
     org: &OrgId,
@@ -111,7 +111,7 @@ pub fn revocation(
     record(reader, Space::Revocation, &keys::subject(org, app, subject))
 }
 
-/// Returns the key that was revoked last under a node id, whichever has it now.
+/// Returns the most recently revoked key of a node ID, regardless of which key currently holds the ID.
 pub fn revoked_key(
     reader: &dyn Reader,
     org: &OrgId,
@@ -126,7 +126,7 @@ pub fn revoked_key(
     }
 }
 
-/// Returns at most `limit` revocations of a formation by key, starting behind `after`.
+/// Returns at most `limit` revocations of a formation, ordered by key, starting after `after`.
 pub fn revocations(
     reader: &dyn Reader,
     org: &OrgId,
@@ -137,7 +137,7 @@ pub fn revocations(
     records(reader, Space::Revocation, &by_key_after(org, app, after), limit)
 }
 
-/// Returns an enrolment token.
+/// Returns an enrollment token.
 pub fn token(
     reader: &dyn Reader,
     org: &OrgId,
@@ -146,7 +146,7 @@ pub fn token(
     record(reader, Space::EnrollmentToken, &keys::token(org, token))
 }
 
-/// Returns at most `limit` tokens of a formation by id, starting behind `after`.
+/// Returns at most `limit` tokens of a formation, ordered by ID, starting after `after`.
 pub fn tokens(
     reader: &dyn Reader,
     org: &OrgId,
@@ -172,7 +172,7 @@ pub fn tokens(
     Ok(tokens)
 }
 
-/// Returns the request of a key that waits for an operator, or was denied.
+/// Returns a key's pending or denied enrollment request.
 pub fn enrollment_request(
     reader: &dyn Reader,
     org: &OrgId,
@@ -182,7 +182,7 @@ pub fn enrollment_request(
     record(reader, Space::EnrollmentRequest, &keys::subject(org, app, subject))
 }
 
-/// Returns at most `limit` requests of a formation by key, starting behind `after`.
+/// Returns at most `limit` requests of a formation, ordered by key, starting after `after`.
 pub fn enrollment_requests(
     reader: &dyn Reader,
     org: &OrgId,
@@ -193,7 +193,7 @@ pub fn enrollment_requests(
     records(reader, Space::EnrollmentRequest, &by_key_after(org, app, after), limit)
 }
 
-/// Returns how many requests from the network of an address wait for an operator.
+/// Returns the number of pending requests from an address's network.
 pub fn requests_of_source(
     reader: &dyn Reader,
     org: &OrgId,
@@ -214,7 +214,7 @@ pub fn enrollment_counters(
     Ok(counters.unwrap_or_default())
 }
 
-/// Returns an organisation's enrolments of the last hour.
+/// Returns an organization's enrollments of the last hour.
 pub fn enrollment_window(reader: &dyn Reader, org: &OrgId) -> Result<EnrollmentWindow, ReadError> {
     let window = record(reader, Space::EnrollmentWindow, &keys::organization(org))?;
     Ok(window.unwrap_or_default())

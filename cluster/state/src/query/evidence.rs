@@ -1,4 +1,4 @@
-//! Reads of what stands beside the audit chains: marks, the key for checkpoints, and forwardings.
+//! Reads of auxiliary audit data: marks, the checkpoint signing key, and forwarding configurations.
 
 use super::{audit_entry, node_of_key, record, records, token};
 use crate::ids::OrgId;
@@ -6,7 +6,7 @@ use crate::keys;
 use crate::record::{AuditEntry, AuditMark, Certificate, Forwarding, Grounds, SealedSecret};
 use crate::space::{ReadError, Reader, Space};
 
-/// Returns the number of the entry that a mark names.
+/// Returns the number of the entry that a mark points to.
 pub fn audit_mark(
     reader: &dyn Reader,
     owner: Option<&OrgId>,
@@ -15,7 +15,7 @@ pub fn audit_mark(
     record(reader, Space::AuditMark, &keys::audit_mark(owner, mark))
 }
 
-/// Returns the entry of a chain that one of the chain's marks names.
+/// Returns the entry that one of a chain's marks points to.
 pub fn marked_entry(
     reader: &dyn Reader,
     chain: Option<&OrgId>,
@@ -24,8 +24,10 @@ pub fn marked_entry(
     audit_mark(reader, chain, mark)?.map_or(Ok(None), |number| audit_entry(reader, chain, number))
 }
 
-/// Returns the principal that answers for a device's admission: the maker of its token, the opener of its formation, the
-/// admitter of its delegate, or else `asked_by`, who asked for the first certificate. `None` where that was not recorded.
+/// Returns the principal responsible for a device's admission, or `None` if it was not recorded.
+///
+/// This is whoever created its token, made its formation open, or admitted its delegate. Otherwise it is
+/// `asked_by`, the principal that requested the first certificate.
 pub fn admitted_by(
     reader: &dyn Reader,
     certificate: &Certificate,
@@ -45,12 +47,12 @@ pub fn admitted_by(
     })
 }
 
-/// Returns the sealed key that signs checkpoints; `None` before the first checkpoint.
+/// Returns the encrypted key that signs checkpoints; `None` before the first checkpoint.
 pub fn audit_key(reader: &dyn Reader) -> Result<Option<SealedSecret>, ReadError> {
     record(reader, Space::AuditKey, &keys::audit_secret(None))
 }
 
-/// Returns the forwarding of an organisation or of the cluster.
+/// Returns the audit forwarding configuration of an organization or of the cluster.
 pub fn forwarding(
     reader: &dyn Reader,
     owner: Option<&OrgId>,
@@ -58,12 +60,12 @@ pub fn forwarding(
     record(reader, Space::Forwarding, &keys::audit_head(owner))
 }
 
-/// Returns the forwardings of all owners.
+/// Returns the audit forwarding configurations of all owners.
 pub fn forwardings(reader: &dyn Reader) -> Result<Vec<Forwarding>, ReadError> {
     records(reader, Space::Forwarding, &keys::whole_space(), usize::MAX)
 }
 
-/// Returns the sealed credentials of a forwarding.
+/// Returns the encrypted credentials for audit forwarding.
 pub fn forwarding_credentials(
     reader: &dyn Reader,
     owner: Option<&OrgId>,

@@ -1,4 +1,4 @@
-//! Reads of formations and of the mesh nodes that were met.
+//! Reads of formations and their known mesh nodes.
 
 use super::{record, records, scan_records};
 use crate::ids::{AppId, OrgId};
@@ -17,7 +17,7 @@ pub fn formation(
     record(reader, Space::Formation, &keys::formation(org, app))
 }
 
-/// Returns at most `limit` formations of an organisation by id, starting behind `after`.
+/// Returns at most `limit` formations of an organization, ordered by ID, starting after `after`.
 pub fn formations(
     reader: &dyn Reader,
     org: &OrgId,
@@ -31,7 +31,7 @@ pub fn formations(
     records(reader, Space::Formation, &range, limit)
 }
 
-/// Returns all active formations of all organisations: what the leader observes.
+/// Returns the active formations of all organizations, which the leader observes.
 pub fn active_formations(reader: &dyn Reader) -> Result<Vec<Formation>, ReadError> {
     let mut active = Vec::new();
     let range = keys::whole_space();
@@ -44,7 +44,7 @@ pub fn active_formations(reader: &dyn Reader) -> Result<Vec<Formation>, ReadErro
     Ok(active)
 }
 
-/// Returns a formation's sealed genesis.
+/// Returns a formation's encrypted genesis.
 pub fn genesis(
     reader: &dyn Reader,
     org: &OrgId,
@@ -53,7 +53,7 @@ pub fn genesis(
     record(reader, Space::Genesis, &keys::formation(org, app))
 }
 
-/// Returns which formation has a mesh id.
+/// Returns the formation that owns a mesh ID.
 pub fn mesh_id_owner(reader: &dyn Reader, mesh_id: &str) -> Result<Option<MeshIdOwner>, ReadError> {
     record(reader, Space::MeshId, &keys::mesh_id(mesh_id))
 }
@@ -68,7 +68,7 @@ pub fn peer(
     record(reader, Space::Peer, &keys::peer(org, app, peer_id))
 }
 
-/// Returns the mesh nodes of a formation by id, at most [`PEERS_PER_FORMATION_MAX`].
+/// Returns the mesh nodes of a formation by ID, at most [`PEERS_PER_FORMATION_MAX`].
 pub fn peers(reader: &dyn Reader, org: &OrgId, app: &AppId) -> Result<Vec<Peer>, ReadError> {
     records(reader, Space::Peer, &keys::formation_range(org, app), PEERS_PER_FORMATION_MAX)
 }

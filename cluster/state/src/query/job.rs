@@ -15,7 +15,7 @@ pub fn job(
     record(reader, Space::Job, &keys::job(owner, index))
 }
 
-/// Returns the jobs of an organisation or of the cluster, the oldest first.
+/// Returns the jobs of an organization or of the cluster, oldest first.
 pub fn jobs(reader: &dyn Reader, owner: Option<&OrgId>) -> Result<Vec<Job>, ReadError> {
     records(reader, Space::Job, &keys::audit_range(owner), usize::MAX)
 }
@@ -30,7 +30,7 @@ pub fn running_jobs(reader: &dyn Reader) -> Result<Vec<Job>, ReadError> {
     Ok(running)
 }
 
-/// Returns the letters of a running redrive that are neither delivered nor discarded.
+/// Returns the dead letters of a running redrive that are neither delivered nor discarded.
 pub fn letters_of_job(reader: &dyn Reader, job: &Job) -> Result<Vec<DeadLetter>, ReadError> {
     let (Some(org), JobTask::Redrive { sink_id, sequences }) = (&job.org_id, &job.task) else {
         return Ok(Vec::new());
@@ -40,7 +40,8 @@ pub fn letters_of_job(reader: &dyn Reader, job: &Job) -> Result<Vec<DeadLetter>,
     Ok(left)
 }
 
-/// Returns how far a job is. The progress of a running redrive is derived from its letters, so delivery reports nothing.
+/// Returns a job's progress. For a running redrive it is derived from the dead letters, so the delivery
+/// workers don't need to report it.
 pub fn job_progress(reader: &dyn Reader, job: &Job) -> Result<JobProgress, ReadError> {
     let (Some(org), JobTask::Redrive { sink_id, .. }, None) =
         (&job.org_id, &job.task, job.finished_at)

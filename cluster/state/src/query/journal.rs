@@ -6,27 +6,27 @@ use crate::keys;
 use crate::record::{JournalEvent, JournalRow};
 use crate::space::{ReadError, Reader, Space};
 
-/// What an organisation's journal holds: the events above `trimmed`, up to and including `last`.
+/// The range of an organization's journal: the events above `trimmed`, up to and including `last`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct JournalBounds {
-    /// Sequence of the newest event that was trimmed; 0 where none was.
+    /// Sequence of the newest trimmed event; 0 if none has been trimmed.
     pub trimmed: u64,
     /// Sequence of the newest event; 0 before the first.
     pub last: u64,
-    /// Bytes of the rows that are left.
+    /// Total size of the remaining rows, in bytes.
     pub bytes: u64,
 }
 
-/// An event with its place in the organisation's order.
+/// An event with its sequence in the organization's journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JournalledEvent {
-    /// The event's position in the organisation's journal.
+    /// The event's position in the organization's journal.
     pub sequence: u64,
     /// The event as the journal stores it.
     pub event: JournalEvent,
 }
 
-/// Returns what an organisation's journal holds.
+/// Returns the bounds of an organization's journal.
 pub fn journal_bounds(reader: &dyn Reader, org: &OrgId) -> Result<JournalBounds, ReadError> {
     let counters = counters(reader, org)?;
     Ok(JournalBounds {
@@ -36,7 +36,7 @@ pub fn journal_bounds(reader: &dyn Reader, org: &OrgId) -> Result<JournalBounds,
     })
 }
 
-/// Returns the organisations whose journals hold rows, by id. Costs one seek for each organisation
+/// Returns the organizations whose journals hold rows, by ID. Costs one seek for each organization
 /// returned.
 pub fn journal_organizations(reader: &dyn Reader) -> Result<Vec<OrgId>, ReadError> {
     let mut found = Vec::new();
@@ -59,13 +59,13 @@ pub fn journal_organizations(reader: &dyn Reader) -> Result<Vec<OrgId>, ReadErro
     }
 }
 
-/// Returns the journal row that holds an event; `None` where the event was trimmed, or never was.
+/// Returns the journal row that holds an event; `None` if the event was trimmed or never existed.
 pub fn journal_row(
     reader: &dyn Reader,
     org: &OrgId,
     sequence: u64,
 ) -> Result<Option<JournalRow>, ReadError> {
-    // Rows are named by their last sequence: the first row at or above the event contains it.
+    // Rows are keyed by their last sequence, so the first row at or above the event contains it.
     let range = (keys::journal(org, sequence), keys::organization_range(org).1);
     let mut found = None;
     scan_records(reader, Space::Journal, &range, false, &mut |_, row: JournalRow| {
@@ -77,9 +77,8 @@ pub fn journal_row(
 
 /// Returns events above sequence `after`, in sequence.
 ///
-/// At most `events_max`; about `bytes_max` bytes of payload (patches), but at least one event if
-/// any exists. Where `after` is below the trimmed position, the first event returned is the oldest
-/// that is left.
+/// Returns at most `events_max` events and about `bytes_max` bytes of payload (patches), but at least one
+/// event if any exists. If `after` is below the trimmed position, starts at the oldest remaining event.
 pub fn journal_events(
     reader: &dyn Reader,
     org: &OrgId,
@@ -92,7 +91,7 @@ pub fn journal_events(
         return Ok(found);
     };
     let mut bytes = 0usize;
-    // Rows are named by their last sequence: the first row at or above `from` contains it.
+    // Rows are keyed by their last sequence, so the first row at or above `from` contains it.
     let range = (keys::journal(org, from), keys::organization_range(org).1);
     scan_records(reader, Space::Journal, &range, false, &mut |_, row: JournalRow| {
         for (sequence, event) in row.into_events(org, from) {
@@ -107,7 +106,8 @@ pub fn journal_events(
     Ok(found)
 }
 
-/// Returns when the first event above sequence `after` was observed, Unix ms; `None` where the journal has none.
+/// Returns when the first event above sequence `after` was observed, in Unix ms; `None` if the journal has
+/// none.
 pub fn observed_after(
     reader: &dyn Reader,
     org: &OrgId,
@@ -116,8 +116,8 @@ pub fn observed_after(
     Ok(journal_events(reader, org, after, 1, 0)?.first().map(|first| first.event.observed_at))
 }
 
-/// Returns the sequence from which on the journal's events were observed at `time_ms` or later. The cluster's clock never
-/// goes back, so a binary search finds it.
+/// Returns the sequence of the first event observed at or after `time_ms`. The cluster's clock is
+/// monotonic, which allows a binary search.
 pub fn sequence_at(reader: &dyn Reader, org: &OrgId, time_ms: u64) -> Result<u64, ReadError> {
     let JournalBounds { trimmed: mut low, last: mut high, .. } = journal_bounds(reader, org)?;
     while low < high {

@@ -16,7 +16,7 @@ pub fn letter(
     record(reader, Space::Letter, &keys::letter(org, sink, sequence))
 }
 
-/// Returns at most `limit` dead letters of a sink by sequence, starting behind `after`.
+/// Returns at most `limit` dead letters of a sink, ordered by sequence, starting after `after`.
 pub fn letters(
     reader: &dyn Reader,
     org: &OrgId,

@@ -7,12 +7,12 @@ use crate::keys;
 use crate::record::RemovedNode;
 use crate::space::{ReadError, Reader, Space};
 
-/// Returns a removed node, `None` where this id was never removed.
+/// Returns a removed node, `None` if this ID was never removed.
 pub fn removed_node(reader: &dyn Reader, node: NodeId) -> Result<Option<RemovedNode>, ReadError> {
     record(reader, Space::RemovedNode, &keys::removed_node(node))
 }
 
-/// Returns all removed nodes in the order of their ids.
+/// Returns all removed nodes in the order of their IDs.
 pub fn removed_nodes(reader: &dyn Reader) -> Result<Vec<RemovedNode>, ReadError> {
     let (start, end) = keys::whole_space();
     let mut found = Vec::new();

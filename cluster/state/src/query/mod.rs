@@ -1,8 +1,8 @@
-//! Typed reads of one view: what `apply`, the API and the leader's workers share.
+//! Typed reads of a view, shared by `apply`, the API and the leader's workers.
 //!
-//! Every listing takes a limit and the last key that the caller has seen, so that a page's cost
-//! depends only on its size. Errors of every function here: the store failed, or a row can't be
-//! decoded; the caller stops using the view.
+//! Every listing takes a limit and the last key that the caller has seen, so the cost of a page depends
+//! only on its size. Any function here fails if the store fails or a row can't be decoded. The caller must
+//! then stop using the view.
 
 mod access;
 mod audit;
@@ -66,7 +66,7 @@ use crate::space::{ReadError, Reader, Space};
 /// Reads one record.
 ///
 /// # Errors
-/// The store failed, or the bytes are no such record.
+/// The store failed, or the bytes can't be decoded as this record type.
 pub fn record<T>(reader: &dyn Reader, space: Space, key: &[u8]) -> Result<Option<T>, ReadError>
 where
     T: for<'b> Decode<'b, ()>,
@@ -79,7 +79,7 @@ where
 /// Visits the records of a range in key order until `visit` returns `false`.
 ///
 /// # Errors
-/// The store failed, or a row is no such record.
+/// The store failed, or a row can't be decoded as this record type.
 pub fn scan_records<T>(
     reader: &dyn Reader,
     space: Space,

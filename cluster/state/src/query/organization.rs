@@ -1,4 +1,4 @@
-//! Reads of organisations.
+//! Reads of organizations.
 
 use super::{record, records};
 use crate::ids::OrgId;
@@ -6,12 +6,12 @@ use crate::keys;
 use crate::record::{Organization, OrganizationCounters, OrganizationRow};
 use crate::space::{ReadError, Reader, Space};
 
-/// Returns an organisation.
+/// Returns an organization.
 pub fn organization(reader: &dyn Reader, org: &OrgId) -> Result<Option<Organization>, ReadError> {
     Ok(organization_row(reader, org)?.map(|row| row.organization))
 }
 
-/// Returns an organisation with what else its row has.
+/// Returns an organization's full row.
 pub fn organization_row(
     reader: &dyn Reader,
     org: &OrgId,
@@ -19,12 +19,12 @@ pub fn organization_row(
     record(reader, Space::Organization, &keys::organization(org))
 }
 
-/// Whether an organisation exists.
+/// Whether an organization exists.
 pub fn has_organization(reader: &dyn Reader, org: &OrgId) -> Result<bool, ReadError> {
     reader.has(Space::Organization, &keys::organization(org))
 }
 
-/// Returns at most `limit` organisations by id, starting behind `after`.
+/// Returns at most `limit` organizations, ordered by ID, starting after `after`.
 pub fn organizations(
     reader: &dyn Reader,
     after: Option<&OrgId>,
@@ -38,7 +38,7 @@ pub fn organizations(
     Ok(rows.into_iter().map(|row| row.organization).collect())
 }
 
-/// Returns an organisation's running totals; zeros where it never existed.
+/// Returns an organization's running totals, or zeros if it never existed.
 pub fn counters(reader: &dyn Reader, org: &OrgId) -> Result<OrganizationCounters, ReadError> {
     let counters = record(reader, Space::OrganizationCounters, &keys::organization(org))?;
     Ok(counters.unwrap_or_default())

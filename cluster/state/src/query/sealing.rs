@@ -1,4 +1,4 @@
-//! Reads of sealed secrets, and of what is known about their keys.
+//! Reads of encrypted secrets and encryption key metadata.
 
 use super::{record, records};
 use crate::codec;
@@ -6,35 +6,35 @@ use crate::keys;
 use crate::record::{ClusterKey, KeyRewrap, NodeKeys, SealedSecret};
 use crate::space::{ReadError, Reader, SEALED, Space};
 
-/// A sealed secret with its space and key.
+/// A encrypted secret with its space and key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SealedRow {
     /// One of [`SEALED`].
     pub space: Space,
     /// The row's key within its space.
     pub key: Vec<u8>,
-    /// The envelope as stored, still sealed.
+    /// The envelope as stored, still encrypted.
     pub secret: SealedSecret,
 }
 
 impl SealedRow {
-    /// Returns the space's byte and the row's key, from which a pass over all sealed rows resumes.
+    /// Returns the space's byte and the row's key, from which a pass over all encrypted rows resumes.
     pub fn position(&self) -> Vec<u8> {
         [&[self.space.byte()], self.key.as_slice()].concat()
     }
 }
 
-/// Returns which keys nodes can use, by node id; nodes that were removed are among them.
+/// Returns the keys that each node can use, ordered by node ID. Includes removed nodes.
 pub fn node_keys(reader: &dyn Reader) -> Result<Vec<NodeKeys>, ReadError> {
     records(reader, Space::NodeKeys, &keys::whole_space(), usize::MAX)
 }
 
-/// Returns the newest re-wrapping, `None` where there was none.
+/// Returns the latest rewrap, or `None` if there has never been one.
 pub fn key_rewrap(reader: &dyn Reader) -> Result<Option<KeyRewrap>, ReadError> {
     record(reader, Space::Cluster, &keys::cluster(ClusterKey::Rewrap))
 }
 
-/// Visits all sealed secrets after a [`SealedRow::position`] (empty: all) until `visit` returns `false`.
+/// Visits all encrypted secrets after a [`SealedRow::position`] (empty: all) until `visit` returns `false`.
 pub fn scan_sealed(
     reader: &dyn Reader,
     after: &[u8],

@@ -11,7 +11,7 @@ pub fn sink(reader: &dyn Reader, org: &OrgId, sink: &SinkId) -> Result<Option<Si
     record(reader, Space::Sink, &keys::sink(org, sink))
 }
 
-/// Returns at most `limit` sinks of an organisation by id, starting behind `after`.
+/// Returns at most `limit` sinks of an organization, ordered by ID, starting after `after`.
 pub fn sinks(
     reader: &dyn Reader,
     org: &OrgId,
@@ -25,12 +25,12 @@ pub fn sinks(
     records(reader, Space::Sink, &range, limit)
 }
 
-/// Returns all sinks of all organisations, including disabled sinks.
+/// Returns all sinks of all organizations, including disabled sinks.
 pub fn all_sinks(reader: &dyn Reader) -> Result<Vec<Sink>, ReadError> {
     records(reader, Space::Sink, &keys::whole_space(), usize::MAX)
 }
 
-/// Returns a sink's sealed credentials, `None` where it has none.
+/// Returns a sink's encrypted credentials, `None` if it has none.
 pub fn sink_credentials(
     reader: &dyn Reader,
     org: &OrgId,
@@ -39,7 +39,7 @@ pub fn sink_credentials(
     record(reader, Space::SinkCredentials, &keys::sink(org, sink))
 }
 
-/// Returns how far a sink has acknowledged; every sink has a cursor.
+/// Returns a sink's acknowledged position. Every sink has a cursor.
 pub fn cursor(
     reader: &dyn Reader,
     org: &OrgId,
@@ -48,7 +48,7 @@ pub fn cursor(
     record(reader, Space::Cursor, &keys::sink(org, sink))
 }
 
-/// Returns what a sink tried last.
+/// Returns a sink's recent delivery attempts.
 pub fn sink_history(
     reader: &dyn Reader,
     org: &OrgId,

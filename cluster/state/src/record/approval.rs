@@ -1,21 +1,21 @@
-//! A second person's consent to a dangerous act.
+//! Two-person approval of dangerous actions.
 
 use minicbor::{Decode, Encode};
 
 use crate::ids::{AppId, MeshNodeId, ScopedId};
 
-/// How long after its request an approval can be given and used, in ms.
+/// How long an approval can be granted and used after it is requested, in ms.
 pub const APPROVAL_LIFE_MS: u64 = 24 * 3_600_000;
-/// Most open approvals of one organisation; a further request is refused.
+/// Maximum number of open approvals per organization. Further requests are rejected.
 pub const APPROVALS_MAX: usize = 100;
 
-/// An act that takes two people where the organisation has chosen so.
+/// An action that requires two people if the organization has enabled the two-person rule.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum GuardedAct {
-    /// Deleting the organisation.
+    /// Deleting the organization.
     #[n(0)]
     DeleteOrganization,
-    /// Showing what admits a node to this formation's mesh.
+    /// Exporting the credentials that admit a node to this formation's mesh.
     #[n(1)]
     ExportCredentials(#[n(0)] AppId),
     /// Revoking a mesh node's certificate with all certificates that the node has signed.
@@ -28,13 +28,13 @@ pub enum GuardedAct {
         #[n(1)]
         node_id: MeshNodeId,
     },
-    /// Switching the two-person rule off.
+    /// Disabling the two-person rule.
     #[n(3)]
     LiftRule,
 }
 
 impl GuardedAct {
-    /// Returns the formation that the act is limited to.
+    /// Returns the formation that the action is scoped to.
     pub fn formation(&self) -> Option<&AppId> {
         match self {
             Self::ExportCredentials(app_id) | Self::EjectNode { app_id, .. } => Some(app_id),
@@ -54,31 +54,31 @@ impl std::fmt::Display for GuardedAct {
     }
 }
 
-/// A request for consent. Once approved, the requester may do the act one time.
+/// An approval request. Once it is approved, the requester may perform the action once.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Approval {
-    /// The approval's id, with its organisation.
+    /// The approval's ID, with its organization.
     #[n(0)]
     pub id: ScopedId,
-    /// What the requester wants to do.
+    /// The action to approve.
     #[n(1)]
     pub act: GuardedAct,
-    /// Why, in the requester's words.
+    /// The requester's justification.
     #[n(2)]
     pub reason: String,
-    /// The principal that may do the act.
+    /// The principal that may perform the action.
     #[n(3)]
     pub requested_by: String,
     /// Unix time of the request, in ms.
     #[n(4)]
     pub requested_at: u64,
-    /// The principal that consented; `None` while the request waits.
+    /// The principal that approved; `None` while the request is pending.
     #[n(5)]
     pub approved_by: Option<String>,
 }
 
 impl Approval {
-    /// Returns when the approval ends unused, in Unix ms.
+    /// Returns when the approval expires if unused, in Unix ms.
     pub fn expires_at(&self) -> u64 {
         self.requested_at.saturating_add(APPROVAL_LIFE_MS)
     }

@@ -1,4 +1,4 @@
-//! The audit log: one hash chain per organisation, one for the cluster.
+//! The audit log: one hash chain per organization, one for the cluster.
 
 use minicbor::{Decode, Encode};
 use serde::Serialize;
@@ -6,24 +6,24 @@ use serde::Serialize;
 use crate::command::Actor;
 use crate::ids::{AppId, Hash32, MeshNodeId, OrgId};
 
-/// What was decided or done.
+/// The action that an audit entry records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize)]
 #[cbor(index_only)]
 #[serde(rename_all = "snake_case")]
 pub enum AuditAction {
-    /// The cluster was initialised.
+    /// The cluster was initialized.
     #[n(0)]
     InitializeCluster,
     /// A node became leader and claimed its epoch.
     #[n(1)]
     ClaimEpoch,
-    /// An organisation was created.
+    /// An organization was created.
     #[n(2)]
     CreateOrganization,
-    /// An organisation was changed.
+    /// An organization was changed.
     #[n(3)]
     UpdateOrganization,
-    /// An organisation was deleted with all it held.
+    /// An organization was deleted with all its resources.
     #[n(4)]
     DeleteOrganization,
     /// A formation was created with its genesis.
@@ -47,7 +47,7 @@ pub enum AuditAction {
     /// A cluster setting was changed.
     #[n(11)]
     UpdateSettings,
-    /// Requests were refused before they became commands; counted per source and minute.
+    /// Requests were rejected before they became commands; aggregated per source and minute.
     #[n(12)]
     Refused,
     /// The cluster's version was raised.
@@ -56,7 +56,7 @@ pub enum AuditAction {
     /// A mesh node's key was certified.
     #[n(14)]
     IssueCertificate,
-    /// A certificate was replaced at its holder's wish.
+    /// A certificate was renewed at its holder's request.
     #[n(15)]
     RenewCertificate,
     /// A certificate and its key were revoked.
@@ -65,61 +65,61 @@ pub enum AuditAction {
     /// A certificate was revoked with all certificates that its holder had signed.
     #[n(17)]
     EjectNode,
-    /// An enrolment token was made.
+    /// An enrollment token was created.
     #[n(18)]
     CreateToken,
-    /// An enrolment token was ended.
+    /// An enrollment token was revoked.
     #[n(19)]
     RevokeToken,
-    /// An enrolment token was deleted.
+    /// An enrollment token was deleted.
     #[n(21)]
     DeleteToken,
     /// An admission rule was added.
     #[n(64)]
     CreateRule,
-    /// An admission rule got other terms.
+    /// An admission rule's definition was replaced.
     #[n(65)]
     ReplaceRule,
     /// An admission rule was deleted.
     #[n(66)]
     DeleteRule,
-    /// A mesh node asked to be enrolled.
+    /// A mesh node requested enrollment.
     #[n(22)]
     RequestEnrollment,
     /// An operator denied a mesh node's request.
     #[n(23)]
     DenyEnrollment,
-    /// An operator took a denial back.
+    /// An operator reverted a denial.
     #[n(80)]
     ReopenEnrollment,
     /// A node became a learner.
     #[n(24)]
     AddMember,
-    /// A learner got a vote.
+    /// A learner was promoted to voter.
     #[n(25)]
     PromoteMember,
-    /// A member was removed for good.
+    /// A member was permanently removed.
     #[n(26)]
     RemoveMember,
-    /// A member has another address or name.
+    /// A member's address or name was updated.
     #[n(27)]
     UpdateMember,
-    /// A new leader finished a change of members that an earlier one began.
+    /// A new leader completed a membership change that a previous leader started.
     #[n(28)]
     FinishMembership,
-    /// Leadership was handed on.
+    /// Leadership was transferred.
     #[n(29)]
     TransferLeadership,
-    /// The cluster was made from another one's state: by a restore or by a recovery.
+    /// The cluster was created from another cluster's state, by a restore or a recovery.
     #[n(20)]
     RestoreCluster,
-    /// A node said which keys it can use.
+    /// A node reported which keys it can use.
     #[n(30)]
     ReportKeys,
-    /// The cluster seals with another key or key version, and re-wraps the existing secrets.
+    /// The cluster switched to another encryption key or key version and started rewrapping its secrets.
     #[n(31)]
     BeginRewrap,
-    /// Nothing is sealed with an older key any more.
+    /// No secret is encrypted with an older key anymore.
     #[n(32)]
     FinishRewrap,
     /// A mesh's credentials were exported.
@@ -143,25 +143,25 @@ pub enum AuditAction {
     /// The chain was signed; the details are a [`super::Checkpoint`].
     #[n(77)]
     Checkpoint,
-    /// The forwarding of an audit chain was set or ended.
+    /// Forwarding of an audit chain was configured or disabled.
     #[n(78)]
     ChangeForwarding,
-    /// A job was started or cancelled.
+    /// A job was started or canceled.
     #[n(79)]
     ChangeJob,
     /// A restored cluster began to deliver and to observe meshes.
     #[n(34)]
     ReleaseCluster,
-    /// Refused events were to be delivered again.
+    /// Rejected events were scheduled for redelivery.
     #[n(35)]
     RedriveLetters,
-    /// Refused events were given up; the target ends with the reason.
+    /// Rejected events were discarded; the target ends with the reason.
     #[n(36)]
     DiscardLetters,
-    /// A sink's cursor was set; the target ends with where to.
+    /// A sink's cursor was moved; the target ends with the new position.
     #[n(37)]
     SeekSink,
-    /// The leader suspended a sink or switched it off; the target ends with the cause.
+    /// The leader suspended or disabled a sink; the target ends with the cause.
     #[n(38)]
     HaltSink,
     /// An identity provider was added.
@@ -173,37 +173,37 @@ pub enum AuditAction {
     /// An identity provider was deleted with its bindings and sessions.
     #[n(42)]
     DeleteProvider,
-    /// A person or group was given a role.
+    /// A role was granted to a user or group.
     #[n(43)]
     GrantRole,
-    /// A role was taken from a person or group.
+    /// A role was revoked from a user or group.
     #[n(44)]
     WithdrawRole,
-    /// An API token was made.
+    /// An API token was created.
     #[n(45)]
     CreateApiToken,
-    /// An API token got a new secret.
+    /// An API token's secret was rotated.
     #[n(46)]
     RotateApiToken,
     /// An API token was deleted.
     #[n(47)]
     DeleteApiToken,
-    /// A session began.
+    /// A session was created.
     #[n(48)]
     SignIn,
-    /// Sessions were ended.
+    /// Sessions were revoked.
     #[n(49)]
     SignOut,
-    /// The two-person rule was switched on or off.
+    /// The two-person rule was enabled or disabled.
     #[n(50)]
     SetTwoPersonRule,
     /// A second person's approval was requested.
     #[n(51)]
     RequestApproval,
-    /// A second person consented to an act.
+    /// A second person approved an action.
     #[n(52)]
     Approve,
-    /// A request for consent was withdrawn or denied.
+    /// An approval request was withdrawn or denied.
     #[n(53)]
     DeleteApproval,
 }
@@ -223,19 +223,19 @@ pub struct AuditEntry {
     /// The caller that the entry is attributed to.
     #[n(3)]
     pub actor: Actor,
-    /// What was done.
+    /// The action performed.
     #[n(4)]
     pub action: AuditAction,
-    /// The resource that the action was aimed at: `formation/acme/alpha`, `sink/acme/01J…`.
+    /// The resource that the action targeted: `formation/acme/alpha`, `sink/acme/01J…`.
     #[n(5)]
     pub target: String,
-    /// `done`, `decided` for a change of members (it follows), or the refusal's code.
+    /// `done`, `decided` for a membership change (which is made afterward), or the rejection code.
     #[n(6)]
     pub result: String,
-    /// How many refusals or reads this entry counts; 1 for everything else.
+    /// Number of rejections or reads aggregated in this entry; 1 for all other entries.
     #[n(7)]
     pub count: u32,
-    /// Hash of the entry before, zeros for the first.
+    /// Hash of the previous entry; zeros for the first.
     #[n(8)]
     #[serde(serialize_with = "crate::record::audit::as_hex")]
     pub previous: Hash32,
@@ -243,7 +243,7 @@ pub struct AuditEntry {
     #[n(9)]
     #[serde(serialize_with = "crate::record::audit::as_hex")]
     pub hash: Hash32,
-    /// What changed and why. Written from cluster version 7 on; never an empty list.
+    /// What changed and why. Written since cluster version 7; never an empty list.
     #[n(10)]
     pub details: Option<Vec<AuditDetail>>,
 }
@@ -256,13 +256,13 @@ impl AuditEntry {
     }
 }
 
-/// One fact in an entry, such as a reason or a field that changed.
+/// One detail of an entry, such as a reason or a changed field.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize)]
 pub struct AuditDetail {
-    /// The name of the fact or field.
+    /// The name of the detail or field.
     #[n(0)]
     pub name: String,
-    /// The value after the request; empty where there is none.
+    /// The value after the request; empty if there is none.
     #[n(1)]
     pub value: String,
     /// The value before the request, if the request changed the field.
@@ -271,26 +271,26 @@ pub struct AuditDetail {
 }
 
 impl AuditDetail {
-    /// Builds a fact that has no former value.
+    /// Builds a detail with no previous value.
     pub fn new(name: &str, value: impl ToString) -> Self {
         Self { name: name.to_owned(), value: value.to_string(), before: None }
     }
 }
 
-/// Names an entry that must be found without a search.
+/// A pointer to an entry that must be found without a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuditMark<'m> {
     /// The chain's newest checkpoint.
     Checkpoint,
-    /// The entry that last set a formation's enrolment policy.
+    /// The entry that last set a formation's enrollment policy.
     Policy(&'m AppId),
     /// The entry that last admitted a device.
     Admission(&'m AppId, &'m MeshNodeId),
-    /// The last entry of the named chain that the owner's forwarding is done with.
+    /// The last entry of the given chain that the owner's audit forwarding has processed.
     Forwarded(Option<&'m OrgId>),
 }
 
-/// The end of a chain.
+/// The head of a chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct AuditHead {
     /// Number of the newest entry; 0 before the first.

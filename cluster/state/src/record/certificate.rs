@@ -1,10 +1,10 @@
-//! Certificates of mesh nodes: which key a node id belongs to, and for how long.
+//! Certificates of mesh nodes: which key a node ID belongs to, and for how long.
 //!
 //! ```text
 //!   node id ──► newest certificate ──► subject key ──► revocation, for as long as the formation exists
 //!                    │ expires                            a revoked key is never certified again
 //!                    ▼
-//!                 forgotten 30 days later: only then may another key have the node id
+//!                 purged 30 days later: only then can another key take the node ID
 //! ```
 
 use minicbor::{Decode, Encode};
@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::Voucher;
 use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey, TokenId};
 
-/// Where in the hierarchy a mesh node stands; the number is the one on the mesh's wire.
+/// A mesh node's level in the hierarchy. The numbers match the mesh's wire format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
 #[cbor(index_only)]
 pub enum Tier {
@@ -32,13 +32,13 @@ pub enum Tier {
 }
 
 impl Tier {
-    /// Whether this tier stands higher than another.
+    /// Whether this tier ranks higher than another.
     pub fn is_above(self, other: Tier) -> bool {
         (self as u8) < other as u8
     }
 }
 
-/// What a certificate permits, as bits on the mesh's wire.
+/// Certificate permission bits, as in the mesh's wire format.
 pub mod permission {
     /// May relay for others.
     pub const RELAY: u8 = 0x01;
@@ -48,7 +48,7 @@ pub mod permission {
     pub const ENROLL: u8 = 0x04;
     /// May administer the mesh.
     pub const ADMIN: u8 = 0x80;
-    /// All that there are.
+    /// All defined permissions.
     pub const ALL: u8 = RELAY | EMERGENCY | ENROLL | ADMIN;
 }
 
@@ -58,7 +58,7 @@ pub enum Grounds {
     /// The formation is open to anyone.
     #[n(0)]
     Open,
-    /// A token was shown.
+    /// The device presented a token.
     #[n(1)]
     Token(#[n(0)] TokenId),
     /// An operator approved the device's request.
@@ -67,16 +67,16 @@ pub enum Grounds {
     /// An operator issued the certificate without a request.
     #[n(3)]
     Operator,
-    /// A mesh node that may enrol others signed the certificate, with this key.
+    /// A mesh node that may enroll others signed the certificate, with this key.
     #[n(4)]
     Delegate(#[n(0)] PublicKey),
-    /// The organisation's identity provider vouched for the device.
+    /// The organization's identity provider authenticated the device.
     #[n(5)]
     Provider(#[n(0)] Box<Voucher>),
 }
 
 impl Grounds {
-    /// Returns the word in audit entries.
+    /// Returns the name used in audit entries.
     pub const fn word(&self) -> &'static str {
         match self {
             Grounds::Open => "open",
@@ -92,10 +92,10 @@ impl Grounds {
 /// The newest certificate of a mesh node.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Certificate {
-    /// The organisation that owns the formation.
+    /// The organization that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation in whose mesh the certificate counts.
+    /// The formation that the certificate is valid in.
     #[n(1)]
     pub app_id: AppId,
     /// Unique in the formation.
@@ -104,10 +104,10 @@ pub struct Certificate {
     /// The mesh node's key.
     #[n(3)]
     pub subject: PublicKey,
-    /// Log index of the command that stored it: unique in the cluster, never used again.
+    /// Log index of the command that stored it; unique in the cluster and never reused.
     #[n(4)]
     pub serial: u64,
-    /// 1 for the first certificate of this key, one more with each renewal.
+    /// 1 for the key's first certificate, incremented on each renewal.
     #[n(5)]
     pub generation: u32,
     /// The mesh node's level in the mesh's hierarchy.
@@ -119,16 +119,16 @@ pub struct Certificate {
     /// Unix time in ms from which the certificate is valid.
     #[n(8)]
     pub issued_at: u64,
-    /// Unix time in ms from which the certificate isn't valid any more; 0 is never.
+    /// When the certificate expires, in Unix ms; 0 means never.
     #[n(9)]
     pub expires_at: u64,
-    /// The signer's key: the mesh's authority, or a mesh node that may enrol others.
+    /// The signer's key: the mesh's authority, or a mesh node that may enroll others.
     #[n(10)]
     pub issuer: PublicKey,
-    /// Why this key was certified first.
+    /// The basis on which this key was first certified.
     #[n(11)]
     pub grounds: Grounds,
-    /// The principal that asked for this certificate.
+    /// The principal that requested this certificate.
     #[n(12)]
     pub issued_by: String,
     /// The signed certificate in the mesh's wire format.
@@ -161,24 +161,24 @@ impl Certificate {
     }
 }
 
-/// Parts of a certificate's time, of [`RENEWAL_PARTS`], after which it should be renewed.
+/// A certificate is due for renewal after this many [`RENEWAL_PARTS`] of its lifetime.
 const RENEWAL_AFTER: u64 = 2;
 const RENEWAL_PARTS: u64 = 3;
 
-/// Returns the time from which a certificate is renewed, Unix ms: after two thirds of its lifetime.
+/// Returns when a certificate is due for renewal, in Unix ms: after two thirds of its lifetime.
 /// `None` for a certificate that never expires.
 pub fn renew_after(issued_at: u64, expires_at: u64) -> Option<u64> {
     let lasts = expires_at.checked_sub(issued_at).filter(|_| expires_at != 0)?;
     Some(issued_at + lasts / RENEWAL_PARTS * RENEWAL_AFTER)
 }
 
-/// A key that must not be trusted in a formation any more.
+/// A key that must not be trusted in a formation anymore.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Revocation {
-    /// The public key that is refused from now on.
+    /// The revoked public key.
     #[n(0)]
     pub subject: PublicKey,
-    /// The node id that the key was certified for.
+    /// The node ID that the key was certified for.
     #[n(1)]
     pub node_id: MeshNodeId,
     /// The serial of the key's last certificate.
@@ -187,10 +187,10 @@ pub struct Revocation {
     /// Unix time in ms.
     #[n(3)]
     pub revoked_at: u64,
-    /// The principal that ordered the revocation.
+    /// The principal that requested the revocation.
     #[n(4)]
     pub revoked_by: String,
-    /// What the operator wrote; may be empty.
+    /// The operator's reason; may be empty.
     #[n(5)]
     pub reason: String,
     /// The mesh node whose ejection revoked this key's certificate, if any.
@@ -198,9 +198,9 @@ pub struct Revocation {
     pub ejected_with: Option<MeshNodeId>,
 }
 
-/// How long an expired or revoked certificate keeps its node id from another key, ms: 30 days.
+/// How long an expired or revoked certificate reserves its node ID, in ms: 30 days.
 pub const CERTIFICATE_RETENTION_MS: u64 = 30 * 24 * 3600 * 1000;
-/// Most bytes of a reason.
+/// Maximum size in bytes of a reason.
 pub const REASON_BYTES_MAX: usize = 1024;
-/// Most bytes of a certificate as mesh nodes read it.
+/// Maximum size in bytes of a certificate in the mesh's wire format.
 pub const CERTIFICATE_BYTES_MAX: usize = 1024;

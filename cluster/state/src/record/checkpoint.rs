@@ -1,4 +1,5 @@
-//! Checkpoints: signed statements of where an audit chain ended. A hash chain alone can be rewritten from any entry on.
+//! Checkpoints: signed statements of an audit chain's head. Without them, a hash chain could be rewritten
+//! starting at any entry.
 
 use minicbor::{Decode, Encode};
 
@@ -14,7 +15,7 @@ pub struct Checkpoint {
     /// Unix time in ms by the signing node's clock.
     #[n(1)]
     pub signed_at: u64,
-    /// The cluster's Ed25519 key for checkpoints.
+    /// The cluster's Ed25519 checkpoint signing key.
     #[n(2)]
     pub public_key: PublicKey,
     /// The signature of [`Checkpoint::statement`], hexadecimal.
@@ -23,7 +24,7 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// Returns the text that is signed for the chain of this name.
+    /// Returns the text to sign for the chain with this name.
     pub fn statement(chain: &str, head: AuditHead, signed_at: u64) -> String {
         format!(
             "peat-gateway audit checkpoint v1\n{chain}\n{}\n{}\n{signed_at}",

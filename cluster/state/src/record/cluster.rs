@@ -1,4 +1,4 @@
-//! What belongs to the cluster as a whole.
+//! Cluster-wide records.
 
 use minicbor::{Decode, Encode};
 
@@ -10,35 +10,36 @@ use crate::ids::{Epoch, Hash32, NodeId};
 pub enum ClusterKey {
     /// The row of [`ClusterSettings`], which all nodes share.
     Settings = 1,
-    /// The row of [`ClusterEpoch`], which fences leader work.
+    /// The row of [`ClusterEpoch`], which fences leader-only commands.
     Epoch = 2,
-    /// The row of [`ClusterClock`], the time that `apply` goes by.
+    /// The row of [`ClusterClock`], the time source of `apply`.
     Clock = 3,
     /// The row of [`ClusterOrigin`], in a restored or recovered cluster.
     Origin = 16,
-    /// The row of [`super::KeyRewrap`], the progress of a move to another key.
+    /// The row of [`super::KeyRewrap`], the progress of a key rotation.
     Rewrap = 32,
 }
 
 /// Settings that all nodes share.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterSettings {
-    /// Made at initialisation; every message between nodes carries it.
+    /// Generated at initialization. Every message between nodes carries it.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub cluster_id: [u8; 16],
-    /// Bound into every sealed secret; a restore keeps it while the cluster id changes.
+    /// Bound into every encrypted secret; a restore keeps it while the cluster ID changes.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub seal_domain: [u8; 16],
     /// Commands up to this version may be proposed.
     #[n(2)]
     pub version: u16,
-    /// How long answers are kept for retries, ms.
+    /// How long idempotency records are retained, in ms.
     #[n(3)]
     pub idempotency_retention_ms: u64,
-    /// How long delivered journal rows are kept, ms; 0 trims at once behind the slowest cursor.
+    /// How long delivered journal rows are retained, in ms; 0 trims immediately up to the slowest cursor.
     #[n(4)]
     pub journal_retention_ms: u64,
-    /// A known plaintext, sealed at initialisation: a node with a wrong key fails to open it and ends its start.
+    /// A known plaintext, encrypted at initialization. A node with the wrong key can't decrypt it and fails
+    /// to start.
     #[cbor(n(5), with = "minicbor::bytes")]
     pub key_check: Vec<u8>,
     /// Whether the leader or an operator finishes an upgrade; `None` is [`Upgrade::Auto`].
@@ -50,7 +51,7 @@ pub struct ClusterSettings {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Upgrade {
-    /// The leader, when every member has run the newer build for a while.
+    /// The leader raises the version once every member has run the newer build for a while.
     #[default]
     #[n(0)]
     Auto,
@@ -59,7 +60,7 @@ pub enum Upgrade {
     Manual,
 }
 
-/// The one leadership whose leader work is accepted.
+/// The current epoch. Only its leader's leader-only commands are accepted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterEpoch {
     /// Log index of the `ClaimEpoch` entry.
@@ -73,40 +74,40 @@ pub struct ClusterEpoch {
     pub term: u64,
 }
 
-/// The cluster's clock: the newest stamp applied. Expiry uses nothing else.
+/// The cluster's clock: the latest applied timestamp. It is the only time source for expiration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterClock {
     /// Unix time in ms.
     #[n(0)]
     pub now: u64,
-    /// All answers that expire before this time are forgotten already: the next look for expired
-    /// ones begins here, not at the front of a range full of deleted rows.
+    /// All idempotency records that expire before this time have been purged. The next scan for expired
+    /// records starts here, to skip the deleted rows at the start of the range.
     #[n(1)]
     pub forgotten_before: u64,
 }
 
-/// Where the state came from. No row: the cluster was made empty.
+/// The origin of the state. The row is absent if the cluster was bootstrapped empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterOrigin {
-    /// The id of the cluster that the state was taken from.
+    /// The ID of the cluster that the state was taken from.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub cluster_id: [u8; 16],
-    /// That cluster's last entry that is contained.
+    /// The last log index of that cluster that the state includes.
     #[n(1)]
     pub index: u64,
     /// Hash of its state at that entry.
     #[n(2)]
     pub state_hash: Hash32,
-    /// How often the state has changed its cluster, this time included.
+    /// How many times the state has moved to a new cluster, including this time.
     #[n(3)]
     pub generation: u32,
     /// Unix time in ms.
     #[n(4)]
     pub restored_at: u64,
-    /// Up to when that cluster's state is contained, Unix ms; `None` where an older build restored it.
+    /// The time up to which that cluster's state is included, in Unix ms; `None` if an older build restored it.
     #[n(5)]
     pub as_of: Option<u64>,
-    /// Whether nothing is delivered and no mesh observed until an operator releases the cluster.
+    /// Whether delivery and mesh observation are paused until an operator releases the cluster.
     #[n(6)]
     pub is_held: Option<bool>,
 }

@@ -1,12 +1,12 @@
-//! How delivery to a sink goes. The leader reports these records, so that every node can show them.
+//! Sink delivery status. The leader replicates these records so that every node can serve them.
 
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
-/// How many of a sink's attempts are kept; older ones are forgotten.
+/// Number of delivery attempts retained per sink; older ones are dropped.
 pub const ATTEMPTS_KEPT: usize = 100;
 
-/// Why and since when a sink isn't enabled.
+/// Why and when a sink was halted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
 pub struct Halt {
     /// What stopped the sink.
@@ -24,22 +24,22 @@ pub enum HaltCause {
     /// An operator paused the sink.
     #[n(0)]
     Paused,
-    /// The events that the sink hadn't taken were about to fill the organisation's journal.
+    /// The sink's undelivered events were about to fill the organization's journal.
     #[n(1)]
     Behind,
-    /// The sink has no room for another dead letter.
+    /// The sink has reached its dead-letter limit.
     #[n(2)]
     LettersFull,
-    /// The destination said that it is gone for good.
+    /// The destination reported that it is permanently gone.
     #[n(3)]
     Gone,
-    /// The destination took nothing for days.
+    /// The destination has not accepted any events for days.
     #[n(4)]
     Failing,
 }
 
 impl HaltCause {
-    /// Returns the cause as the audit log names it.
+    /// Returns the name of the cause in the audit log.
     pub const fn word(self) -> &'static str {
         match self {
             HaltCause::Paused => "paused",
@@ -51,16 +51,16 @@ impl HaltCause {
     }
 }
 
-/// Why a destination takes nothing.
+/// An ongoing delivery failure.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
 pub struct Trouble {
     /// Unix time in ms of the first failure after the last success.
     #[n(0)]
     pub since: u64,
-    /// The HTTP status of the last answer, where there was one.
+    /// The HTTP status of the last response, if any.
     #[n(1)]
     pub status: Option<u16>,
-    /// The last failure in words, without credentials.
+    /// A description of the last failure, without credentials.
     #[n(2)]
     pub reason: String,
     /// Unix time in ms of the next attempt.
@@ -83,30 +83,30 @@ pub struct Attempt {
     /// How many events were sent.
     #[n(3)]
     pub events: u64,
-    /// Bytes of these events.
+    /// Total size of these events, in bytes.
     #[n(4)]
     pub bytes: u64,
-    /// What was asked of the destination, without credentials.
+    /// A description of the request, without credentials.
     #[n(5)]
     pub request: String,
-    /// Whether the destination took the events.
+    /// Whether the destination accepted the events.
     #[n(6)]
     pub delivered: bool,
-    /// The HTTP status of the answer, where there was one.
+    /// The HTTP status of the response, if any.
     #[n(7)]
     pub status: Option<u16>,
-    /// The answer or the failure in words, without credentials.
+    /// A description of the response or failure, without credentials.
     #[n(8)]
     pub answer: String,
 }
 
-/// What a sink tried last.
+/// A sink's recent delivery attempts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct SinkHistory {
-    /// At most [`ATTEMPTS_KEPT`], the oldest first.
+    /// At most [`ATTEMPTS_KEPT`], oldest first.
     #[n(0)]
     pub attempts: Vec<Attempt>,
-    /// Unix time in ms at which the sink last went on after a halt or a failure.
+    /// When the sink last recovered from a halt or a failure, in Unix ms.
     #[n(1)]
     pub recovered_at: Option<u64>,
 }

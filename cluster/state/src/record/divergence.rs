@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use crate::ids::{Hash32, PublicKey};
 
-/// Maximum number of alternatives per document. The oldest one makes room for a new one.
+/// Maximum number of alternatives per document. A new one evicts the oldest.
 pub const ALTERNATIVES_MAX: usize = 16;
 /// Maximum number of recorded holders per version. Further holders are not listed.
 pub const HOLDERS_MAX: usize = 32;

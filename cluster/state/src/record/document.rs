@@ -1,4 +1,4 @@
-//! Documents as the cluster holds them: bytes and an index, never a live Automerge document.
+//! Stored documents: bytes and an index, never a live Automerge document.
 
 use minicbor::{Decode, Encode};
 use serde::Serialize;
@@ -21,11 +21,11 @@ pub struct Document {
     /// Bytes of the base and of the changes after it.
     #[n(3)]
     pub bytes: u64,
-    /// Parts of the base; 0 where there is none.
+    /// Number of parts in the base; 0 if there is no base.
     #[n(4)]
     pub base_parts: u32,
-    /// Whether a tombstone is the newest event. A deleted document refuses later changes; from cluster version 5 on a
-    /// snapshot brings it back.
+    /// Whether the latest event is a tombstone. A deleted document ignores later changes. Since cluster
+    /// version 5, a snapshot re-creates it.
     #[n(5)]
     pub deleted: bool,
     /// Unix time in ms of the newest event.
@@ -34,8 +34,8 @@ pub struct Document {
     /// Document sequence up to which the base covers the changes.
     #[n(7)]
     pub base_sequence: u64,
-    /// The newest event's place in the organisation's journal: sinks catch up by content in this order. Every document has
-    /// one from cluster version 6 on.
+    /// The latest event's sequence in the organization's journal. Sinks catch up by content in this order.
+    /// Set on every document since cluster version 6.
     #[n(8)]
     pub sequence: Option<u64>,
     /// A device that holds the current version, usually the one that sent it. Since cluster version 8.
@@ -49,37 +49,37 @@ pub struct Document {
     pub too_deep: Option<bool>,
 }
 
-/// What one event has added after the base: an Automerge change, or several.
+/// The data that one event added after the base: one or more Automerge changes.
 ///
-/// Read the bytes with `Automerge::load_incremental`, never as a single change: a
-/// [`crate::command::EventBody::Extension`] leaves several chunks. All that a document has, base
-/// first, is what `Automerge::load` reads.
+/// Read the bytes with `Automerge::load_incremental`, never as a single change, because a
+/// [`crate::command::EventBody::Extension`] stores several chunks. `Automerge::load` reads the
+/// concatenation of a document's base and all its changes.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StoredChange {
     /// The event's change hash: that of a single change, or of the document's heads.
     #[n(0)]
     pub hash: Hash32,
-    /// Automerge chunks, one after the other.
+    /// Concatenated Automerge chunks.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub bytes: Vec<u8>,
 }
 
-/// Changes after the base that follow one another: one row, named by the sequence of the first.
+/// A row of consecutive changes after the base, keyed by the sequence of the first.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ChangeRow {
-    /// Hash of the first.
+    /// Hash of the first change.
     #[n(0)]
     pub hash: Hash32,
     /// The change as a raw Automerge chunk.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub bytes: Vec<u8>,
-    /// The row's further changes, in order; `None` instead of an empty list.
+    /// The row's remaining changes, in order; `None` instead of an empty list.
     #[n(2)]
     pub following: Option<Vec<StoredChange>>,
 }
 
 impl ChangeRow {
-    /// Returns the row of these changes, `None` of none.
+    /// Builds a row from these changes; `None` if there are none.
     pub fn of(changes: Vec<StoredChange>) -> Option<Self> {
         let mut changes = changes.into_iter();
         let StoredChange { hash, bytes } = changes.next()?;
@@ -94,7 +94,8 @@ impl ChangeRow {
     }
 }
 
-/// When and from where a change reached the gateway. Mesh nodes write their changes with a random actor and without a time.
+/// When and from where a change reached the gateway. Mesh nodes write their changes with a random actor and
+/// without a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Arrival {
     /// Unix time in ms.

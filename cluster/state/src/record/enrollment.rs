@@ -1,4 +1,4 @@
-//! How mesh nodes get in: tokens, requests that wait for an operator, and what limits are checked against.
+//! Mesh node enrollment: tokens, requests awaiting approval, and the counters used to enforce limits.
 
 use std::borrow::Cow;
 use std::net::Ipv6Addr;
@@ -8,13 +8,13 @@ use minicbor::{Decode, Encode};
 use super::certificate::Tier;
 use crate::ids::{AppId, Hash32, MeshNodeId, OrgId, PublicKey, TokenId};
 
-/// What holders of a secret may enrol as. The secret itself is shown once and never stored.
+/// A token that lets holders of its secret enroll. The secret is shown once and never stored.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EnrollmentToken {
-    /// The token's public id, which may be shown and logged.
+    /// The token's public ID, which may be shown and logged.
     #[n(0)]
     pub token_id: TokenId,
-    /// The organisation that owns the token.
+    /// The organization that owns the token.
     #[n(1)]
     pub org_id: OrgId,
     /// The formation that the token admits devices to, and is deleted with.
@@ -23,31 +23,31 @@ pub struct EnrollmentToken {
     /// SHA-256 of the secret.
     #[n(3)]
     pub secret_hash: Hash32,
-    /// Shown to people; 1–256 bytes.
+    /// Human-readable label, 1–256 bytes.
     #[n(4)]
     pub label: String,
-    /// How many keys the token may certify; `None` is any number.
+    /// Maximum number of keys that the token can enroll; `None` is unlimited.
     #[n(5)]
     pub max_uses: Option<u32>,
     /// How many keys the token has certified.
     #[n(6)]
     pub uses: u32,
-    /// Unix time in ms from which the token isn't honoured any more.
+    /// When the token expires, in Unix ms.
     #[n(7)]
     pub expires_at: Option<u64>,
-    /// The tier of the certificates that the token gives.
+    /// The tier of certificates issued with this token.
     #[n(8)]
     pub tier: Tier,
-    /// The permissions of the certificates that the token gives, bits of [`super::permission`].
+    /// The permissions of certificates issued with this token, as bits of [`super::permission`].
     #[n(9)]
     pub permissions: u8,
-    /// How long their certificates are valid, ms; `None` is the formation's.
+    /// The validity period of those certificates, in ms; `None` uses the formation's setting.
     #[n(10)]
     pub certificate_validity_ms: Option<u64>,
     /// Unix time in ms.
     #[n(11)]
     pub created_at: u64,
-    /// The principal that made the token.
+    /// The principal that created the token.
     #[n(12)]
     pub created_by: String,
     /// Whether an operator has revoked the token.
@@ -64,34 +64,33 @@ impl EnrollmentToken {
     }
 }
 
-/// Most tokens of a formation; more are refused with `quota_exceeded`.
+/// Maximum number of tokens per formation; more are rejected with `quota_exceeded`.
 pub const TOKENS_PER_FORMATION_MAX: u32 = 1000;
-/// Most bytes of a token's label.
+/// Maximum size in bytes of a token's label.
 pub const TOKEN_LABEL_BYTES_MAX: usize = 256;
 
-/// A mesh node's request that awaits an operator's decision, or was denied. The node can't change a
-/// waiting request.
+/// A mesh node's pending or denied enrollment request. The node can't modify a pending request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EnrollmentRequest {
     /// The device's public key, which identifies the request.
     #[n(0)]
     pub subject: PublicKey,
-    /// The node id that the device wants.
+    /// The requested node ID.
     #[n(1)]
     pub node_id: MeshNodeId,
-    /// The tier that the device wants.
+    /// The requested tier.
     #[n(2)]
     pub tier: Tier,
-    /// The address from which the device asked.
+    /// The source address of the request.
     #[n(3)]
     pub source: String,
-    /// Unix time in ms when the device asked.
+    /// Unix time of the request, in ms.
     #[n(4)]
     pub requested_at: u64,
-    /// When the request is forgotten, Unix time in ms.
+    /// When the request is purged, in Unix ms.
     #[n(5)]
     pub forgotten_at: u64,
-    /// Why an operator denied the request; `None` while it waits.
+    /// Why an operator denied the request; `None` while it is pending.
     #[n(6)]
     pub denied: Option<String>,
     /// Log index of the command that wrote this version.
@@ -99,19 +98,20 @@ pub struct EnrollmentRequest {
     pub revision: u64,
 }
 
-/// Most requests of a formation that wait for an operator; more are refused with `too_many_requests`.
+/// Maximum number of pending requests per formation; more are rejected with `too_many_requests`.
 pub const REQUESTS_PER_FORMATION_MAX: u32 = 1000;
-/// Most waiting requests from one [`source_network`]; more are refused with `too_many_requests`.
+/// Maximum number of pending requests per [`source_network`]; more are rejected with `too_many_requests`.
 ///
-/// A depot may enrol its devices from one address, and twenty sources must work together before others find no place.
+/// This lets a depot enroll its devices from one address, while it takes twenty sources to exhaust the
+/// formation's limit and lock others out.
 pub const REQUESTS_PER_SOURCE_MAX: u32 = 50;
-/// Most denied requests of a formation that are kept; for a further one the oldest is forgotten.
+/// Maximum number of denied requests retained per formation. An additional one evicts the oldest.
 pub const DENIED_PER_FORMATION_MAX: u32 = 1000;
-/// How long a request is kept that nobody approves, ms: 7 days. Then the device may ask again.
+/// How long an unapproved request is retained, in ms: 7 days. After that the device can submit a new one.
 pub const REQUEST_RETENTION_MS: u64 = 7 * 24 * 3600 * 1000;
 
-/// Returns what counts as one source: an address, or the 64-bit network of an IPv6 address, for a single host has
-/// all addresses of its network.
+/// Returns the source that an address is counted under: the address itself, or the /64 network for IPv6,
+/// because a single host controls its entire /64.
 pub fn source_network(address: &str) -> Cow<'_, str> {
     match address.parse::<Ipv6Addr>() {
         Ok(address) => {
@@ -122,21 +122,21 @@ pub fn source_network(address: &str) -> Cow<'_, str> {
     }
 }
 
-/// What time brings in a formation; the number stands in keys.
+/// The kinds of deadline in a formation. The discriminant is stored in keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u32)]
 pub enum Due {
-    /// A certificate expires: it counts no more.
+    /// A certificate expires and no longer counts as valid.
     Expiry = 1,
-    /// An expired or revoked certificate is forgotten.
+    /// An expired or revoked certificate is purged.
     ForgetCertificate = 2,
-    /// A request that waits is forgotten.
+    /// A pending request is purged.
     ForgetRequest = 3,
-    /// A denied request is forgotten.
+    /// A denied request is purged.
     ForgetDenied = 4,
 }
 
-/// Running totals of a formation, and how far what time brings is done.
+/// A formation's running totals, and how far its deadlines have been processed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct EnrollmentCounters {
     /// Certificates that are neither revoked nor expired as of `expired_until`.
@@ -145,16 +145,16 @@ pub struct EnrollmentCounters {
     /// Tokens that exist.
     #[n(1)]
     pub tokens: u32,
-    /// Requests that wait for an operator.
+    /// Requests awaiting operator approval.
     #[n(2)]
     pub requests: u32,
-    /// All that expired up to this time counts no more, Unix ms.
+    /// Certificates that expired up to this time are no longer counted, in Unix ms.
     #[n(3)]
     pub expired_until: u64,
-    /// All certificates that were due up to this time are forgotten, Unix ms.
+    /// All certificates due for purging up to this time have been purged, in Unix ms.
     #[n(4)]
     pub certificates_forgotten_until: u64,
-    /// All requests that were due up to this time are forgotten, Unix ms.
+    /// All requests due for purging up to this time have been purged, in Unix ms.
     #[n(5)]
     pub requests_forgotten_until: u64,
     /// Denied requests that are kept.
@@ -162,36 +162,36 @@ pub struct EnrollmentCounters {
     pub denied: u32,
 }
 
-/// An organisation's enrolments by minute, for the last hour.
+/// An organization's enrollments by minute, for the last hour.
 ///
-/// Whole minutes are counted, so that no hour, however it is laid, has more than the quota.
+/// Whole minutes are counted, so that no sliding one-hour window exceeds the quota.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct EnrollmentWindow {
-    /// Minutes since 1970 with their enrolments, oldest first; none is empty.
+    /// Enrollment counts by minute since the Unix epoch, oldest first. Empty minutes are omitted.
     #[n(0)]
     pub minutes: Vec<EnrollmentMinute>,
 }
 
-/// The enrolments of one minute.
+/// The enrollments of one minute.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct EnrollmentMinute {
     /// Minutes since 1970.
     #[n(0)]
     pub minute: u64,
-    /// The number of enrolments that count against the hourly quota.
+    /// The number of enrollments that count against the hourly quota.
     #[n(1)]
     pub enrollments: u32,
-    /// How many of these enrolments an open formation's policy alone admitted.
+    /// How many of these enrollments were admitted solely because the formation is open.
     #[cbor(n(2), skip_if = "is_zero")]
     pub openly: u32,
 }
 
-/// Fields that came later are left out where they say nothing.
+/// Fields that were added later are omitted from the encoding when they are zero.
 fn is_zero(number: &u32) -> bool {
     *number == 0
 }
 
-/// Which mesh nodes the gateway takes changes from.
+/// Which mesh nodes the gateway accepts changes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum MeshAccess {
@@ -202,30 +202,29 @@ pub enum MeshAccess {
     /// Nodes with a valid certificate.
     #[n(1)]
     Certified,
-    /// Any node with the formation secret, but for keys whose certificate was revoked or has
-    /// expired.
+    /// Any node with the formation secret, except keys whose certificate is revoked or expired.
     #[n(2)]
     Secret,
 }
 
-/// How a formation's certificates are made, and where certificates are required. A formation
-/// without settings uses the default.
+/// A formation's settings for issuing and requiring certificates. A formation without settings uses the
+/// defaults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EnrollmentSettings {
-    /// How long a certificate is valid, ms; 0 is for ever.
+    /// Certificate validity period, in ms; 0 means no expiration.
     #[n(0)]
     pub certificate_validity_ms: u64,
     /// Whether an enrolled device gets the formation secret, without which the mesh admits nobody.
     #[n(1)]
     pub shares_secret: bool,
-    /// Which mesh nodes the gateway takes changes from; `None` is [`MeshAccess::Automatic`]. Set by version 6 and later;
-    /// a cluster below it goes by the secret.
+    /// Which mesh nodes the gateway accepts changes from; `None` is [`MeshAccess::Automatic`]. Since
+    /// version 6; older clusters check only the formation secret.
     #[n(2)]
     pub mesh_access: Option<MeshAccess>,
 }
 
 impl Default for EnrollmentSettings {
-    /// 30 days, and the secret is given.
+    /// Certificates are valid for 30 days, and the formation secret is shared.
     fn default() -> Self {
         Self {
             certificate_validity_ms: 30 * 24 * 3600 * 1000,

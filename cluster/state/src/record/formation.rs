@@ -30,24 +30,24 @@ pub enum FormationStatus {
     /// The leader keeps connections to the mesh.
     #[n(0)]
     Active,
-    /// Nothing is observed; what is journalled is still delivered.
+    /// The mesh is not observed, but journaled events are still delivered.
     #[n(1)]
     Suspended,
 }
 
-/// A formation. Its genesis is sealed in a row of its own.
+/// A formation. Its genesis is encrypted in a row of its own.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
 pub struct Formation {
-    /// The organisation that owns the formation.
+    /// The organization that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// Chosen by the user, never changed; also the mesh's formation id.
+    /// Chosen by the user, never changed; also the mesh's formation ID.
     #[n(1)]
     pub app_id: AppId,
-    /// 8 upper-case hex characters, derived from the genesis; unique in the cluster.
+    /// 8 uppercase hex characters, derived from the genesis; unique in the cluster.
     #[n(2)]
     pub mesh_id: String,
-    /// What a device needs in order to be enrolled.
+    /// The requirements for enrolling a device.
     #[n(3)]
     pub enrollment_policy: EnrollmentPolicy,
     /// Whether the leader observes the formation's mesh.
@@ -59,21 +59,21 @@ pub struct Formation {
     /// Log index of the command that wrote this version; the `ETag`.
     #[n(6)]
     pub revision: u64,
-    /// Addresses of mesh nodes that the leader dials: `host:port`, or `name@host:port` where the
-    /// node's endpoint id is derived from its name.
+    /// Addresses of mesh nodes that the leader dials: `host:port`, or `name@host:port` if the node's
+    /// endpoint ID is derived from its name.
     #[n(7)]
     pub static_peers: Vec<String>,
     /// Documents that exist, deleted ones included; checked against the quota.
     #[n(8)]
     pub documents: u32,
-    /// How certificates are made; `None` is the default.
+    /// Certificate issuance settings; `None` uses the defaults.
     #[n(9)]
     #[serde(skip)]
     pub enrollment: Option<EnrollmentSettings>,
     /// The formation's offset from the configured UDP port; the same on all nodes, for the
     /// formation's whole life.
     ///
-    /// `None` below cluster version 5, and where all [`MESH_SLOTS_MAX`] were taken when the
+    /// `None` below cluster version 5, or if all [`MESH_SLOTS_MAX`] slots were taken when the
     /// formation was created.
     #[n(10)]
     #[serde(skip)]
@@ -84,41 +84,41 @@ pub struct Formation {
 }
 
 impl Formation {
-    /// Returns how certificates are made.
+    /// Returns the effective certificate issuance settings.
     pub fn enrollment_settings(&self) -> EnrollmentSettings {
         self.enrollment.unwrap_or_default()
     }
 }
 
-/// Most mesh nodes remembered per formation; a further one replaces the one seen longest ago.
-/// Nodes that are connected are never replaced, so a larger mesh has more.
+/// Maximum number of mesh nodes stored per formation. An additional one evicts the least recently seen.
+/// Connected nodes are never evicted, so a larger mesh can exceed this limit.
 pub const PEERS_PER_FORMATION_MAX: usize = 1024;
-/// Most addresses of one mesh node.
+/// Maximum number of addresses per mesh node.
 pub const PEER_ADDRESSES_MAX: usize = 8;
-/// Most bytes of one address of a mesh node, static or remembered.
+/// Maximum size in bytes of one address of a mesh node, static or remembered.
 pub const PEER_ADDRESS_BYTES_MAX: usize = 512;
-/// Most static peers of a formation; more are refused with `invalid_static_peers`.
+/// Maximum number of static peers per formation; more are rejected with `invalid_static_peers`.
 pub const STATIC_PEERS_MAX: usize = 64;
 
-/// How many formations of a cluster have a port of their own, from 0 on. Beyond, a formation has no
-/// [`Formation::mesh_slot`].
+/// Number of mesh slots, starting at 0. Each gives one formation a dedicated port. Additional formations
+/// have no [`Formation::mesh_slot`].
 pub const MESH_SLOTS_MAX: u16 = 4096;
 
-/// Which formation has a mesh id, or a slot.
+/// The formation that owns a mesh ID or slot.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct MeshIdOwner {
-    /// The organisation that owns the formation.
+    /// The organization that owns the formation.
     #[n(0)]
     pub org_id: OrgId,
-    /// The formation that holds the mesh id or slot.
+    /// The formation that holds the mesh ID or slot.
     #[n(1)]
     pub app_id: AppId,
 }
 
-/// A mesh node that the gateway has met; a new leader dials it at once.
+/// A mesh node known to the gateway. A new leader dials it immediately.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
 pub struct Peer {
-    /// The node's endpoint id: 64 lower-case hex characters.
+    /// The node's endpoint ID: 64 lowercase hex characters.
     #[n(0)]
     pub peer_id: String,
     /// Socket addresses at which the node was last reached, at most 8.
@@ -127,12 +127,12 @@ pub struct Peer {
     /// Unix time in ms when the node was last connected.
     #[n(2)]
     pub last_seen: u64,
-    /// How the node authenticates, if known. Noted from cluster version 5 on.
+    /// How the node authenticates, if known. Recorded since cluster version 5.
     #[n(3)]
     #[serde(skip)]
     pub dialect: Option<PeerDialect>,
-    /// How many of the node's documents weren't journalled yet when it was last connected. Noted
-    /// from cluster version 5 on.
+    /// Number of the node's documents that were not yet journaled when it was last connected. Recorded
+    /// since cluster version 5.
     #[n(4)]
     #[serde(skip)]
     pub documents_behind: Option<u64>,
@@ -158,11 +158,11 @@ pub struct PeerLink {
     pub epoch: Epoch,
 }
 
-/// How long a link counts without being reported again, ms. The leader reports every minute.
+/// How long a link is considered live without a new report, in ms. The leader reports every minute.
 const LINK_AGE_MS_MAX: u64 = 180_000;
 
 impl Peer {
-    /// Returns since when the node is connected to the leader of `epoch`, as of `now` (Unix ms).
+    /// Returns when the node connected to the leader of `epoch`, if it is still connected at `now` (Unix ms).
     pub fn connected_since(&self, epoch: Option<Epoch>, now: u64) -> Option<u64> {
         let is_fresh = now.saturating_sub(self.last_seen) <= LINK_AGE_MS_MAX;
         self.link.filter(|link| is_fresh && Some(link.epoch) == epoch).map(|link| link.since)
@@ -174,21 +174,21 @@ impl Peer {
     }
 }
 
-/// How a mesh node authenticates. The side that dials speaks first, and so must know the dialect
-/// beforehand.
+/// How a mesh node authenticates. The dialing side sends the first message, so it must know the dialect
+/// in advance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum PeerDialect {
-    /// The connector says its version first.
+    /// The connector sends its version first.
     #[n(0)]
     Versioned,
-    /// The connector says nothing first, but may answer before it is asked.
+    /// The connector sends no preamble, but may send its response before it is challenged.
     #[n(1)]
     Unversioned,
-    /// The connector names the formation first.
+    /// The connector sends the formation's name first.
     #[n(2)]
     Named,
-    /// Nobody is asked for anything: the mesh node's endpoint id, derived from the formation's secret, is the proof.
+    /// There is no challenge: the mesh node's endpoint ID, derived from the formation secret, authenticates it.
     #[n(3)]
     Keyless,
 }

@@ -1,4 +1,4 @@
-//! Where an audit chain is copied to, such as a SIEM.
+//! Forwarding of audit chains to an external destination, such as a SIEM.
 
 use minicbor::{Decode, Encode};
 
@@ -8,24 +8,24 @@ use crate::ids::OrgId;
 /// The destination of an audit chain, and which entries the destination gets.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ForwardingSettings {
-    /// The destination, described as a sink's is.
+    /// The destination, in the same format as a sink's.
     #[n(0)]
     pub sink_type: SinkKind,
-    /// Whether all entries but checkpoints are left out.
+    /// Whether to forward only checkpoints.
     #[n(1)]
     pub checkpoints_only: bool,
-    /// Whether the chains of all organisations are forwarded too. Counts for the cluster's forwarding only.
+    /// Whether to also forward all organizations' chains. Applies only to the cluster's configuration.
     #[n(2)]
     pub all_chains: bool,
 }
 
-/// The forwarding of one chain. Its positions are [`super::AuditMark::Forwarded`].
+/// The forwarding configuration of one chain. Its positions are [`super::AuditMark::Forwarded`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Forwarding {
-    /// The organisation that owns the forwarding; `None` for the cluster.
+    /// The organization that owns the configuration; `None` for the cluster.
     #[n(0)]
     pub org_id: Option<OrgId>,
-    /// What an administrator has set.
+    /// The settings that an administrator configured.
     #[n(1)]
     pub settings: ForwardingSettings,
     /// Log index of the command that set the settings.

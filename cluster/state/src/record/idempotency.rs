@@ -1,10 +1,10 @@
-//! Answers kept for clients that retry.
+//! Results stored for clients that retry.
 
 use minicbor::{Decode, Encode};
 
 use crate::ids::Hash32;
 
-/// What a retry with the same key gets. Never holds a secret.
+/// The result returned to a retry with the same key. Never contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct IdempotencyRecord {
     /// SHA-256 of the request; another request under the same key is a conflict.
@@ -13,10 +13,10 @@ pub struct IdempotencyRecord {
     /// The encoded [`crate::Outcome`].
     #[cbor(n(1), with = "minicbor::bytes")]
     pub outcome: Vec<u8>,
-    /// The log index at which the request was first decided.
+    /// The log index at which the request was first applied.
     #[n(2)]
     pub index: u64,
-    /// Unix time in ms after which the answer is forgotten.
+    /// When the record expires, in Unix ms.
     #[n(3)]
     pub expires_at: u64,
 }

@@ -1,35 +1,36 @@
-//! Jobs: long work whose progress every node can show, and which the next leader continues.
+//! Jobs: long-running operations whose progress every node can report, and which the next leader resumes.
 
 use minicbor::{Decode, Encode};
 
 use super::AuditHead;
 use crate::ids::{OrgId, SinkId};
 
-/// Most jobs that are kept for one organisation, or for the cluster. A further job replaces the oldest finished one.
+/// Maximum number of jobs retained per organization, or for the cluster. An additional job evicts the
+/// oldest finished one.
 pub const JOBS_KEPT: usize = 50;
 
 /// A job, running or finished.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Job {
-    /// The organisation that owns the job; `None` for the cluster.
+    /// The organization that owns the job; `None` for the cluster.
     #[n(0)]
     pub org_id: Option<OrgId>,
-    /// Log index of the command that began the job.
+    /// Log index of the command that started the job.
     #[n(1)]
     pub index: u64,
     /// What the job does.
     #[n(2)]
     pub task: JobTask,
-    /// Items to work through: letters, entries or snapshots.
+    /// Total number of items to process: dead letters, entries or snapshots.
     #[n(3)]
     pub total: u64,
-    /// How far the job is.
+    /// The job's progress.
     #[n(4)]
     pub progress: JobProgress,
     /// Unix time in ms.
     #[n(5)]
     pub began_at: u64,
-    /// The principal that asked for the job.
+    /// The principal that requested the job.
     #[n(6)]
     pub began_by: String,
     /// Unix time in ms; `None` while the job runs.
@@ -40,28 +41,28 @@ pub struct Job {
 /// What a job does.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum JobTask {
-    /// Delivers dead letters again.
+    /// Redelivers dead letters.
     #[n(0)]
     Redrive {
-        /// The sink of the letters.
+        /// The sink that the dead letters belong to.
         #[n(0)]
         sink_id: SinkId,
-        /// The letters; emptied when the job finishes.
+        /// The sequences of the dead letters; cleared when the job finishes.
         #[n(1)]
         sequences: Vec<u64>,
     },
     /// Recomputes the owner's audit chain up to the head that the chain had when the job began.
     #[n(1)]
     Verify(#[n(0)] AuditHead),
-    /// Has the members save a snapshot into their backup directories.
+    /// Instructs the members to save a snapshot to their backup directories.
     #[n(2)]
     Backup,
 }
 
-/// How far a job is.
+/// A job's progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct JobProgress {
-    /// Whether the job runs, or how it ended.
+    /// Whether the job is running, or how it finished.
     #[n(0)]
     pub state: JobState,
     /// Items that succeeded.
@@ -70,16 +71,16 @@ pub struct JobProgress {
     /// Items that failed.
     #[n(2)]
     pub failed: u64,
-    /// The result or the first failure, for people.
+    /// Human-readable result, or the first error.
     #[n(3)]
     pub message: Option<String>,
 }
 
-/// Whether a job runs, or how it ended.
+/// Whether a job is running, or how it finished.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum JobState {
-    /// Items are left.
+    /// Items remain to be processed.
     #[default]
     #[n(0)]
     Running,
@@ -89,7 +90,7 @@ pub enum JobState {
     /// At least one item failed.
     #[n(2)]
     Failed,
-    /// An operator ended the job early.
+    /// An operator canceled the job.
     #[n(3)]
     Cancelled,
 }

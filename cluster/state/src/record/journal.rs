@@ -1,4 +1,4 @@
-//! The journal: every event of an organisation in one gapless sequence.
+//! The journal: every event of an organization in one gapless sequence.
 
 use minicbor::{Decode, Encode};
 use serde::Serialize;
@@ -23,7 +23,7 @@ pub enum EventKind {
 }
 
 impl EventKind {
-    /// The word used in event ids and in JSON.
+    /// The name used in event IDs and in JSON.
     pub const fn word(self) -> &'static str {
         match self {
             EventKind::Change => "change",
@@ -36,15 +36,16 @@ impl EventKind {
 /// One event read from the journal, with every field that a byte-identical redelivery needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JournalEvent {
-    /// The id by which consumers recognise a redelivery; see [`event_id`].
+    /// The ID by which consumers recognize a redelivery; see [`event_id`].
     pub event_id: Hash32,
-    /// The formation in whose mesh the document lives.
+    /// The formation that contains the document.
     pub app_id: AppId,
     /// The document that the event belongs to.
     pub document: DocumentKey,
     /// Whether the event is a change, a snapshot or a deletion.
     pub kind: EventKind,
-    /// The Automerge change hash; for a snapshot the SHA-256 of its sorted heads, for a tombstone of its payload.
+    /// The Automerge change hash; for a snapshot the SHA-256 of its sorted heads, for a tombstone of its
+    /// payload.
     pub change_hash: Hash32,
     /// Position in the document's own order, from 1, without gaps.
     pub document_sequence: u64,
@@ -52,7 +53,7 @@ pub struct JournalEvent {
     pub observed_at: u64,
     /// Automerge actor in hex; the deleting node for a tombstone; empty for a snapshot.
     pub actor: String,
-    /// What changed: a JSON text, made once by the observing leader.
+    /// What changed, as JSON text generated once by the observing leader.
     pub patches: Vec<u8>,
     /// Where the event came from; `None` for an event from before cluster version 8.
     pub provenance: Option<Provenance>,
@@ -62,7 +63,7 @@ pub struct JournalEvent {
 
 /// How an event differs for sinks that unwrap peat-node's `{"value": "<JSON text>"}`.
 ///
-/// The patches alone don't tell: a change to `value` looks the same in a document with other fields.
+/// The patches alone are ambiguous: a change to `value` looks the same in a document with other fields.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Wrapping {
     /// The document is wrapped, so the JSON text in the patches replaces it.
@@ -93,7 +94,7 @@ pub struct JournalRow {
     /// Sequence of the first event; the others follow without gaps.
     #[n(0)]
     pub first_sequence: u64,
-    /// Always empty: keeps the place of a field that stored rows have.
+    /// Always empty. A placeholder for a field that exists in stored rows.
     #[n(1)]
     pub unused: [u8; 0],
     /// The events; never empty.
@@ -101,16 +102,16 @@ pub struct JournalRow {
     pub runs: Vec<EventRun>,
 }
 
-/// Events that follow one another and have much in common.
+/// Consecutive events that share most of their fields.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EventRun {
-    /// The formation of all.
+    /// The formation of all events in the run.
     #[n(0)]
     pub app_id: AppId,
-    /// The document of all.
+    /// The document of all events in the run.
     #[n(1)]
     pub document: DocumentKey,
-    /// What happened each time.
+    /// The kind of all events in the run.
     #[n(2)]
     pub kind: EventKind,
     /// See [`JournalEvent::actor`]; the same for all.
@@ -130,7 +131,7 @@ pub struct EventRun {
     pub provenance: Option<Provenance>,
 }
 
-/// What an event of a run has for itself. Its id follows from it and the run (see [`event_id`]).
+/// The per-event fields of a run. The event ID is derived from these and the run's (see [`event_id`]).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RunEvent {
     /// Becomes [`JournalEvent::change_hash`] when the run is read.
@@ -187,8 +188,7 @@ impl JournalRow {
         None
     }
 
-    /// Returns the row's events from a sequence on, each with its own sequence. `org` owns the
-    /// journal.
+    /// Returns the row's events starting at `from`, each with its sequence. `org` owns the journal.
     pub fn into_events(self, org: &OrgId, from: u64) -> impl Iterator<Item = (u64, JournalEvent)> {
         let mut next = self.first_sequence;
         self.runs.into_iter().flat_map(move |run| {
@@ -201,7 +201,7 @@ impl JournalRow {
 }
 
 impl EventRun {
-    /// Returns the single events without the first `skipped`.
+    /// Returns the individual events, omitting the first `skipped`.
     pub fn into_events(self, org: &OrgId, skipped: u64) -> impl Iterator<Item = JournalEvent> {
         let Self {
             app_id,
@@ -236,8 +236,8 @@ impl EventRun {
 
 /// Returns an event's identity: SHA-256 over formation, document key, kind and change hash.
 ///
-/// `apply`, `Nats-Msg-Id` and `webhook-id` deduplicate by this id. The formation is its organisation and
-/// app id; each part is preceded by its length in 4 bytes, big-endian.
+/// `apply`, `Nats-Msg-Id` and `webhook-id` deduplicate by this ID. The formation is its organization and
+/// app ID; each part is preceded by its length in 4 bytes, big-endian.
 pub fn event_id(
     org: &OrgId,
     app: &AppId,

@@ -5,10 +5,10 @@ use serde::Serialize;
 
 /// The author and time of a record's current revision.
 ///
-/// The audit log says the same, but finding the entry would add a search to every read.
+/// The audit log has the same information, but finding the entry would add a search to every read.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
 pub struct LastChange {
-    /// The principal, as the audit log names it.
+    /// The principal, as shown in the audit log.
     #[n(0)]
     pub by: String,
     /// Unix time in ms, stamped by the leader.

@@ -1,67 +1,67 @@
-//! Dead letters: events that a sink's destination refused, and later events of the same document
-//! that wait behind them.
+//! Dead letters: events that a sink's destination rejected, and later events of the same document that are
+//! blocked by them.
 
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
 use crate::ids::{AppId, DocumentKey, Hash32};
 
-/// Most dead letters of one sink.
+/// Maximum number of dead letters per sink.
 pub const LETTERS_MAX: u64 = 10_000;
-/// Most bytes of the events of one sink's dead letters; a single larger event is still kept.
+/// Maximum total size in bytes of a sink's dead-lettered events. A single larger event is still kept.
 pub const LETTER_BYTES_MAX: u64 = 64 << 20;
-/// Most bytes of a destination's answer that are kept.
+/// Maximum number of bytes retained from a destination's response.
 pub const ANSWER_BYTES_MAX: usize = 1024;
-/// Most headers of a destination's answer that are kept.
+/// Maximum number of headers retained from a destination's response.
 const ANSWER_HEADERS_MAX: usize = 24;
-/// Most bytes of the kept headers' names and values together.
+/// Maximum combined size in bytes of the retained header names and values.
 const ANSWER_HEADER_BYTES_MAX: usize = 1024;
 
-/// An event that stands beside its sink's queue. The event itself is in a row of its own.
+/// Metadata of an event that was moved out of its sink's queue. The event is stored in a separate row.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeadLetter {
-    /// The event's position in the organisation's journal.
+    /// The event's position in the organization's journal.
     #[n(0)]
     pub sequence: u64,
-    /// The formation in whose mesh the document lives.
+    /// The formation that contains the document.
     #[n(1)]
     pub app_id: AppId,
     /// The document that the event belongs to.
     #[n(2)]
     pub document: DocumentKey,
-    /// The event's id, which a redrive keeps; see [`crate::record::event_id`].
+    /// The event's ID, which a redrive keeps; see [`crate::record::event_id`].
     #[n(3)]
     pub event_id: Hash32,
-    /// Whether the letter waits for an operator or is due for delivery.
+    /// Whether the dead letter awaits an operator or is due for delivery.
     #[n(4)]
     pub state: LetterState,
-    /// Delivery attempts so far; 0 where the event only waits behind another.
+    /// Delivery attempts so far; 0 if the event is only blocked by another.
     #[n(5)]
     pub attempts: u32,
-    /// What the destination answered last, at most [`ANSWER_BYTES_MAX`].
+    /// The destination's last response, at most [`ANSWER_BYTES_MAX`].
     #[n(6)]
     pub answer: String,
-    /// Unix time in ms at which the event left the queue.
+    /// When the event was dead-lettered, in Unix ms.
     #[n(7)]
     pub set_aside_at: u64,
-    /// Unix time in ms at which the event was refused last.
+    /// When the event was last rejected, in Unix ms.
     #[n(8)]
     pub refused_at: Option<u64>,
     /// Bytes of the event's row.
     #[n(9)]
     pub bytes: u64,
-    /// The headers of the last answer, where the destination speaks HTTP. From cluster version 7 on.
+    /// The headers of the last response, for HTTP destinations. Since cluster version 7.
     #[n(10)]
     pub answer_headers: Option<Vec<AnswerHeader>>,
 }
 
-/// A header of the HTTP response with which a destination refused an event.
+/// A header of the HTTP response with which a destination rejected an event.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AnswerHeader {
     /// The header's name, in lower case.
     #[n(0)]
     pub name: String,
-    /// `None` where the value is withheld because it may be a secret.
+    /// `None` if the value is withheld because it may be a secret.
     #[n(1)]
     pub value: Option<String>,
 }
@@ -80,14 +80,14 @@ impl AnswerHeader {
     }
 }
 
-/// What is to happen with a dead letter.
+/// The delivery state of a dead letter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum LetterState {
-    /// The destination refused the event, which stays until an operator redrives or discards it.
+    /// The destination rejected the event, which stays until an operator redrives or discards it.
     #[n(0)]
     Refused,
-    /// The letter is delivered as soon as no refused letter of its document is in front.
+    /// The dead letter is delivered as soon as no earlier rejected event of its document blocks it.
     #[n(1)]
     Due,
 }
@@ -95,7 +95,7 @@ pub enum LetterState {
 /// How many dead letters a sink has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode, Serialize)]
 pub struct LetterCount {
-    /// The number of letters, refused and due together.
+    /// The number of dead letters, both rejected and due.
     #[n(0)]
     pub letters: u64,
     /// Bytes of their events.
@@ -104,7 +104,7 @@ pub struct LetterCount {
 }
 
 impl LetterCount {
-    /// Whether there is room for one more of this size.
+    /// Whether another dead letter of this size fits within the limits.
     pub fn has_room(self, bytes: u64) -> bool {
         self.letters == 0
             || (self.letters < LETTERS_MAX && self.bytes.saturating_add(bytes) <= LETTER_BYTES_MAX)
@@ -114,28 +114,28 @@ impl LetterCount {
 /// Selects the dead letters of a sink that match every field that is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct LetterChoice {
-    /// Only letters with these sequences; empty for any.
+    /// Only dead letters with these sequences; empty matches all.
     #[n(0)]
     pub sequences: Vec<u64>,
-    /// Only letters of this formation.
+    /// Only dead letters of this formation.
     #[n(1)]
     pub app_id: Option<AppId>,
-    /// Only letters of this document.
+    /// Only dead letters of this document.
     #[n(2)]
     pub document: Option<DocumentKey>,
-    /// A part of the destination's last answer, in any letter case.
+    /// A case-insensitive substring of the destination's last response.
     #[n(3)]
     pub answer: Option<String>,
-    /// Only letters that left the queue at this Unix time in ms or later.
+    /// Only events dead-lettered at or after this time, in Unix ms.
     #[n(4)]
     pub from: Option<u64>,
-    /// Only letters that left the queue before this Unix time in ms.
+    /// Only events dead-lettered before this time, in Unix ms.
     #[n(5)]
     pub until: Option<u64>,
 }
 
 impl LetterChoice {
-    /// Whether a dead letter is meant.
+    /// Whether a dead letter matches the selection.
     pub fn matches(&self, letter: &DeadLetter) -> bool {
         (self.sequences.is_empty() || self.sequences.contains(&letter.sequence))
             && self.app_id.as_ref().is_none_or(|app| *app == letter.app_id)

@@ -1,13 +1,13 @@
-//! Nodes that were members and never will be again.
+//! Nodes that were permanently removed from the cluster.
 
 use minicbor::{Decode, Encode};
 
 use crate::ids::NodeId;
 
-/// A removed node. Kept for ever: its id never comes back.
+/// A removed node. The record is kept indefinitely so that its ID can never rejoin.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RemovedNode {
-    /// The retired id, whose calls every member refuses.
+    /// The retired ID. Every member rejects RPCs from it.
     #[n(0)]
     pub node: NodeId,
     /// The name that the node had as a member.
@@ -19,7 +19,7 @@ pub struct RemovedNode {
     /// Unix time in ms of the removal.
     #[n(3)]
     pub removed_at: u64,
-    /// Log index of the command that retired the node's id.
+    /// Log index of the command that retired the node's ID.
     #[n(4)]
     pub index: u64,
 }

@@ -1,4 +1,4 @@
-//! What is stored. One file per subject; every type here has golden bytes in `tests/golden`.
+//! Stored records, one file per topic. Every type here has golden bytes in `tests/golden`.
 
 mod approval;
 mod audit;

@@ -1,4 +1,4 @@
-//! Organisations, their quotas and the counters that quotas are checked against.
+//! Organizations, their quotas and the counters that quotas are checked against.
 
 use minicbor::decode::{Decoder, Error as DecodeError};
 use minicbor::encode::{Encoder, Error as EncodeError, Write};
@@ -8,16 +8,16 @@ use serde::Serialize;
 use super::{AuditHead, LastChange};
 use crate::ids::OrgId;
 
-/// An organisation: a tenant whose data no other organisation sees.
+/// An organization: a tenant whose data no other organization sees.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
 pub struct Organization {
     /// Chosen by the user, never changed.
     #[n(0)]
     pub org_id: OrgId,
-    /// Shown to people; 1–1024 bytes.
+    /// Human-readable name, 1–1024 bytes.
     #[n(1)]
     pub display_name: String,
-    /// What the organisation may hold.
+    /// The organization's resource limits.
     #[n(2)]
     pub quotas: OrganizationQuotas,
     /// Unix time in ms, stamped by the leader.
@@ -31,15 +31,15 @@ pub struct Organization {
     pub changed: Option<LastChange>,
 }
 
-/// An organisation's row: the organisation, and behind it the end of its audit chain.
+/// An organization's row: its record, followed by the head of its audit chain.
 ///
-/// These are two values in a row (a CBOR sequence, RFC 8742). The second comes with the entry of the command that
-/// creates the organisation. Organisations that are gone have a row for it.
+/// The row holds two consecutive values (a CBOR sequence, RFC 8742). The second is added with the audit
+/// entry of the command that creates the organization. A deleted organization's head has its own row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrganizationRow {
-    /// The organisation's record, the first CBOR value of the row.
+    /// The organization's record, the first CBOR value of the row.
     pub organization: Organization,
-    /// The end of its audit chain; `None` while the organisation is being created.
+    /// The head of its audit chain; `None` while the organization is being created.
     pub audit_head: Option<AuditHead>,
 }
 
@@ -65,25 +65,25 @@ impl<'b, C> Decode<'b, C> for OrganizationRow {
     }
 }
 
-/// What an organisation may hold. Exceeding one refuses the command with `quota_exceeded`.
+/// An organization's resource limits. A command that would exceed one is rejected with `quota_exceeded`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
 pub struct OrganizationQuotas {
-    /// Most formations that may exist at once.
+    /// Maximum number of formations.
     #[n(0)]
     pub max_formations: u32,
-    /// Certificates that are valid in one formation.
+    /// Maximum number of valid certificates per formation.
     #[n(1)]
     pub max_peers_per_formation: u32,
-    /// Documents in one formation; a further one is left unanswered with an alarm.
+    /// Maximum number of documents per formation. An additional one is not acknowledged and raises an alarm.
     #[n(2)]
     pub max_documents_per_formation: u32,
-    /// Most sinks that may exist at once.
+    /// Maximum number of sinks.
     #[n(3)]
     pub max_cdc_sinks: u32,
-    /// Enrolments in one hour.
+    /// Maximum number of enrollments per hour.
     #[n(4)]
     pub max_enrollments_per_hour: u32,
-    /// Bytes of undelivered journal; when full, answers to the mesh wait.
+    /// Maximum size in bytes of the untrimmed journal. When it is full, acks to the mesh are delayed.
     #[n(5)]
     pub max_journal_bytes: u64,
 }
@@ -102,7 +102,7 @@ impl Default for OrganizationQuotas {
     }
 }
 
-/// Running totals of an organisation: quotas are checked without scanning.
+/// An organization's running totals, so that quotas can be checked without scanning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct OrganizationCounters {
     /// Formations that exist.
@@ -111,17 +111,17 @@ pub struct OrganizationCounters {
     /// Sinks that exist.
     #[n(1)]
     pub sinks: u32,
-    /// Sequence of the newest journalled event; 0 before the first.
+    /// Sequence of the newest journaled event; 0 before the first.
     #[n(2)]
     pub journal_last: u64,
     /// Sequence of the newest event that was trimmed; rows up to it are gone.
     #[n(3)]
     pub journal_trimmed: u64,
-    /// Bytes of the journal rows that are left.
+    /// Total size of the remaining journal rows, in bytes.
     #[n(4)]
     pub journal_bytes: u64,
-    /// The journal's end when the cluster reached version 6, where there were documents then. Up to here
-    /// [`super::Document::sequence`] is only a number that no other document has.
+    /// The journal's last sequence when the cluster reached version 6, if documents existed then. Up to this
+    /// value, [`super::Document::sequence`] is only a unique number and not a real journal position.
     #[n(5)]
     pub numbered_through: Option<u64>,
 }

@@ -1,30 +1,30 @@
-//! Identity providers, and the people that they vouch for.
+//! Identity providers, and the users that they authenticate.
 
 use minicbor::{Decode, Encode};
 
 use super::{Grantee, Stamp};
 use crate::ids::ScopedId;
 
-/// Most identity providers of one organisation, or of the platform; a further one is refused.
+/// Maximum number of identity providers per organization, or for the platform; more are rejected.
 pub const PROVIDERS_MAX: usize = 16;
-/// Most bytes of a provider's settings, which may hold certificates and SAML metadata.
+/// Maximum size in bytes of a provider's settings, which may hold certificates and SAML metadata.
 pub const PROVIDER_SETTINGS_BYTES_MAX: usize = 512 << 10;
-/// Most groups of one person; a person with more is refused.
+/// Maximum number of groups per user. A user with more is rejected.
 pub const GROUPS_MAX: usize = 256;
 
-/// A service that vouches for people and machines. Its secret is sealed in a row of its own.
+/// A service that authenticates users and machines. Its secret is stored encrypted in a separate row.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Provider {
-    /// The provider's id, with the organisation that owns the provider.
+    /// The provider's ID, with the organization that owns the provider.
     #[n(0)]
     pub name: ScopedId,
-    /// Whether the provider's word counts now.
+    /// Whether the provider is trusted to authenticate users.
     #[n(1)]
     pub enabled: bool,
     /// The kind and its settings as JSON, which `apply` doesn't read.
     #[n(2)]
     pub settings: String,
-    /// The record version of the newest sealed secret; 0 before the first.
+    /// The record version of the newest encrypted secret; 0 before the first.
     #[n(3)]
     pub secret_version: u64,
     /// Unix time of the creation, in ms.
@@ -35,13 +35,13 @@ pub struct Provider {
     pub stamp: Stamp,
 }
 
-/// A person whose proof was verified with a provider's keys.
+/// A user whose credential was verified with a provider's keys.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Person {
-    /// The provider that vouches for the person.
+    /// The provider that authenticated the user.
     #[n(0)]
     pub provider: ScopedId,
-    /// The provider's lasting id of the person.
+    /// The provider's stable ID for the user.
     #[n(1)]
     pub subject: String,
     /// The name that roles are bound to.
@@ -56,7 +56,8 @@ pub struct Person {
 }
 
 impl Person {
-    /// Returns the name in the audit log. It ends with the provider, so no provider can speak in another's name.
+    /// Returns the name in the audit log. It ends with the provider, so one provider can't impersonate
+    /// another's users.
     pub fn principal(&self) -> String {
         Grantee::person(self.provider.clone(), &self.name).to_string()
     }

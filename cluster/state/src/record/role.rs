@@ -7,9 +7,9 @@ use crate::codec;
 use crate::hash::sha256;
 use crate::ids::{AppId, OrgId, ScopedId};
 
-/// Most bytes of the name of a person, a group or an API token.
+/// Maximum size in bytes of the name of a person, a group or an API token.
 pub const PERSON_NAME_BYTES_MAX: usize = 512;
-/// Most role bindings of one organisation, or of the platform; a further one is refused.
+/// Maximum number of role bindings per organization, or for the platform; more are rejected.
 pub const BINDINGS_MAX: usize = 2000;
 
 macro_rules! roles {
@@ -28,7 +28,7 @@ macro_rules! roles {
                 match self { $(Role::$name => $text,)* }
             }
 
-            /// Returns what the role is for, in a sentence.
+            /// Returns a one-sentence description of the role.
             pub const fn description(self) -> &'static str {
                 match self { $(Role::$name => $description,)* }
             }
@@ -53,7 +53,7 @@ roles! {
 }
 
 impl Role {
-    /// Whether the role is given for the whole platform; the other roles are given within one organisation.
+    /// Whether the role is platform-wide. All other roles are granted within one organization.
     pub const fn is_of_platform(self) -> bool {
         use Role::*;
         matches!(
@@ -63,25 +63,26 @@ impl Role {
     }
 }
 
-/// A role, and where the role counts.
+/// A role and its scope.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Grant {
-    /// The role that is given.
+    /// The granted role.
     #[n(0)]
     pub role: Role,
-    /// The organisation in which the role counts; `None` for a role of the platform.
+    /// The organization that the role is scoped to; `None` for a platform role.
     #[n(1)]
     pub org_id: Option<OrgId>,
-    /// The one formation in which the role counts; `None` for the whole organisation.
+    /// The formation that the role is scoped to; `None` for the whole organization.
     #[n(2)]
     pub app_id: Option<AppId>,
 }
 
 impl Grant {
-    /// Checks that the role can be given in this place, to a person or group of `provider` or else to an API token.
+    /// Checks that the role can be granted in this scope to a user or group of `provider`, or to an API
+    /// token if there is no provider.
     ///
     /// # Errors
-    /// Says what stands in the way.
+    /// Returns the reason why the grant is invalid.
     pub fn check(&self, provider: Option<&ScopedId>, name: &str) -> Result<(), String> {
         let role = self.role.name();
         if self.role.is_of_platform() && (self.org_id.is_some() || self.app_id.is_some()) {
@@ -107,7 +108,7 @@ impl Grant {
     }
 }
 
-/// Whether a text can be the name of a person, a group or an API token.
+/// Whether a string is a valid name for a user, a group or an API token.
 pub fn is_plain_name(name: &str) -> bool {
     (1..=PERSON_NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control)
 }
@@ -123,34 +124,34 @@ impl std::fmt::Display for Grant {
     }
 }
 
-/// A person or a group, as one identity provider names them.
+/// A user or group, as named by one identity provider.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Grantee {
-    /// The provider that vouches for the name. The same name at another provider is another
-    /// grantee.
+    /// The provider that asserts the name. The same name at another provider is a different grantee.
     #[n(0)]
     pub provider: ScopedId,
     /// Whether the name is a group's.
     #[n(1)]
     pub is_group: bool,
-    /// The name; a person's e-mail address is in small letters.
+    /// The name. Email addresses are lowercased.
     #[n(2)]
     pub name: String,
 }
 
 impl Grantee {
-    /// Names a person. E-mail addresses are compared without regard to case, other names exactly.
+    /// Creates a grantee for a user. Email addresses are case-insensitive; other names must match exactly.
     pub fn person(provider: ScopedId, name: &str) -> Self {
         let name = if name.contains('@') { name.to_ascii_lowercase() } else { name.to_owned() };
         Self { provider, is_group: false, name }
     }
 
-    /// Names a group of a provider.
+    /// Creates a grantee for a provider's group.
     pub fn group(provider: ScopedId, name: &str) -> Self {
         Self { provider, is_group: true, name: name.to_owned() }
     }
 
-    /// Returns the id of the binding of a grant to this grantee. The id follows from both, so no binding exists twice.
+    /// Returns the ID of the binding of a grant to this grantee. It is derived from both, which prevents
+    /// duplicate bindings.
     pub fn binding_id(&self, grant: &Grant) -> ScopedId {
         let mut id = sha256([&codec::encode(self)[..], &codec::encode(grant)]).to_string();
         id.truncate(24);
@@ -165,22 +166,22 @@ impl std::fmt::Display for Grantee {
     }
 }
 
-/// A role that a person or a group has.
+/// A role granted to a user or group.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RoleBinding {
     /// The person or group that has the role.
     #[n(0)]
     pub grantee: Grantee,
-    /// The role, and where the role counts.
+    /// The role and its scope.
     #[n(1)]
     pub grant: Grant,
-    /// The principal that gave the role, and when.
+    /// The principal that granted the role, and when.
     #[n(2)]
     pub stamp: Stamp,
 }
 
 impl RoleBinding {
-    /// Returns the id by which the binding is deleted.
+    /// Returns the ID by which the binding is deleted.
     pub fn id(&self) -> ScopedId {
         self.grantee.binding_id(&self.grant)
     }
@@ -192,7 +193,7 @@ pub struct Stamp {
     /// The log index of the change.
     #[n(0)]
     pub revision: u64,
-    /// The principal that asked for the change.
+    /// The principal that requested the change.
     #[n(1)]
     pub changed_by: String,
     /// Unix time of the change, in ms.

@@ -1,4 +1,4 @@
-//! Making, rotating and deleting API tokens.
+//! Creating, rotating and deleting API tokens.
 
 use super::{rows, sessions};
 use crate::apply::work::{Decided, Work, check_revision, refuse};
@@ -36,7 +36,7 @@ pub(super) fn rotate(work: &mut Work<'_>, actor: &Actor, command: &RotateApiToke
     check_revision(command.expected_revision, token.stamp.revision)?;
     let now = work.entry.now;
     let until = token.secret.until.min(now.saturating_add(command.overlap_ms));
-    // Without an overlap the old secret is dropped, because a node with a slow clock would still take it.
+    // Without an overlap, drop the old secret, because a node with a slow clock would still accept it.
     let previous = (until > now).then_some(TimedHash { hash: token.secret.hash, until });
     let secret =
         TimedHash { hash: command.secret_hash, until: now.saturating_add(command.valid_for_ms) };

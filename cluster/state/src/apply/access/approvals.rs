@@ -1,4 +1,5 @@
-//! The two-person rule. An approval is used up by the entry that does the act, so no race can use one twice.
+//! The two-person rule. The log entry that performs the action also consumes its approval, so no race can
+//! use an approval twice.
 
 use super::rows;
 use crate::apply::work::{Decided, Work, found, refuse};
@@ -9,7 +10,8 @@ use crate::record::{APPROVALS_MAX, Approval, GuardedAct, REASON_BYTES_MAX};
 use crate::space::Space;
 use crate::{keys, query};
 
-/// Refuses a command that takes two people unless the actor has an approval for it, and uses the approval up.
+/// Consumes the actor's approval for a command that requires two people, or rejects the command if there
+/// is none.
 pub(in crate::apply) fn spend_approval(
     work: &mut Work<'_>,
     actor: &Actor,
@@ -96,7 +98,7 @@ pub(super) fn approve(work: &mut Work<'_>, actor: &Actor, id: &ScopedId) -> Deci
     store(work, approval)
 }
 
-/// Returns the name in a principal: one person with a password and a smart card is still one person.
+/// Strips the provider from a principal, so that one person with a password and a smart card counts once.
 fn without_provider(principal: &str) -> &str {
     principal.rsplit_once(" (").map_or(principal, |(name, _)| name)
 }

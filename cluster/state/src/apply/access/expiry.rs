@@ -1,4 +1,4 @@
-//! Rows that are kept for a limited time: sessions, and the proofs that were used.
+//! Rows with a limited lifetime: sessions and used provider credentials.
 
 use crate::apply::work::{Decided, Work, refuse};
 use crate::codec::Key;
@@ -6,15 +6,15 @@ use crate::ids::Hash32;
 use crate::outcome::{RefusalKind, code};
 use crate::space::{Reader, Space};
 
-/// Most ended rows that are forgotten for each new one. More than one, so that a backlog shrinks.
+/// Maximum number of expired rows purged per new row. Greater than one, so that a backlog shrinks.
 const FORGOTTEN_PER_ROW_MAX: usize = 4;
-/// The key of the time up to which all is forgotten. A scan from the beginning would pass every deleted row again.
+/// The key of the purge watermark. Without it, every scan would iterate over all deleted rows again.
 const REACHED: &[u8] = &[0];
 
-/// Refuses a provider's proof that was used before, and remembers the proof until `until`.
+/// Rejects a replayed provider credential, and records a new one as used until `until`.
 pub(in crate::apply) fn use_proof(work: &mut Work<'_>, hash: Hash32, until: u64) -> Decided<()> {
     let key = hash.to_string().into_bytes();
-    // An ended proof may be forgotten already, and a node with a slow clock would still take it.
+    // An expired credential may already be purged, and a node with a slow clock would still accept it.
     if until <= work.entry.now || work.rows.has(Space::UsedProof, &key)? {
         let detail =
             "this proof was used before or has ended; get a new one from the identity provider";
@@ -24,7 +24,7 @@ pub(in crate::apply) fn use_proof(work: &mut Work<'_>, hash: Hash32, until: u64)
     Ok(work.rows.put(Space::UsedProof, key, Vec::new())?)
 }
 
-/// Has a row deleted some time after `time`, which is in the future, and deletes a few rows whose time has come.
+/// Schedules a row for deletion after `time`, which is in the future, and purges a few expired rows.
 pub(super) fn forget_at(work: &mut Work<'_>, space: Space, key: &[u8], time: u64) -> Decided<()> {
     let reached: u64 = work.rows.record(Space::Expiry, REACHED)?.unwrap_or_default();
     let [start, end] = [reached, work.entry.now].map(u64::to_be_bytes);

@@ -1,4 +1,4 @@
-//! Adding, changing and deleting identity providers.
+//! Adding, updating and deleting identity providers.
 
 use super::{roles, rows, sessions};
 use crate::apply::work::{Decided, Work, check_revision, refuse};

@@ -1,4 +1,4 @@
-//! Giving and withdrawing roles.
+//! Granting and revoking roles.
 
 use super::{api_tokens, rows};
 use crate::apply::work::{Decided, Work};
@@ -25,8 +25,8 @@ pub(super) fn withdraw(work: &mut Work<'_>, id: &ScopedId) -> Decided {
     rows::delete::<RoleBinding>(work, id)
 }
 
-/// Ends the roles, API tokens and approvals of an organisation or of one formation, so that a later one with the same id
-/// inherits none.
+/// Deletes the roles, API tokens and approvals of an organization or of one formation, so that a later one
+/// with the same ID doesn't inherit them.
 pub(in crate::apply) fn end_grants(
     work: &mut Work<'_>,
     org: &OrgId,

@@ -15,7 +15,7 @@ pub(super) fn existing<T: Scoped>(work: &Work<'_>, id: &ScopedId) -> Decided<T> 
     found(query::scoped(&work.rows, id)?, || format!("{} '{id}'", T::NOUN))
 }
 
-/// Refuses a new record whose id is taken, or whose owner has `most` such records already.
+/// Rejects a new record if its ID is taken or its owner already has `most` such records.
 pub(super) fn check_new<T: Scoped>(work: &Work<'_>, id: &ScopedId, most: usize) -> Decided<()> {
     if work.rows.has(T::SPACE, &keys::scoped(id))? {
         let detail = format!("the {} '{id}' exists already", T::NOUN);
@@ -34,7 +34,7 @@ pub(super) fn check_new<T: Scoped>(work: &Work<'_>, id: &ScopedId, most: usize) 
     Ok(())
 }
 
-/// Refuses a grant that [`Grant::check`] refuses, or whose formation doesn't exist.
+/// Rejects a grant that fails [`Grant::check`], or whose formation doesn't exist.
 pub(super) fn check_grant(
     work: &Work<'_>,
     grant: &Grant,

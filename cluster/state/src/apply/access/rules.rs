@@ -1,4 +1,5 @@
-//! Admission rules. Conditions are evaluated before a certificate is proposed; `apply` checks that the verdict still stands.
+//! Admission rules. Conditions are evaluated before a certificate is proposed; `apply` checks that the
+//! result is still valid.
 
 use super::rows;
 use crate::apply::work::{Decided, Work, check_revision, refuse};
@@ -40,7 +41,7 @@ pub(in crate::apply) fn change_rule(
 }
 
 /// Deletes the rules of a deleted formation, which must not admit devices to a later formation of
-/// the same id.
+/// the same ID.
 pub(in crate::apply) fn end_rules(work: &mut Work<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
     for rule in query::rules(&work.rows, org)? {
         if rule.terms.app_id.as_ref() == Some(app) {
@@ -51,7 +52,8 @@ pub(in crate::apply) fn end_rules(work: &mut Work<'_>, org: &OrgId, app: &AppId)
     Ok(())
 }
 
-/// Refuses a certificate unless its provider is enabled, no rule changed since `rules_revision`, and its rule gives these rights.
+/// Rejects a certificate unless its provider is enabled, no rule has changed since `rules_revision`, and
+/// its rule grants this tier and these permissions.
 pub(in crate::apply) fn check_voucher(
     work: &Work<'_>,
     (org, app): (&OrgId, &AppId),

@@ -1,4 +1,4 @@
-//! Beginning, prolonging and ending sessions.
+//! Creating, extending and revoking sessions.
 
 use super::{expiry, rows, use_proof};
 use crate::apply::work::{Decided, Work, found};

@@ -1,4 +1,4 @@
-//! How changes of access read in the audit log.
+//! Audit log descriptions of access changes.
 
 use crate::command::ChangeAccess;
 use crate::ids::ScopedId;
@@ -6,7 +6,7 @@ use crate::query::{self, Scoped};
 use crate::record::{ApiToken, Approval, AuditAction as Action, RoleBinding, Session};
 use crate::space::{ReadError, Reader};
 
-/// Returns the action and the target of a change's audit entry; `None` for a mere note of use.
+/// Returns the action and target of a change's audit entry; `None` if the change only records a use.
 ///
 /// A target ends with a summary of the record, because the record may be gone when the log is read.
 pub(in crate::apply) fn subject(

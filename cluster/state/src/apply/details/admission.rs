@@ -1,4 +1,4 @@
-//! The details of a certificate's entry, among them the person who answers for the admission.
+//! The details of a certificate's audit entry, including the person responsible for the admission.
 
 use super::fields::{permissions, tier};
 use crate::query;
@@ -14,7 +14,8 @@ pub(super) fn terms(certificate: &Certificate) -> [AuditDetail; 3] {
     ]
 }
 
-/// Returns why a device was admitted, and by whom. The entry keeps the answer after the token or the delegate is gone.
+/// Returns why a device was admitted, and by whom. The entry preserves this after the token or the delegate
+/// is deleted.
 pub(super) fn grounds(
     reader: &dyn Reader,
     certificate: &Certificate,

@@ -1,4 +1,4 @@
-//! Records as lists of named texts, which are compared before and after a request.
+//! Records as lists of name-value pairs, which are compared before and after a request.
 
 use crate::audit::destination;
 use crate::command::{ChangeAccess, Command};
@@ -11,7 +11,7 @@ use crate::record::{
 };
 use crate::space::{ReadError, Reader};
 
-/// The fields of a record, always in the same order; empty where the record doesn't exist.
+/// The fields of a record, always in the same order; empty if the record doesn't exist.
 pub(super) type Fields = Vec<(&'static str, String)>;
 
 /// The record that a request creates, changes or deletes.
@@ -27,7 +27,7 @@ pub(super) enum Watched {
 }
 
 impl Watched {
-    /// Returns the record of a command; `None` where the command's entry compares no fields.
+    /// Returns the record of a command; `None` if the command's entry compares no fields.
     pub(super) fn by(command: &Command) -> Option<Self> {
         Some(match command {
             Command::UpdateSettings(_) => Self::Settings,
@@ -186,12 +186,12 @@ fn forwarding(Forwarding { settings, .. }: Forwarding, sealed: Option<SealedSecr
     ]
 }
 
-/// Shows that credentials were replaced, and nothing of their content.
+/// Shows that credentials were replaced without revealing their content.
 fn credentials(sealed: Option<SealedSecret>) -> (&'static str, String) {
     ("credentials_version", list(sealed.map(|sealed| sealed.record_version)))
 }
 
-/// Returns the name that the API and the command line have for a tier.
+/// Returns a tier's name in the API and CLI.
 pub(super) fn tier(tier: Tier) -> &'static str {
     match tier {
         Tier::Enterprise => "authority",

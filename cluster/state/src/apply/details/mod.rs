@@ -1,6 +1,7 @@
 //! The details of a request's audit entry: what changed, why, and which key was certified.
 //!
-//! Details are hashed on every node. Their names and words are therefore a stored format: a change needs a cluster version.
+//! Details are hashed on every node, so their names and values are a stored format. Changing them requires
+//! a new cluster version.
 
 mod admission;
 mod fields;
@@ -17,20 +18,20 @@ use crate::space::ReadError;
 
 /// The name of the detail that holds a formation's policy.
 const POLICY: &str = "enrollment_policy";
-/// Bytes that are kept before the first difference of two long texts.
+/// Bytes of context kept before the first difference between two long strings.
 const CONTEXT_BYTES: usize = 64;
 
-/// What is noted of a request before the request is decided.
+/// The details captured before a request is applied.
 pub(super) struct Draft {
-    /// What the request itself says. A refused request keeps these details.
+    /// Details from the request itself. They are recorded even if the request is rejected.
     given: Vec<AuditDetail>,
-    /// The record that the request is about, with its fields before the decision.
+    /// The request's target record, with its fields before the request is applied.
     watched: Option<(Watched, Fields)>,
     issues_certificate: bool,
 }
 
 impl Draft {
-    /// Notes a request; `None` before the cluster version in which entries have details.
+    /// Captures a request's details; `None` if the cluster version doesn't support details yet.
     pub(super) fn of(
         overlay: &Overlay<'_>,
         command: &Command,
@@ -49,8 +50,8 @@ impl Draft {
         Ok(Some(Self { given, watched: watched.transpose()?, issues_certificate }))
     }
 
-    /// Completes the details after the decision at log index `index`, has `append` write the entry, and marks the entry
-    /// where later reads must find it.
+    /// Completes the details after the request at log index `index` is applied, calls `append` to write the
+    /// entry, and sets a mark on the entry if later reads need to find it.
     pub(super) fn write(
         self,
         overlay: &mut Overlay<'_>,
@@ -64,7 +65,7 @@ impl Draft {
         }
         let mut mark = None;
         match outcome {
-            // A device that asks again gets its earlier certificate, which is no new admission.
+            // A device that retries gets its existing certificate, which is not a new admission.
             Outcome::Certificate(certificate) if certificate.serial == index => {
                 details.extend(admission::terms(certificate));
                 if self.issues_certificate {
@@ -110,7 +111,7 @@ fn given(command: &Command) -> Vec<AuditDetail> {
     }
 }
 
-/// Returns the set fields of a created record, the former fields of a deleted record, and else the fields that changed.
+/// Returns a created record's non-empty fields, a deleted record's former fields, or the fields that changed.
 fn differences(before: Fields, mut after: Fields) -> Vec<AuditDetail> {
     if before.is_empty() {
         after.retain(|(_, value)| !value.is_empty());
@@ -121,7 +122,8 @@ fn differences(before: Fields, mut after: Fields) -> Vec<AuditDetail> {
     changed.map(|((name, before), (_, value))| change(name, before, value)).collect()
 }
 
-/// Texts that are too long for an entry begin shortly before their first difference.
+/// Describes a changed field. Values that are too long for an entry start shortly before their first
+/// difference.
 fn change(name: &str, mut before: String, mut value: String) -> AuditDetail {
     if shown(&before) != before || shown(&value) != value {
         let equal = before.bytes().zip(value.bytes()).take_while(|(old, new)| old == new).count();

@@ -1,8 +1,8 @@
-//! What time brings: certificates expire, and old ones and old requests are forgotten.
+//! Deadlines: expiring certificates, and purging old certificates and requests.
 //!
-//! `apply` has no timer. The next command that checks a formation's limits brings the formation's
-//! rows up to the command's stamp. Each certificate has one row under the time of its next expiry
-//! or removal.
+//! `apply` has no timer. Instead, the next command that checks a formation's limits processes the
+//! formation's deadlines up to the command's timestamp. Each certificate has one deadline row, keyed by
+//! the time at which it next expires or is purged.
 
 use super::{Place, request_rows};
 use crate::apply::work::Work;
@@ -12,13 +12,13 @@ use crate::query;
 use crate::record::{CERTIFICATE_RETENTION_MS, Certificate, Due, EnrollmentCounters};
 use crate::space::{ReadError, Reader, Space};
 
-/// Most certificates, and most requests, that one command forgets. A command adds one at most, so a
-/// backlog shrinks. Expiry isn't bounded like this, because quotas must be exact; the quota itself
-/// bounds the number of expiries.
+/// Maximum number of certificates, and of requests, that one command purges. A command adds at most one, so
+/// a backlog shrinks. Expiration has no such limit, because quotas must be exact; the quota itself bounds
+/// the number of expirations.
 const FORGOTTEN_PER_COMMAND_MAX: usize = 64;
 
-/// How long old certificates and requests may be overdue, ms. A search at each command would cost
-/// more than keeping the rows.
+/// Minimum interval between purges of old certificates and requests, in ms. Scanning on every command would
+/// cost more than keeping the rows.
 const FORGET_INTERVAL_MS: u64 = 60_000;
 
 /// Expires and removes a formation's due certificates and requests. Returns the counters; a caller
@@ -92,7 +92,7 @@ fn forget_requests(
     Ok(())
 }
 
-/// Forgets the denied request whose time would be over next.
+/// Purges the denied request that would expire next.
 pub(super) fn forget_oldest_denied(
     work: &mut Work<'_>,
     place: Place<'_>,
@@ -128,7 +128,7 @@ fn done_until(found: &[(u64, String)], now: u64) -> u64 {
     }
 }
 
-/// What is due of one kind after a time and up to another, oldest first.
+/// Returns the deadlines of one kind after `from` and up to `until`, oldest first.
 fn due(
     work: &Work<'_>,
     place: Place<'_>,
@@ -147,8 +147,7 @@ fn due(
     Ok(found)
 }
 
-/// Returns the time and kind of a certificate's next due event; `None` for a certificate that stays
-/// valid.
+/// Returns the time and kind of a certificate's next deadline; `None` if it stays valid indefinitely.
 fn next(certificate: &Certificate, now: u64) -> Option<(u64, Due)> {
     let forgotten =
         |ended: u64| (ended.saturating_add(CERTIFICATE_RETENTION_MS), Due::ForgetCertificate);
@@ -160,8 +159,8 @@ fn next(certificate: &Certificate, now: u64) -> Option<(u64, Due)> {
     }
 }
 
-/// Writes the row of a certificate's next due event. The node must have no such row: either the
-/// node is new, or [`unschedule`] was called.
+/// Writes the row for a certificate's next deadline. The node must not have such a row: either the node is
+/// new, or [`unschedule`] was called.
 pub(super) fn schedule(work: &mut Work<'_>, place: Place<'_>, certificate: &Certificate) {
     if let Some((time, due)) = next(certificate, work.entry.now) {
         let node = certificate.node_id.as_str();
@@ -170,7 +169,7 @@ pub(super) fn schedule(work: &mut Work<'_>, place: Place<'_>, certificate: &Cert
     }
 }
 
-/// Takes that note back. Only after [`settle`], which brings the note up to now.
+/// Deletes a certificate's deadline row. Call only after [`settle`], which brings that row up to date.
 pub(super) fn unschedule(
     work: &mut Work<'_>,
     place: Place<'_>,

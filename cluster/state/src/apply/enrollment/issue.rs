@@ -1,4 +1,4 @@
-//! Issuing a certificate: the entitlement, such as a token's use, is used up in the same step.
+//! Issuing a certificate. The entitlement, such as a token use, is consumed atomically with it.
 
 use super::{Place, check_identity, check_signed, due, open_formation, request_rows};
 use crate::apply::access::{check_voucher, use_proof};
@@ -17,7 +17,7 @@ use crate::space::Space;
 const MINUTE_MS: u64 = 60_000;
 const MINUTES_PER_HOUR: u64 = 60;
 
-/// Decides on a certificate.
+/// Issues a certificate.
 pub(in crate::apply) fn issue(
     work: &mut Work<'_>,
     principal: &str,
@@ -35,7 +35,7 @@ pub(in crate::apply) fn issue(
     if let Some(own) = own.filter(|own| own.is_valid_at(now))
         && entitlement != Entitlement::Operator
     {
-        // The device asks again because an answer was lost; nothing is used up twice.
+        // The device is retrying after a lost response, so don't consume the entitlement again.
         return Ok(Outcome::Certificate(Box::new(own.clone())));
     }
     let by_operator = matches!(entitlement, Entitlement::Operator | Entitlement::Request);
@@ -52,7 +52,7 @@ pub(in crate::apply) fn issue(
         counters.certificates += 1;
     }
     if !by_operator {
-        // A flood of an open formation must not lock the operators out.
+        // A flood of enrollments in an open formation must not lock out operators.
         count_enrollment(work, &org_id, organization.quotas.max_enrollments_per_hour, openly)?;
     }
     let generation = own.map_or(0, |own| own.generation).saturating_add(1);
@@ -65,7 +65,7 @@ pub(in crate::apply) fn issue(
     Ok(Outcome::Certificate(Box::new(certificate)))
 }
 
-/// Makes the record of a signed certificate.
+/// Builds the record for a signed certificate.
 pub(super) fn stored(
     work: &Work<'_>,
     place: Place<'_>,
@@ -93,7 +93,7 @@ pub(super) fn stored(
     }
 }
 
-/// Checks the entitlement to a certificate, and uses it up.
+/// Validates and consumes the entitlement to a certificate.
 fn entitled(
     work: &mut Work<'_>,
     place: Place<'_>,
@@ -121,7 +121,8 @@ fn entitled(
         }
         Entitlement::Provider { voucher, proof_ends_at, rules_revision } => {
             check_voucher(work, (place.org, place.app), &voucher, rules_revision, signed)?;
-            // A device whose mesh certificate ran out may come back with the client certificate that it enrolled with.
+            // A device whose mesh certificate has expired may re-enroll with the client certificate that it
+            // originally enrolled with.
             match earlier.map(|earlier| &earlier.grounds) {
                 Some(Grounds::Provider(first)) if first.proof_hash == voucher.proof_hash => {}
                 _ => use_proof(work, voucher.proof_hash, proof_ends_at)?,
@@ -151,7 +152,7 @@ fn entitled(
     }
 }
 
-/// Checks a token and counts its use. All refusals read the same, so that guessing reveals nothing.
+/// Validates a token and counts its use. All rejections are identical, so that guessing reveals nothing.
 fn use_token(
     work: &mut Work<'_>,
     place: Place<'_>,
@@ -176,7 +177,7 @@ fn use_token(
     Ok(())
 }
 
-/// Checks that the issuer is a valid mesh node that may enrol, and gives no more than it has.
+/// Checks that the issuer is a valid mesh node that may enroll others, and grants no more than it has.
 fn check_delegate(work: &Work<'_>, place: Place<'_>, signed: &SignedCertificate) -> Decided<()> {
     let issuer = certificate_of_key(work, place, &signed.issuer)?;
     let may = issuer.is_some_and(|issuer| {
@@ -209,10 +210,10 @@ fn certificate_of_key(
     }
 }
 
-/// Counts an enrolment against the organisation's quota for an hour.
+/// Counts an enrollment against the organization's hourly quota.
 ///
-/// Anybody may ask an open formation, so open enrolments leave half of the quota to devices that
-/// show a token.
+/// Anyone can enroll in an open formation, so open enrollments are limited to half of the quota. The rest
+/// is reserved for devices that present a token.
 fn count_enrollment(work: &mut Work<'_>, org: &OrgId, max: u32, openly: bool) -> Decided<()> {
     let minute = work.entry.now / MINUTE_MS;
     let mut window = query::enrollment_window(&work.rows, org)?;

@@ -1,14 +1,13 @@
 //! Certificates, tokens and requests: how a device becomes a node of a mesh.
 //!
 //! ```text
-//!   token ──────┐                      ┌─► node id ─► certificate ─► expires ─► forgotten
-//!   open policy ┼─► issue: one command ┼─► key ─► node id
-//!   request ────┘   with its audit     └─► counters, hour's window, token's use
+//!   token ──────┐                      ┌─► node ID ─► certificate ─► expires ─► purged
+//!   open policy ┼─► issue: one command ┼─► key ─► node ID
+//!   request ────┘   with audit entry   └─► counters, hourly window, token use
 //! ```
 //!
-//! Nothing here makes or checks a signature: certificates come signed, and secrets as hashes. This
-//! module makes the decisions that need a single order: the owner of a node id, the uses of a
-//! token, and the quotas.
+//! This module neither creates nor verifies signatures: certificates arrive signed, and secrets arrive
+//! hashed. It makes the decisions that need a total order: node ID ownership, token uses, and quotas.
 
 mod due;
 mod issue;
@@ -36,10 +35,10 @@ use crate::record::{
 };
 use crate::space::{ReadError, Space};
 
-/// How far the signing node's clock may be ahead of the cluster's, ms: 5 minutes.
+/// How far the signing node's clock may be ahead of the cluster's, in ms: 5 minutes.
 const CLOCK_TOLERANCE_MS: u64 = 5 * 60 * 1000;
 
-/// The formation that a command is about, which is the prefix of most keys.
+/// The formation that a command targets, which is the prefix of most keys.
 #[derive(Clone, Copy)]
 struct Place<'p> {
     org: &'p OrgId,
@@ -59,7 +58,7 @@ impl Place<'_> {
         )
     }
 
-    /// Writes a certificate, its index row by key, and the row of its next due event.
+    /// Writes a certificate, its index row by key, and the row for its next deadline.
     fn write(self, work: &mut Work<'_>, certificate: &Certificate) -> Result<(), ReadError> {
         let Place { org, app } = self;
         let node = &certificate.node_id;
@@ -75,7 +74,7 @@ impl Place<'_> {
         Ok(())
     }
 
-    /// Removes a certificate with all that [`Place::write`] wrote. A revocation stays.
+    /// Removes a certificate and all rows that [`Place::write`] wrote. Any revocation is kept.
     fn remove(self, work: &mut Work<'_>, certificate: &Certificate) -> Result<(), ReadError> {
         let Place { org, app } = self;
         due::unschedule(work, self, certificate)?;
@@ -90,7 +89,7 @@ impl Place<'_> {
     }
 }
 
-/// Returns the formation of an enrolment, unless the formation is missing or suspended.
+/// Returns the formation of an enrollment, unless the formation is missing or suspended.
 fn open_formation(work: &Work<'_>, place: Place<'_>) -> Decided<Formation> {
     let formation = work.parent_formation(place.org, place.app)?;
     if formation.status == FormationStatus::Suspended {
@@ -100,7 +99,7 @@ fn open_formation(work: &Work<'_>, place: Place<'_>) -> Decided<Formation> {
     Ok(formation)
 }
 
-/// Checks what a signed certificate says of itself.
+/// Validates the fields of a signed certificate.
 fn check_signed(work: &Work<'_>, signed: &SignedCertificate) -> Decided<()> {
     check_node_id(&signed.node_id)?;
     let invalid = |why: &str| {
@@ -117,8 +116,7 @@ fn check_signed(work: &Work<'_>, signed: &SignedCertificate) -> Decided<()> {
         return invalid("has expired already");
     }
     if signed.issued_at > work.entry.now.saturating_add(CLOCK_TOLERANCE_MS) {
-        // Devices would refuse a certificate from the future, which would also be valid for too
-        // long.
+        // Devices would reject a certificate issued in the future, and it would be valid for too long.
         let ahead = signed.issued_at - work.entry.now;
         let detail = format!("the clock of who signed the certificate is {ahead} ms ahead");
         return refuse(RefusalKind::Unavailable, code::CLOCK_AHEAD, detail);
@@ -141,10 +139,10 @@ fn check_reason(reason: &str) -> Decided<()> {
     refuse(RefusalKind::Invalid, code::INVALID_REASON, detail)
 }
 
-/// Refuses a key that was revoked or has another node id, and a node id that another key has.
+/// Rejects a key that is revoked or bound to another node ID, and a node ID that belongs to another key.
 ///
-/// Returns the certificate that stands under the node id: the key's own, or a revoked certificate
-/// that will be replaced.
+/// Returns the certificate stored under the node ID: either the key's own, or a revoked certificate that
+/// will be replaced.
 fn check_identity(
     work: &Work<'_>,
     place: Place<'_>,

@@ -1,6 +1,6 @@
-//! Renewing a certificate: the same key, node id, tier and permissions for another while.
+//! Renewing a certificate: the same key, node ID, tier and permissions with a new validity period.
 //!
-//! A holder gets one renewal in a certificate's time, however often it asks.
+//! Each certificate is renewed at most once, regardless of how often its holder requests it.
 
 use super::{Place, check_signed, due, issue::stored, open_formation};
 use crate::apply::work::{Decided, Work, check_revision, found, refuse, shown};
@@ -8,7 +8,7 @@ use crate::command::RenewCertificate;
 use crate::outcome::{Outcome, RefusalKind, code};
 use crate::query;
 
-/// Decides on a renewal.
+/// Renews a certificate.
 pub(in crate::apply) fn renew(
     work: &mut Work<'_>,
     principal: &str,
@@ -37,7 +37,7 @@ pub(in crate::apply) fn renew(
         return refuse(RefusalKind::Conflict, code::CERTIFICATE_EXPIRED, detail);
     }
     if !current.is_due_at(work.entry.now) {
-        // The device asked too early, or the answer to its last renewal was lost.
+        // The request is too early, or the response to the device's last renewal was lost.
         return Ok(Outcome::Certificate(Box::new(current)));
     }
     check_revision(Some(current_serial), current.serial)?;

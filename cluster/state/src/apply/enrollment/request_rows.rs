@@ -1,4 +1,4 @@
-//! Keeps an enrolment request's row, its expiry row and the counters in step.
+//! Keeps an enrollment request's row, its expiry row and the counters consistent.
 
 use super::Place;
 use crate::apply::work::Work;
@@ -20,7 +20,7 @@ pub(super) fn write(
     work.rows.put_record(Space::EnrollmentRequest, key, request)
 }
 
-/// Removes a request with all that [`write()`] wrote.
+/// Removes a request and all rows that [`write()`] wrote.
 pub(super) fn remove(
     work: &mut Work<'_>,
     place: Place<'_>,
@@ -33,8 +33,8 @@ pub(super) fn remove(
     work.rows.delete(Space::EnrollmentRequest, key)
 }
 
-/// Changes the counters that include a request: of denied requests, or of waiting requests in all
-/// and by source.
+/// Updates the counters that include a request: the denied count, or the total and per-source pending
+/// counts.
 fn count(
     work: &mut Work<'_>,
     place: Place<'_>,
@@ -56,8 +56,8 @@ fn count(
     }
 }
 
-/// Returns the key of the row that says when a request is forgotten. Denied requests have a range
-/// of their own, so that the oldest can be found.
+/// Returns the key of the row that schedules a request's purge. Denied requests have a separate range, so
+/// that the oldest can be found.
 fn due_key(place: Place<'_>, request: &EnrollmentRequest) -> Vec<u8> {
     let due = if request.denied.is_some() { Due::ForgetDenied } else { Due::ForgetRequest };
     let about = request.subject.to_string();

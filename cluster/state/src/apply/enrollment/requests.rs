@@ -1,7 +1,7 @@
-//! Enrolment requests that wait for an operator or were denied.
+//! Pending and denied enrollment requests.
 //!
-//! A key has one request, which can't be changed until decided or forgotten. So an operator
-//! approves exactly the request that was shown, and a device can't fill the audit log with
+//! A key has one request, which is immutable until it is decided or purged. This ensures that an operator
+//! approves exactly the request that was displayed, and that a device can't flood the audit log with
 //! variations.
 
 use super::request_rows::{remove, write};
@@ -16,7 +16,7 @@ use crate::record::{
     REQUEST_RETENTION_MS, REQUESTS_PER_FORMATION_MAX, REQUESTS_PER_SOURCE_MAX,
 };
 
-/// Notes a mesh node's request. A repeated request changes nothing, whether waiting or denied.
+/// Records a mesh node's request. Repeating a pending or denied request is a no-op.
 pub(in crate::apply) fn request(
     work: &mut Work<'_>,
     source: &str,
@@ -35,11 +35,11 @@ pub(in crate::apply) fn request(
     let now = work.entry.now;
     let there = check_identity(work, place, &subject, &node_id)?;
     if let Some(own) = there.filter(|own| own.subject == subject && own.is_valid_at(now)) {
-        // The request was approved since the device last asked.
+        // The request was approved since the device last polled.
         return Ok(Outcome::Certificate(Box::new(own)));
     }
     if let Some(before) = query::enrollment_request(&work.rows, &org_id, &app_id, &subject)? {
-        // A denied key stays denied under every node id.
+        // A denied key stays denied under every node ID.
         if before.denied.is_some() || before.node_id == node_id {
             return Ok(Outcome::EnrollmentRequest(Box::new(before)));
         }
@@ -65,8 +65,7 @@ pub(in crate::apply) fn request(
     Ok(Outcome::EnrollmentRequest(Box::new(request)))
 }
 
-/// Checks the limits on waiting requests. The limit by source keeps one address from taking all
-/// places.
+/// Enforces the limits on pending requests. The per-source limit stops one address from taking all slots.
 fn check_room(
     work: &Work<'_>,
     place: Place<'_>,
@@ -89,7 +88,7 @@ fn check_room(
     Ok(())
 }
 
-/// Denies a request, which waits no more. The device is told until the request is forgotten.
+/// Denies a request. The denial is returned to the device until the request is purged.
 pub(in crate::apply) fn deny(work: &mut Work<'_>, command: DenyEnrollment) -> Decided {
     let DenyEnrollment { org_id, app_id, subject, reason } = command;
     let place = Place { org: &org_id, app: &app_id };
@@ -112,7 +111,7 @@ pub(in crate::apply) fn deny(work: &mut Work<'_>, command: DenyEnrollment) -> De
     Ok(Outcome::EnrollmentRequest(Box::new(denied)))
 }
 
-/// Takes a denial back. A request that waits already stays as it is.
+/// Reverts a denial. A request that is already pending is unchanged.
 pub(in crate::apply) fn reopen(work: &mut Work<'_>, command: &ReopenEnrollment) -> Decided {
     let place = Place { org: &command.org_id, app: &command.app_id };
     work.parent_formation(place.org, place.app)?;

@@ -12,8 +12,8 @@ use crate::query;
 use crate::record::{Certificate, EnrollmentCounters, Revocation};
 use crate::space::{ReadError, Reader, Space};
 
-/// Decides on a revocation. An ejection may follow a revocation: the ejection then covers the
-/// certificates that the key signed, even if another key has the node id by now.
+/// Revokes a certificate. An ejection may follow a revocation, in which case it covers the certificates
+/// that the key signed, even if the node ID has been reassigned to another key.
 pub(in crate::apply) fn revoke(
     work: &mut Work<'_>,
     principal: &str,
@@ -67,7 +67,7 @@ pub(in crate::apply) fn revoke(
     Ok(Outcome::Revoked { certificate: certificate.map(Box::new), others })
 }
 
-/// Returns the key to revoke: the named key, or else the current holder of the node id.
+/// Returns the key to revoke: the specified key, or otherwise the current holder of the node ID.
 fn whose(
     work: &Work<'_>,
     command: &RevokeCertificate,
@@ -80,7 +80,7 @@ fn whose(
     let newest = found(newest, || format!("certificate of '{}'", shown(node_id.as_str())))?;
     let revoked = query::revoked_key(&work.rows, org_id, app_id, node_id)?;
     match revoked.filter(|revoked| *eject && *revoked != newest.subject) {
-        // Ejecting a lost device after it was replaced would hit the replacement.
+        // Ejecting a lost device after it was replaced would eject the replacement instead.
         Some(revoked) => {
             let detail = format!(
                 "the node id '{node_id}' has the key {} and had the key {revoked}, which is revoked; \
@@ -108,7 +108,7 @@ fn signed_by(
     Ok(nodes)
 }
 
-/// Ends a certificate.
+/// Marks a certificate as revoked.
 fn end(
     work: &mut Work<'_>,
     place: Place<'_>,
@@ -123,7 +123,7 @@ fn end(
     place.write(work, certificate)
 }
 
-/// Notes that a key must not be trusted any more.
+/// Records the revocation of a key.
 fn note(
     work: &mut Work<'_>,
     place: Place<'_>,

@@ -1,4 +1,4 @@
-//! Applies the commands that create, revoke and delete enrolment tokens.
+//! Applies the commands that create, revoke and delete enrollment tokens.
 
 use super::{Place, due};
 use crate::apply::work::{Decided, Work, found, refuse, shown};
@@ -10,7 +10,7 @@ use crate::query;
 use crate::record::{EnrollmentToken, TOKEN_LABEL_BYTES_MAX, TOKENS_PER_FORMATION_MAX, permission};
 use crate::space::Space;
 
-/// Makes a token.
+/// Creates a token.
 pub(in crate::apply) fn create_token(
     work: &mut Work<'_>,
     principal: &str,
@@ -53,7 +53,7 @@ pub(in crate::apply) fn create_token(
     write(work, token)
 }
 
-/// Ends a token.
+/// Revokes a token.
 pub(in crate::apply) fn revoke_token(work: &mut Work<'_>, command: &RevokeToken) -> Decided {
     let mut token = existing(work, &command.org_id, &command.token_id)?;
     token.revoked = true;
