@@ -1,5 +1,5 @@
-//! What cluster version 6 brings: which mesh nodes formations take changes from, ids of organisations that can't be taken
-//! for each other, and restored clusters that wait.
+//! Features of cluster version 6: per-formation mesh access, case-insensitive uniqueness of organization
+//! IDs, and restored clusters that are held until released.
 
 use peat_gateway_state::command::{ACCESS_FROM, FIRST_VERSION, RaiseVersion, UpdateSettings};
 use peat_gateway_state::outcome::code;
@@ -22,12 +22,12 @@ fn raise(cluster: &mut Cluster, version: u16) {
 fn refusal(cluster: &mut Cluster, command: Command) -> String {
     match cluster.send(command).outcome {
         Outcome::Refused(refusal) => refusal.code,
-        other => panic!("not refused: {other:?}"),
+        other => panic!("expected a rejection, got {other:?}"),
     }
 }
 
 #[test]
-fn formations_that_are_older_than_the_setting_go_on_by_their_secret() {
+fn formations_created_before_mesh_access_keep_access_by_secret() {
     let mut cluster = Cluster::with_acme_at(FIRST_VERSION);
     raise(&mut cluster, ACCESS_FROM - 1);
     assert_eq!(access(&cluster, "alpha"), None);
@@ -38,7 +38,7 @@ fn formations_that_are_older_than_the_setting_go_on_by_their_secret() {
 }
 
 #[test]
-fn ids_that_differ_in_case_only_are_refused_whenever_the_other_was_made() {
+fn ids_that_differ_only_in_case_are_rejected_regardless_of_when_the_other_was_created() {
     let mut cluster = Cluster::with_acme_at(FIRST_VERSION);
     cluster.done(make::create_organization("ACME"));
     raise(&mut cluster, ACCESS_FROM);

@@ -54,7 +54,7 @@ fn rule(enabled: bool) -> ChangeAccess {
     ChangeAccess::SetTwoPersonRule { org_id: org("acme"), enabled }
 }
 
-/// One of every change, in an order in which all are done where a second person approves.
+/// One of each kind of change, ordered so that all succeed if a second person approves.
 pub(crate) fn story() -> Vec<ChangeAccess> {
     let (name, grantee) = (id("acme:login"), Grantee::group(id("acme:login"), "staff"));
     vec![
@@ -112,7 +112,7 @@ fn prepared() -> Cluster {
     cluster
 }
 
-/// Returns `done` or the refusal's code.
+/// Returns `done` or the rejection code.
 fn by(cluster: &mut Cluster, principal: &str, command: impl Into<Command>) -> String {
     match cluster.send_envelope(&Envelope::new(make::actor(principal), command.into())).outcome {
         Outcome::Refused(refusal) => refusal.code,
@@ -121,7 +121,7 @@ fn by(cluster: &mut Cluster, principal: &str, command: impl Into<Command>) -> St
 }
 
 #[test]
-fn every_change_of_access_needs_version_seven_and_all_but_notes_are_audited() {
+fn every_access_change_needs_version_seven_and_all_but_usage_updates_are_audited() {
     let (mut old, mut cluster) = (Cluster::with_acme_at(IDENTITY_FROM - 1), Cluster::with_acme());
     for change in story() {
         assert_eq!(old.refused(change.clone().into()), code::VERSION_NOT_ENABLED);
@@ -135,7 +135,7 @@ fn every_change_of_access_needs_version_seven_and_all_but_notes_are_audited() {
 }
 
 #[test]
-fn no_right_outlives_its_provider_formation_or_organization() {
+fn no_permission_outlives_its_provider_formation_or_organization() {
     let mut commands: Vec<Command> = story().into_iter().map(Into::into).collect();
     commands.extend([
         make::delete_formation("acme", "alpha"),
@@ -168,7 +168,7 @@ fn no_right_outlives_its_provider_formation_or_organization() {
 }
 
 #[test]
-fn people_of_an_organizations_provider_get_no_role_elsewhere() {
+fn users_of_an_organizations_provider_cannot_get_roles_outside_it() {
     let mut cluster = prepared();
     cluster.done(make::create_organization("other"));
     for (role, place) in [
@@ -185,7 +185,7 @@ fn people_of_an_organizations_provider_get_no_role_elsewhere() {
 }
 
 #[test]
-fn proof_counts_once_also_after_it_is_forgotten() {
+fn provider_credential_is_single_use_even_after_it_is_purged() {
     let mut cluster = prepared();
     let until = Some(cluster.now + 60_000);
     cluster.done(sign_in(1, until).into());
@@ -200,7 +200,7 @@ fn proof_counts_once_also_after_it_is_forgotten() {
 }
 
 #[test]
-fn use_prolongs_a_session_up_to_its_life_and_revives_none() {
+fn use_extends_a_session_up_to_its_lifetime_and_never_revives_it() {
     for (pause_ms, uses) in [(SESSION_IDLE_MS, 0), (25 * 60_000, 28)] {
         let mut cluster = prepared();
         let survived = (0..100).take_while(|_| {
@@ -213,7 +213,7 @@ fn use_prolongs_a_session_up_to_its_life_and_revives_none() {
 }
 
 #[test]
-fn one_session_too_many_ends_the_one_used_longest_ago() {
+fn exceeding_the_session_limit_evicts_the_least_recently_used() {
     let mut cluster = prepared();
     for number in 1..=SESSIONS_PER_PRINCIPAL_MAX {
         cluster.now += 1;
@@ -224,7 +224,7 @@ fn one_session_too_many_ends_the_one_used_longest_ago() {
 }
 
 #[test]
-fn dangerous_act_needs_another_persons_fresh_approval_of_that_very_act() {
+fn dangerous_action_needs_another_persons_unexpired_approval_of_the_same_action() {
     let (org_id, app_id, node_id) = (org("acme"), app("alpha"), MeshNodeId::from_trusted("drone"));
     let export = ExportCredentials { org_id: org_id.clone(), app_id: app_id.clone() };
     let eject = RevokeCertificate {
@@ -262,7 +262,7 @@ fn dangerous_act_needs_another_persons_fresh_approval_of_that_very_act() {
         let late = &mut Cluster { now: cluster.now + APPROVAL_LIFE_MS, ..cluster.clone() };
         assert_eq!(by(late, "one (sso)", command.clone()), code::APPROVAL_REQUIRED);
         assert_eq!(by(cluster, "one (sso)", command.clone()), *result);
-        // An act that is refused for another reason doesn't use the approval up.
+        // An action that is rejected for another reason doesn't consume the approval.
         assert_eq!(cluster.rows.of(Space::Approval).is_empty(), *result == "done");
     }
 }

@@ -1,4 +1,4 @@
-//! Where the head of an audit chain is stored, and that moving the head breaks no chain.
+//! Where the head of an audit chain is stored, and that relocating it keeps the chain intact.
 
 use peat_gateway_state::query::{self, AuditVerdict};
 use peat_gateway_state::{Space, keys};
@@ -6,7 +6,7 @@ use peat_gateway_state::{Space, keys};
 use crate::support::Cluster;
 use crate::support::make::{self, org};
 
-/// Whether the end of acme's chain has a row of its own, and its number.
+/// Returns whether the head of acme's chain is in a separate row, and its entry number.
 fn end(cluster: &Cluster) -> (bool, u64) {
     let acme = org("acme");
     let own = cluster.rows.0.contains_key(&(Space::AuditHead, keys::audit_head(Some(&acme))));
@@ -17,7 +17,7 @@ fn end(cluster: &Cluster) -> (bool, u64) {
 }
 
 #[test]
-fn an_organization_carries_the_end_of_its_chain() {
+fn organization_row_holds_its_chain_head() {
     let mut cluster = Cluster::new();
     cluster.done(make::create_organization("acme"));
     assert_eq!(end(&cluster), (false, 1));
@@ -28,7 +28,7 @@ fn an_organization_carries_the_end_of_its_chain() {
 }
 
 #[test]
-fn the_end_of_a_chain_outlives_its_organization_and_comes_back_with_it() {
+fn chain_head_outlives_its_organization_and_moves_back_when_it_is_recreated() {
     let mut cluster = Cluster::with_acme();
     assert_eq!(end(&cluster), (false, 3));
     cluster.done(make::delete_organization("acme"));

@@ -1,4 +1,5 @@
-//! Cursors never move backwards, and nothing is trimmed in front of them (INV-3, INV-4). Peers.
+//! Cursors never move backward, and unacknowledged events are never trimmed (INV-3, INV-4). Also covers
+//! peer eviction.
 
 use peat_gateway_state::Command;
 use peat_gateway_state::command::*;
@@ -64,7 +65,7 @@ fn a_cursor_moves_forward_and_never_back() {
 }
 
 #[test]
-fn one_bad_advance_is_dropped_and_the_others_count() {
+fn invalid_advance_is_dropped_and_the_others_are_applied() {
     let mut cluster = journalled(3);
     cluster.done(make::create_sink("acme", "S2"));
     let advances = vec![
@@ -93,7 +94,7 @@ fn a_cursor_holds_a_limited_number_of_ranges() {
 }
 
 #[test]
-fn a_new_sink_begins_where_it_was_told() {
+fn new_sink_starts_at_the_requested_position() {
     let mut cluster = journalled(5);
     commit(&mut cluster, 2, &[]);
     cluster.done(make::trim(cluster.fence(), "acme", 2));
@@ -149,12 +150,12 @@ fn before_version_6_a_disabled_sink_resumes_at_the_oldest_event_left() {
     cluster.done(make::trim(cluster.fence(), "acme", 3));
     assert_eq!(cursor(&cluster, "S1").0, 1);
     cluster.done(make::enable_sink("acme", "S1", true));
-    // 4 to 6 were acknowledged ahead and touch the watermark now.
+    // 4 to 6 were acknowledged out of order and are now adjacent to the watermark.
     assert_eq!(cursor(&cluster, "S1"), (6, vec![(8, 8)]));
 }
 
 #[test]
-fn peers_are_replaced_by_id_and_those_seen_longest_ago_make_room() {
+fn peers_are_replaced_by_id_and_the_least_recently_seen_are_evicted() {
     let mut cluster = Cluster::with_acme();
     let fence = cluster.fence();
     let numbers: Vec<u32> = (0..1024).collect();
@@ -162,7 +163,7 @@ fn peers_are_replaced_by_id_and_those_seen_longest_ago_make_room() {
         let peers = chunk.iter().map(|n| make::peer(*n, 1000 + u64::from(*n))).collect();
         cluster.done(make::remember(fence, "acme", "alpha", peers));
     }
-    // Number 0 is seen again, a new one comes from the future: number 1 is the oldest now.
+    // Peer 0 is seen again and a new peer has a future timestamp, so peer 1 is the oldest.
     let peers = vec![make::peer(0, 5000), make::peer(5000, u64::MAX)];
     cluster.done(make::remember(fence, "acme", "alpha", peers));
     let peers = query::peers(&cluster.rows, &org("acme"), &app("alpha")).unwrap();

@@ -52,7 +52,7 @@ fn progress_from_before_a_seek_does_not_undo_the_seek() {
 }
 
 #[test]
-fn a_sink_that_catches_up_by_content_holds_only_the_journal_behind_its_documents() {
+fn sink_catching_up_by_content_retains_only_the_journal_after_its_documents() {
     let mut cluster = journalled();
     cluster.done(make::seek(SeekTarget::Start(SinkStart::Snapshot)));
     assert!(cursor(&cluster).is_catching_up());
@@ -82,7 +82,7 @@ fn a_sink_that_was_paused_before_the_upgrade_gets_all_documents() {
 }
 
 #[test]
-fn a_sink_that_was_suspended_for_its_letters_goes_on_when_some_are_discarded() {
+fn sink_suspended_at_its_dead_letter_limit_resumes_after_a_discard() {
     let mut cluster = journalled();
     let set_aside = vec![make::refused(1, 1, "no")];
     cluster
@@ -95,7 +95,7 @@ fn a_sink_that_was_suspended_for_its_letters_goes_on_when_some_are_discarded() {
     cluster.done(halt.clone());
     assert!(!sink(&cluster).enabled);
     cluster.done(make::discard(LetterChoice::default(), "over"));
-    assert_eq!(cluster.refused(halt), code::PRECONDITION_FAILED, "the news is about an older sink");
+    assert_eq!(cluster.refused(halt), code::PRECONDITION_FAILED, "the report's revision is stale");
     assert_eq!((sink(&cluster).enabled, sink(&cluster).halt), (true, None));
 }
 

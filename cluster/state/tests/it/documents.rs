@@ -1,4 +1,4 @@
-//! Documents: heads, base, changes and index follow the events.
+//! Documents: events update the heads, base, changes and index.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::PublicKey;
@@ -83,7 +83,7 @@ fn a_snapshot_replaces_the_bytes_and_later_changes_build_on_its_heads() {
 }
 
 #[test]
-fn a_tombstone_drops_the_bytes_keeps_the_index_and_ends_the_document() {
+fn tombstone_drops_the_bytes_keeps_the_index_and_ignores_later_changes() {
     let mut cluster = Cluster::with_acme();
     append(&mut cluster, vec![make::change("1", &[]), make::tombstone("t")]);
     let now = content(&cluster);
@@ -100,7 +100,7 @@ fn a_tombstone_drops_the_bytes_keeps_the_index_and_ends_the_document() {
     assert!(listed.len() == 1 && listed[0].deleted && listed[0].doc_id == doc("a"));
 }
 
-/// Checks that known or late events add nothing.
+/// Checks that duplicate or late events add nothing.
 #[track_caller]
 fn leaves_nothing(cluster: &mut Cluster, events: Vec<NewEvent>) {
     let before = cluster.rows.clone();
@@ -112,14 +112,14 @@ fn leaves_nothing(cluster: &mut Cluster, events: Vec<NewEvent>) {
 }
 
 #[test]
-fn a_new_snapshot_brings_a_deleted_document_back_from_version_5_on() {
+fn new_snapshot_recreates_a_deleted_document_since_version_5() {
     let mut cluster = Cluster::with_acme_at(FIRST_VERSION);
     append(&mut cluster, vec![make::snapshot("s", b"saved"), make::tombstone("t")]);
     leaves_nothing(&mut cluster, vec![make::snapshot("s", b"saved"), make::snapshot("r", b"new")]);
 
     let fence = cluster.fence();
     cluster.done(Command::RaiseVersion(RaiseVersion { fence, version: 5 }));
-    // A snapshot from before the deletion is still known.
+    // A snapshot from before the deletion is still a duplicate.
     leaves_nothing(&mut cluster, vec![make::snapshot("s", b"saved")]);
     append(&mut cluster, vec![make::snapshot("r", b"new"), make::change("2", &["r"])]);
     let now = content(&cluster);
@@ -138,7 +138,7 @@ fn an_extension_is_one_event_and_one_change_however_much_it_adds() {
     let mut cluster = Cluster::with_acme();
     let events = vec![make::change("1", &[]), make::change("2", &["1"]), make::change("3", &["1"])];
     append(&mut cluster, events);
-    // One head is built on, the other one stays.
+    // The extension builds on one head and keeps the other.
     let mut extension = make::extension("x", &["2"]);
     let EventBody::Extension { heads, .. } = &mut extension.body else { panic!("{extension:?}") };
     heads.push(hash("3"));
@@ -240,7 +240,7 @@ fn a_compaction_may_end_within_a_row_of_changes() {
 }
 
 #[test]
-fn a_full_row_of_changes_gets_no_further_ones() {
+fn full_row_of_changes_is_not_appended_to() {
     let mut cluster = Cluster::with_acme();
     let large = |name: &str| {
         let mut event = make::change(name, &[]);
@@ -267,7 +267,7 @@ fn a_snapshot_and_a_tombstone_drop_changes_that_came_in_the_same_command() {
 }
 
 #[test]
-fn a_compaction_that_covers_nothing_new_or_too_much_is_refused() {
+fn compaction_that_covers_nothing_new_or_too_much_is_rejected() {
     let mut cluster = Cluster::with_acme();
     append(&mut cluster, vec![make::change("1", &[])]);
     let saved = || SavedForm::Inline(b"saved".to_vec());

@@ -1,4 +1,4 @@
-//! No bytes make `apply` panic. An unknown envelope stops the node and changes no row.
+//! No input makes `apply` panic. An unknown envelope stops the node and changes no row.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use crate::support::random::Random;
 
 /// How long each random test may run.
 const TIME_MAX: Duration = Duration::from_secs(2);
-/// Envelopes applied before a fresh state is taken.
+/// Number of envelopes applied before starting over with a fresh state.
 const ENTRIES_PER_STATE: usize = 200;
 
 #[expect(clippy::disallowed_methods, reason = "the test's own bound, not the state machine's")]
@@ -35,7 +35,7 @@ fn random_bytes_never_panic() {
 }
 
 #[test]
-fn mutated_envelopes_never_panic_and_keep_the_state_hash_true() {
+fn mutated_envelopes_never_panic_and_keep_the_state_hash_correct() {
     let mut random = Random::printed("mutated_envelopes_never_panic");
     let end = now() + TIME_MAX;
     let mut decided = 0;
@@ -61,7 +61,7 @@ fn mutated_envelopes_never_panic_and_keep_the_state_hash_true() {
         }
         assert_eq!(cluster.hash.digest(), cluster.rows.hash().digest());
     }
-    assert!(decided > 0, "every envelope was broken: the test shows nothing");
+    assert!(decided > 0, "every envelope was invalid, so the test proves nothing");
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn an_unknown_command_or_newer_version_stops_the_node() {
 
 #[test]
 fn fields_that_a_newer_build_appends_are_skipped() {
-    // An organisation's quotas with a seventh field: an array of 7 instead of 6.
+    // An organization's quotas with a seventh field: an array of 7 instead of 6.
     let quotas = peat_gateway_state::record::OrganizationQuotas::default();
     let mut bytes = codec::encode(&quotas);
     assert_eq!(bytes[0], 0x86);

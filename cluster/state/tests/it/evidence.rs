@@ -1,4 +1,4 @@
-//! Details of audit entries, accesses, checkpoints, forwardings and jobs.
+//! Audit entry details, accesses, checkpoints, audit forwarding and jobs.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::record::*;
@@ -8,7 +8,7 @@ use crate::support::Cluster;
 use crate::support::enroll::{self, key};
 use crate::support::make::{self, org};
 
-/// Returns one command of each kind, fitted to what an organisation has now.
+/// Returns one command of each kind, built for an organization's current state.
 pub(crate) fn commands(cluster: &Cluster, fence: Fence, id: &str) -> [Command; 7] {
     let (rows, owner) = (&cluster.rows, || Some(org(id)));
     let read = "rows in memory are read";
@@ -69,7 +69,7 @@ fn newest(cluster: &Cluster, chain: Option<&str>) -> AuditEntry {
 }
 
 #[test]
-fn nothing_new_is_written_before_version_7_and_the_chain_goes_on_after_it() {
+fn nothing_new_is_written_before_version_7_and_the_chain_continues_after_it() {
     let mut cluster = Cluster::with_acme_at(IDENTITY_FROM - 1);
     cluster.done(enroll::set_policy("acme", "alpha", EnrollmentPolicy::Strict));
     assert_eq!(newest(&cluster, Some("acme")).details, None);
@@ -126,7 +126,7 @@ fn a_new_organization_inherits_neither_late_reads_nor_forwarding_nor_jobs() {
 }
 
 #[test]
-fn the_key_for_checkpoints_is_never_replaced() {
+fn checkpoint_signing_key_is_never_replaced() {
     let mut cluster = Cluster::with_acme();
     let [_, sign, ..] = of_acme(&cluster);
     cluster.done(sign.clone());
@@ -134,7 +134,7 @@ fn the_key_for_checkpoints_is_never_replaced() {
 }
 
 #[test]
-fn a_cancelled_job_stays_cancelled_and_old_jobs_are_forgotten() {
+fn canceled_job_stays_canceled_and_old_jobs_are_evicted() {
     let mut cluster = Cluster::with_acme();
     for _ in 0..=JOBS_KEPT {
         cluster.done(Command::StartJob(StartJob::Verify(Some(org("acme")))));

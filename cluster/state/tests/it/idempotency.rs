@@ -1,4 +1,4 @@
-//! Retries: the same key gives the same answer and one effect.
+//! Retries: the same key returns the same result and takes effect once.
 
 use peat_gateway_state::command::Idempotency;
 use peat_gateway_state::query;
@@ -29,7 +29,7 @@ fn code(applied: &Applied) -> &str {
 }
 
 #[test]
-fn a_retry_gets_the_first_answer_and_index_and_leaves_no_second_entry() {
+fn retry_gets_the_first_result_and_index_and_writes_no_second_entry() {
     let mut cluster = Cluster::new();
     let create = || make::create_organization("acme");
     let first = send(&mut cluster, "admin", "k", "body", create());
@@ -43,7 +43,7 @@ fn a_retry_gets_the_first_answer_and_index_and_leaves_no_second_entry() {
 }
 
 #[test]
-fn a_refusal_is_kept_too() {
+fn rejection_is_stored_too() {
     let mut cluster = Cluster::new();
     let rename = || make::rename_organization("acme", "x");
     let first = send(&mut cluster, "admin", "k", "body", rename());
@@ -65,7 +65,7 @@ fn a_key_belongs_to_one_request_and_one_principal() {
 }
 
 #[test]
-fn unavailable_is_not_kept() {
+fn unavailable_rejection_is_not_stored() {
     let mut cluster = Cluster::empty();
     let create = || make::create_organization("acme");
     assert_eq!(code(&send(&mut cluster, "admin", "k", "b", create())), "not_initialized");
@@ -74,7 +74,7 @@ fn unavailable_is_not_kept() {
 }
 
 #[test]
-fn an_empty_or_long_key_is_refused() {
+fn empty_or_long_key_is_rejected() {
     let mut cluster = Cluster::new();
     for key in [String::new(), "k".repeat(256)] {
         let applied = send(&mut cluster, "admin", &key, "b", make::create_organization("acme"));
@@ -87,7 +87,7 @@ fn an_empty_or_long_key_is_refused() {
 }
 
 #[test]
-fn an_answer_lives_exactly_as_long_as_the_settings_say() {
+fn result_is_retained_for_exactly_the_configured_time() {
     let mut cluster = Cluster::new();
     let start = cluster.now;
     let rename = |name| make::rename_organization("ghost", name);
@@ -100,7 +100,7 @@ fn an_answer_lives_exactly_as_long_as_the_settings_say() {
 }
 
 #[test]
-fn one_entry_forgets_a_bounded_number_and_the_backlog_goes() {
+fn one_entry_purges_a_bounded_number_and_the_backlog_drains() {
     let mut cluster = Cluster::new();
     for number in 0..50 {
         let key = format!("k{number}");
@@ -115,7 +115,7 @@ fn one_entry_forgets_a_bounded_number_and_the_backlog_goes() {
     assert_eq!(left(&cluster), 50);
     cluster.now += 100_000;
     for expected in [34, 18, 2, 0, 0] {
-        // Leader work also deletes expired answers.
+        // Leader-only commands also purge expired records.
         cluster.claim();
         assert_eq!(left(&cluster), expected);
     }
@@ -123,14 +123,14 @@ fn one_entry_forgets_a_bounded_number_and_the_backlog_goes() {
 }
 
 #[test]
-fn an_expired_answer_that_is_not_forgotten_yet_counts_no_more() {
+fn expired_result_is_ignored_even_before_it_is_purged() {
     let mut cluster = Cluster::new();
     for number in 0..20 {
         let key = format!("k{number:02}");
         send(&mut cluster, "admin", &key, "b", make::rename_organization("ghost", "x"));
     }
     cluster.now += 100_000;
-    // This entry deletes only 16 of the 20 expired answers, so the last answer is still stored.
+    // This entry purges only 16 of the 20 expired records, so the last one is still stored.
     let applied = send(&mut cluster, "admin", "k19", "other", make::create_organization("acme"));
     assert_eq!(code(&applied), "done");
     cluster.now += 1;
@@ -140,7 +140,7 @@ fn an_expired_answer_that_is_not_forgotten_yet_counts_no_more() {
 }
 
 #[test]
-fn the_clock_never_goes_back() {
+fn clock_is_monotonic() {
     let mut cluster = Cluster::new();
     let start = cluster.now;
     cluster.now = 5;

@@ -1,4 +1,4 @@
-//! The journal: gapless, each event once, all or nothing (INV-3, INV-5).
+//! The journal is gapless, holds each event once, and is written atomically (INV-3, INV-5).
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::query;
@@ -52,7 +52,7 @@ fn a_batch_becomes_one_row_with_sequences_for_the_organization_and_for_each_docu
 }
 
 #[test]
-fn events_are_read_from_any_sequence_on() {
+fn events_can_be_read_starting_at_any_sequence() {
     let mut cluster = Cluster::with_acme();
     let mut other = make::change("a4", &["a3"]);
     other.actor = "another".into();
@@ -90,7 +90,7 @@ fn events_are_read_from_any_sequence_on() {
 }
 
 #[test]
-fn known_events_are_skipped_and_alone_leave_nothing() {
+fn duplicate_events_are_skipped_and_write_nothing_on_their_own() {
     let mut cluster = Cluster::with_acme();
     let events = || {
         vec![
@@ -106,7 +106,7 @@ fn known_events_are_skipped_and_alone_leave_nothing() {
 }
 
 #[test]
-fn a_missing_ancestor_refuses_the_whole_command() {
+fn missing_ancestor_rejects_the_whole_command() {
     let mut cluster = Cluster::with_acme();
     let before = cluster.rows.clone();
     let outcome = append(
@@ -122,7 +122,7 @@ fn a_missing_ancestor_refuses_the_whole_command() {
 }
 
 #[test]
-fn a_change_is_no_ancestor_of_itself_nor_of_another_document() {
+fn change_cannot_depend_on_itself_or_on_another_document() {
     let mut cluster = Cluster::with_acme();
     append(&mut cluster, vec![make::batch("alpha", "a", vec![make::change("a1", &[])])]);
     for (document, event) in [("a", make::change("x", &["x"])), ("b", make::change("b1", &["a1"]))]
@@ -133,7 +133,7 @@ fn a_change_is_no_ancestor_of_itself_nor_of_another_document() {
 }
 
 #[test]
-fn a_full_journal_refuses_new_events_and_takes_known_ones() {
+fn full_journal_rejects_new_events_and_accepts_duplicates() {
     let mut cluster = Cluster::with_acme();
     let first = || vec![make::batch("alpha", "a", vec![make::change("a1", &[])])];
     append(&mut cluster, first());
@@ -150,7 +150,7 @@ fn a_full_journal_refuses_new_events_and_takes_known_ones() {
 }
 
 #[test]
-fn the_document_quota_counts_deleted_documents_and_spares_known_ones() {
+fn document_quota_counts_deleted_documents_and_exempts_known_ones() {
     let mut cluster = Cluster::with_acme();
     let quotas = QuotaChanges { max_documents_per_formation: Some(1), ..QuotaChanges::default() };
     cluster.done(make::set_quotas("acme", quotas));
@@ -160,12 +160,12 @@ fn the_document_quota_counts_deleted_documents_and_spares_known_ones() {
     assert!(
         matches!(outcome, Outcome::Refused(refusal) if refusal.code == "document_quota_exceeded")
     );
-    // No event at all makes no document.
+    // A batch without events doesn't create a document.
     let outcome = append(&mut cluster, vec![make::batch("alpha", "c", vec![])]);
     assert_eq!(outcome, Outcome::Appended { first: 0, last: 0, known: 0 });
 }
 
-/// Stages an event in parts of `size` bytes and returns where it is.
+/// Stages an event in parts of `size` bytes and returns a reference to them.
 fn stage(cluster: &mut Cluster, bytes: &[u8], size: usize) -> SequencedEvent {
     let id = make::sha256(bytes);
     let mut parts = 0;
@@ -195,7 +195,7 @@ fn staged(event: SequencedEvent) -> Vec<DocumentBatch> {
 }
 
 #[test]
-fn a_staged_event_is_journalled_like_an_inline_one_and_its_parts_go() {
+fn staged_event_is_journaled_like_an_inline_one_and_its_parts_are_deleted() {
     let mut cluster = Cluster::with_acme();
     let event = make::change("large", &[]);
     let place = stage(&mut cluster, &codec::encode(&event), 10);
@@ -214,7 +214,7 @@ fn a_staged_event_is_journalled_like_an_inline_one_and_its_parts_go() {
 }
 
 #[test]
-fn staged_bytes_that_are_not_what_they_should_be_are_refused() {
+fn invalid_staged_bytes_are_rejected() {
     let mut cluster = Cluster::with_acme();
     let junk = stage(&mut cluster, b"no event", 3);
     let SequencedEvent::Staged { id, parts } = junk.clone() else { panic!("{junk:?}") };
@@ -234,12 +234,12 @@ fn staged_bytes_that_are_not_what_they_should_be_are_refused() {
 }
 
 #[test]
-fn a_staged_event_that_is_newer_than_the_cluster_is_refused() {
+fn staged_event_newer_than_the_cluster_is_rejected() {
     let mut cluster = Cluster::with_acme_at(FIRST_VERSION);
     let event = codec::encode(&make::extension("x", &[]));
     let place = stage(&mut cluster, &event, 10);
     let outcome = append(&mut cluster, staged(place));
-    // The refusal is the same as from a build that doesn't know this kind of event.
+    // The rejection is the same as from a build that doesn't support this kind of event.
     let Outcome::Refused(refusal) = outcome else { panic!("{outcome:?}") };
     assert_eq!(refusal.code, "invalid_staged_bytes");
     assert!(refusal.detail.contains("needs cluster version 5"), "{}", refusal.detail);
@@ -253,7 +253,7 @@ fn a_staged_event_that_is_newer_than_the_cluster_is_refused() {
 }
 
 #[test]
-fn a_refused_command_takes_the_parts_along_that_it_names() {
+fn rejected_command_deletes_its_staged_parts() {
     let mut cluster = Cluster::with_acme();
     let others = stage(&mut cluster, b"of another", 3);
     let kept = cluster.rows.clone();
@@ -265,7 +265,7 @@ fn a_refused_command_takes_the_parts_along_that_it_names() {
 }
 
 #[test]
-fn parts_wait_until_a_full_journal_has_room() {
+fn staged_parts_are_kept_until_a_full_journal_has_space() {
     let mut cluster = Cluster::with_acme();
     append(&mut cluster, vec![make::batch("alpha", "a", vec![make::change("a1", &[])])]);
     let max_journal_bytes = |bytes| {
@@ -282,7 +282,7 @@ fn parts_wait_until_a_full_journal_has_room() {
 }
 
 #[test]
-fn more_staged_bytes_than_allowed_are_refused() {
+fn staged_bytes_over_the_limit_are_rejected() {
     let mut cluster = Cluster::with_acme();
     let bytes = vec![7; STAGED_BYTES_MAX + 1];
     let place = stage(&mut cluster, &bytes, PART_BYTES_MAX);
@@ -301,7 +301,7 @@ fn a_new_epoch_drops_parts_that_were_never_used() {
 }
 
 #[test]
-fn work_of_an_older_epoch_or_term_is_refused() {
+fn command_from_an_older_epoch_or_term_is_rejected() {
     let mut cluster = Cluster::with_acme();
     let old = cluster.fence();
     cluster.term = 2;
@@ -319,7 +319,7 @@ fn work_of_an_older_epoch_or_term_is_refused() {
 }
 
 #[test]
-fn a_claim_of_an_older_term_is_refused_and_leaves_no_entry() {
+fn claim_with_a_stale_term_is_rejected_and_writes_no_entry() {
     let mut cluster = Cluster::new();
     let before = cluster.rows.clone();
     let claim = ClaimEpoch { term: 9, node: peat_gateway_state::ids::NodeId(1) };

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use crate::support::make::{app, doc, hash, org};
 
-/// Short texts over the bytes that escaping is about.
+/// Short strings made of the bytes that matter for escaping.
 fn text() -> impl Strategy<Value = String> {
     let character = prop_oneof![Just('\0'), Just('\u{1}'), Just('a'), Just('\u{10ffff}')];
     proptest::collection::vec(character, 0..4).prop_map(|chars| chars.into_iter().collect())
@@ -41,7 +41,7 @@ proptest! {
     }
 
     #[test]
-    fn bytes_that_are_no_component_are_refused_without_panic(bytes in proptest::collection::vec(0u8..3, 0..8)) {
+    fn invalid_components_are_rejected_without_panic(bytes in proptest::collection::vec(0u8..3, 0..8)) {
         if let Some((text, rest)) = take_text(&bytes) {
             let mut again = Key::new().text(&text).into_bytes();
             again.extend_from_slice(rest);

@@ -1,4 +1,4 @@
-//! Dead letters: what a destination refuses leaves the queue, and nothing is lost on the way.
+//! Dead letters: events that a destination rejects are moved out of the queue without being lost.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::outcome::code;
@@ -44,7 +44,7 @@ fn all() -> LetterChoice {
 }
 
 #[test]
-fn a_refused_event_is_kept_whole_and_the_cursor_passes_it_in_the_same_command() {
+fn rejected_event_is_stored_in_full_and_the_same_command_advances_the_cursor() {
     let mut cluster = journalled();
     let journalled_event =
         query::journal_events(&cluster.rows, &org("acme"), 4, 1, usize::MAX).unwrap().remove(0);
@@ -57,7 +57,7 @@ fn a_refused_event_is_kept_whole_and_the_cursor_passes_it_in_the_same_command() 
     assert!(cluster.rows.of(Space::Journal).is_empty());
     let kept = query::letter_event(&cluster.rows, &org("acme"), &sink_id("S1"), 5).unwrap();
     assert_eq!(kept, Some(journalled_event));
-    let [first, second] = &letters(&cluster)[..] else { panic!("two letters") };
+    let [first, second] = &letters(&cluster)[..] else { panic!("expected two dead letters") };
     assert_eq!((first.state, first.attempts), (LetterState::Refused, 1));
     assert_eq!((first.document.as_str(), first.answer.as_str()), ("b", "400: no such unit"));
     assert_eq!((second.state, second.refused_at), (LetterState::Due, None));
@@ -65,7 +65,7 @@ fn a_refused_event_is_kept_whole_and_the_cursor_passes_it_in_the_same_command() 
 }
 
 #[test]
-fn letters_are_refused_again_delivered_redriven_and_discarded() {
+fn dead_letters_are_rejected_again_delivered_redriven_and_discarded() {
     let mut cluster = journalled();
     let set_aside = vec![refused(1, 1, "x"), refused(2, 1, "Bad unit"), refused(3, 1, "y")];
     settle(&mut cluster, LetterReport { set_aside, ..LetterReport::default() });
@@ -74,7 +74,7 @@ fn letters_are_refused_again_delivered_redriven_and_discarded() {
     assert_eq!(
         cluster.done(make::redrive(choice)).outcome,
         Outcome::Letters(0),
-        "it is due already"
+        "it is already due"
     );
     let report =
         LetterReport { delivered: vec![1, 99], refused: vec![refused(2, 3, "z")], ..report() };
@@ -96,7 +96,7 @@ fn letters_are_refused_again_delivered_redriven_and_discarded() {
 }
 
 #[test]
-fn a_report_that_comes_again_changes_nothing_and_a_deleted_sink_keeps_none() {
+fn duplicate_report_is_a_no_op_and_a_deleted_sink_keeps_no_dead_letters() {
     let mut cluster = journalled();
     let report = LetterReport { set_aside: vec![refused(2, 1, "x")], ..report() };
     settle(&mut cluster, report.clone());
@@ -111,7 +111,7 @@ fn a_report_that_comes_again_changes_nothing_and_a_deleted_sink_keeps_none() {
 }
 
 #[test]
-fn a_cursor_without_room_for_a_range_stays_and_the_letter_counts() {
+fn full_cursor_is_unchanged_and_the_dead_letter_is_still_stored() {
     let mut cluster = Cluster::with_acme();
     for number in 0..2 * CURSOR_RANGES_MAX + 9 {
         let events = vec![make::change(&format!("c{number}"), &[])];
@@ -124,7 +124,7 @@ fn a_cursor_without_room_for_a_range_stays_and_the_letter_counts() {
     let last = 2 * CURSOR_RANGES_MAX as u64 + 8;
     settle(&mut cluster, LetterReport { set_aside: vec![refused(last, 1, "x")], ..report() });
     assert_eq!(cursor(&cluster).ahead, ahead);
-    // A full cursor still takes an event that joins two ranges or touches the watermark.
+    // A full cursor still accepts an event that joins two ranges or is adjacent to the watermark.
     settle(&mut cluster, LetterReport { set_aside: vec![refused(4, 1, "x")], ..report() });
     assert_eq!(cursor(&cluster).ahead[0], (3, 5));
     settle(&mut cluster, LetterReport { set_aside: vec![refused(2, 1, "x")], ..report() });
@@ -132,7 +132,7 @@ fn a_cursor_without_room_for_a_range_stays_and_the_letter_counts() {
 }
 
 #[test]
-fn a_full_sink_sets_nothing_aside_and_what_it_missed_while_paused_is_named() {
+fn full_sink_dead_letters_nothing_and_events_missed_while_paused_are_recorded() {
     let mut cluster = journalled();
     cluster.done(make::enable_sink("acme", "S1", false));
     cluster.done(make::trim(cluster.fence(), "acme", 6));
@@ -155,7 +155,7 @@ fn report() -> LetterReport {
 }
 
 #[test]
-fn a_letter_keeps_a_bounded_part_of_its_last_answers_headers_from_version_7_on() {
+fn dead_letter_keeps_bounded_headers_of_its_last_response_since_version_7() {
     let header = |bytes| AnswerHeader { name: "via".into(), value: Some("x".repeat(bytes)) };
     let with = |headers| vec![Refused { answer_headers: Some(headers), ..refused(1, 1, "no") }];
     let mut cluster = journalled();

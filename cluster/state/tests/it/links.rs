@@ -1,4 +1,4 @@
-//! What version 7 adds to older records: links of peers, names of sinks, and who changed a record.
+//! Fields that version 7 adds to older records: peer links, sink names, and who last changed a record.
 
 use peat_gateway_state::command::UpdateSink;
 use peat_gateway_state::outcome::code;

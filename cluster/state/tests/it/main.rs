@@ -1,4 +1,4 @@
-//! Tests the promises of the replicated state on rows in memory.
+//! Tests the guarantees of the replicated state against in-memory rows.
 
 mod access;
 mod callers;

@@ -1,4 +1,4 @@
-//! Changes of members are recorded before they are made, and a removed id never comes back.
+//! Membership changes are recorded before they are made, and a removed ID can never rejoin.
 
 use peat_gateway_state::command::{ClaimEpoch, MembershipChange};
 use peat_gateway_state::ids::NodeId;
@@ -16,7 +16,7 @@ fn record(cluster: &Cluster, change: MembershipChange) -> Command {
 }
 
 #[test]
-fn every_change_of_members_has_one_entry_in_the_clusters_chain() {
+fn every_membership_change_has_one_entry_in_the_clusters_chain() {
     let mut cluster = Cluster::new();
     let (joins, old) = (make::member_record(8), make::member_record(7));
     let changes = [
@@ -68,7 +68,7 @@ fn a_removed_id_is_kept_and_never_added_again() {
 }
 
 #[test]
-fn a_deposed_leader_records_no_change_of_members() {
+fn deposed_leader_cannot_record_a_membership_change() {
     let mut cluster = Cluster::new();
     let late = record(&cluster, make::removal(9));
     let claimed = cluster.send(Command::ClaimEpoch(ClaimEpoch { term: 1, node: NodeId(8) }));

@@ -45,7 +45,7 @@ proptest! {
         let mut rows = Rows::default();
         for (key, value) in &merged {
             rows.0.insert((SPACE, key.clone()), value.clone());
-            // A neighbour space must never show through.
+            // Rows of an adjacent key space must never appear in the scan.
             rows.0.insert((Space::OrganizationCounters, key.clone()), vec![0xee]);
         }
         let mut below = Overlay::new(&rows);
@@ -85,7 +85,7 @@ fn write(overlay: &mut Overlay<'_>, merged: &mut Map, writes: &[(Vec<u8>, Option
 }
 
 #[test]
-fn finish_gives_only_what_differs_and_keeps_the_hash_true() {
+fn finish_returns_only_changed_rows_and_keeps_the_hash_correct() {
     let mut rows = Rows::default();
     rows.0.insert((SPACE, b"same".to_vec()), b"1".to_vec());
     rows.0.insert((SPACE, b"gone".to_vec()), b"2".to_vec());

@@ -1,4 +1,4 @@
-//! Typed reads: pages, bounds, and errors for damaged rows.
+//! Typed reads: pagination, bounds, and errors for corrupt rows.
 
 use peat_gateway_state::query;
 use peat_gateway_state::record::MeshIdOwner;
@@ -9,7 +9,7 @@ use crate::support::Cluster;
 use crate::support::make::{self, app, doc, org, sink_id};
 
 #[test]
-fn listings_go_on_after_the_last_key_of_a_page() {
+fn listings_continue_after_the_last_key_of_a_page() {
     let mut cluster = Cluster::new();
     for id in ["a", "ab", "b"] {
         cluster.done(make::create_organization(id));
@@ -112,7 +112,7 @@ fn organizations_with_journal_rows_are_found_without_the_others() {
 }
 
 #[test]
-fn a_damaged_row_is_told_and_stops_apply() {
+fn corrupt_row_is_reported_and_stops_apply() {
     let mut cluster = Cluster::with_acme();
     let acme = org("acme");
     for space in [Space::Organization, Space::OrganizationCounters] {

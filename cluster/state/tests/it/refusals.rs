@@ -1,4 +1,4 @@
-//! Every refusal code, and that a refusal changes nothing but its trace (INV-11).
+//! Covers every rejection code, and checks that a rejection writes nothing but its audit entry (INV-11).
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::support::make::{self, app, doc, hash, org};
 
 use RefusalKind::{Conflict, Fenced, Invalid, NotFound, PreconditionFailed, TooMany, Unavailable};
 
-/// A refusal that is expected, from the state of [`prepared`].
+/// An expected rejection, given the state from [`prepared`].
 pub(crate) type Case = (&'static str, RefusalKind, Command);
 
 /// `acme` with everything at its quota: formation `alpha`, suspended formation `beta`, sink `S1`;
@@ -263,7 +263,7 @@ fn leader_work(fence: Fence) -> Vec<Case> {
     ]
 }
 
-/// Codes that need a state of their own, listed under the files that test them.
+/// Codes that need a dedicated state, grouped by the files that test them.
 const SHOWN_ELSEWHERE: &[&str] = &[
     // enrollment/mod.rs
     code::ENROLLMENT_QUOTA_EXCEEDED,
@@ -292,7 +292,7 @@ const SHOWN_ELSEWHERE: &[&str] = &[
 ];
 
 #[test]
-fn every_code_is_given_and_a_refusal_leaves_only_its_audit_entry() {
+fn every_code_is_returned_and_a_rejection_writes_only_its_audit_entry() {
     let cluster = prepared();
     let mut shown: BTreeSet<&str> = SHOWN_ELSEWHERE.iter().copied().collect();
     let cases =
@@ -302,7 +302,7 @@ fn every_code_is_given_and_a_refusal_leaves_only_its_audit_entry() {
         let before = cluster.rows.clone();
         let applied = cluster.send(command.clone());
         let Outcome::Refused(refusal) = &applied.outcome else {
-            panic!("{command:?} was not refused with {code}")
+            panic!("{command:?} was not rejected with {code}")
         };
         assert_eq!((refusal.code.as_str(), refusal.kind), (code, kind), "{refusal:?}");
         assert!(!refusal.detail.is_empty() && !refusal.detail.ends_with('.'), "{refusal:?}");
@@ -318,7 +318,7 @@ fn every_code_is_given_and_a_refusal_leaves_only_its_audit_entry() {
 }
 
 #[test]
-fn nothing_is_decided_before_the_cluster_is_initialized() {
+fn requests_are_rejected_before_the_cluster_is_initialized() {
     let mut cluster = Cluster::empty();
     let envelope = Envelope::new(make::actor("admin"), make::create_organization("acme"));
     let applied = cluster.send_envelope(&envelope);

@@ -1,4 +1,4 @@
-//! The rows and audit entries that clients' requests leave (INV-9, INV-11).
+//! The rows and audit entries that client requests write (INV-9, INV-11).
 
 use peat_gateway_state::audit::entry_hash;
 use peat_gateway_state::query::{self, AuditFault, AuditVerdict};
@@ -63,7 +63,7 @@ fn every_request_has_one_entry_in_the_chain_of_its_organization() {
 }
 
 #[test]
-fn an_entry_says_who_did_what_to_what_and_when() {
+fn audit_entry_records_actor_target_and_time() {
     let mut cluster = Cluster::new();
     cluster.now = 2_000_000;
     let applied = cluster.done(make::create_organization("acme"));
@@ -76,7 +76,7 @@ fn an_entry_says_who_did_what_to_what_and_when() {
 }
 
 #[test]
-fn long_texts_of_a_request_are_cut_in_the_audit_log() {
+fn long_request_strings_are_truncated_in_the_audit_log() {
     let mut cluster = Cluster::new();
     let mut actor = make::actor("admin");
     actor.request_id = "é".repeat(4000);
@@ -87,7 +87,7 @@ fn long_texts_of_a_request_are_cut_in_the_audit_log() {
 }
 
 #[test]
-fn verification_finds_every_kind_of_damage() {
+fn verification_detects_every_kind_of_corruption() {
     let mut cluster = Cluster::new();
     for _ in 0..3 {
         cluster.refused(make::rename_organization("ghost", "x"));
@@ -192,7 +192,7 @@ fn a_revision_is_the_index_of_the_command_and_guards_the_next() {
     let Outcome::Organization(organization) = applied.outcome else { panic!("{applied:?}") };
     assert_eq!((organization.revision, organization.display_name), (applied.index, "New".into()));
     let Command::DeleteOrganization(mut delete) = make::delete_organization("acme") else {
-        panic!("it is a deletion")
+        panic!("expected a deletion")
     };
     delete.expected_revision = Some(applied.index - 1);
     assert_eq!(cluster.refused(Command::DeleteOrganization(delete.clone())), "precondition_failed");
@@ -217,7 +217,7 @@ fn suspending_and_resuming_a_formation_keeps_everything_else() {
 }
 
 #[test]
-fn credentials_move_one_version_at_a_time() {
+fn credentials_advance_one_version_at_a_time() {
     let mut cluster = Cluster::with_acme();
     let change = |version| {
         let credentials = Some(make::sealed(version));
@@ -238,7 +238,7 @@ fn credentials_move_one_version_at_a_time() {
 }
 
 #[test]
-fn effects_name_what_changed_and_nothing_else() {
+fn effects_report_only_what_changed() {
     let mut cluster = Cluster::new();
     let effects = |applied: peat_gateway_state::Applied| {
         let effects = applied.effects;
@@ -263,7 +263,7 @@ fn effects_name_what_changed_and_nothing_else() {
 }
 
 #[test]
-fn only_who_looks_after_formations_or_sinks_is_told_of_them() {
+fn formation_and_sink_effects_are_set_only_when_those_change() {
     let mut cluster = Cluster::new();
     let effects =
         |applied: peat_gateway_state::Applied| (applied.effects.formations, applied.effects.sinks);
@@ -292,7 +292,7 @@ fn initializing_again_changes_nothing() {
 }
 
 #[test]
-fn settings_keep_what_a_change_does_not_name() {
+fn settings_update_keeps_unspecified_fields() {
     let mut cluster = Cluster::new();
     let change = peat_gateway_state::command::UpdateSettings {
         idempotency_retention_ms: None,

@@ -1,4 +1,4 @@
-//! Restoring: another cluster, the same data, and no number that could be taken for an old one.
+//! Restore: a new cluster with the same data, which never reuses an index or sequence of the old one.
 
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::apply::restore::{Backup, Facts, RAISE, Restoration, each_row, raise};
@@ -29,7 +29,7 @@ fn facts(from_index: u64) -> Facts {
     }
 }
 
-/// A state after a restore, ready for entries of its own.
+/// A restored state that is ready to apply new entries.
 struct Restored {
     rows: Rows,
     hash: StateHash,
@@ -104,7 +104,7 @@ fn with_events() -> Cluster {
 }
 
 #[test]
-fn after_a_restore_every_new_number_is_above_all_that_the_old_cluster_could_have_given() {
+fn after_a_restore_every_new_number_exceeds_any_that_the_old_cluster_could_have_assigned() {
     let old = with_events();
     let last_index = old.log.len() as u64;
     let mut new = restore(&old.rows, facts(last_index));
@@ -126,7 +126,7 @@ fn after_a_restore_every_new_number_is_above_all_that_the_old_cluster_could_have
 }
 
 #[test]
-fn cursors_go_on_where_they_were_and_one_that_had_everything_lags_by_nothing() {
+fn cursors_resume_at_their_position_and_a_caught_up_cursor_has_no_lag() {
     let old = with_events();
     let mut new = restore(&old.rows, facts(old.log.len() as u64));
     let cursor = |new: &Restored, sink: &str| {
@@ -136,7 +136,7 @@ fn cursors_go_on_where_they_were_and_one_that_had_everything_lags_by_nothing() {
     assert_eq!((bounds.trimmed, bounds.last), (0, RAISE + 3));
     assert_eq!(cursor(&new, "S1").acknowledged, bounds.last);
     assert_eq!(cursor(&new, "S2").acknowledged, 1);
-    // The lagging sink gets its missing events and then passes the gap.
+    // The lagging sink receives its missing events and then skips the gap.
     let fence = new.claim();
     for acknowledged in [3, RAISE + 3] {
         new.done(make::commit(fence, vec![make::advance("acme", "S2", acknowledged, &[])]));
@@ -161,7 +161,7 @@ fn an_empty_journal_stays_empty_and_a_trimmed_one_stays_trimmed() {
 }
 
 #[test]
-fn the_new_cluster_says_what_it_comes_from_and_keeps_the_seal_domain() {
+fn new_cluster_records_its_origin_and_keeps_the_seal_domain() {
     let old = with_events();
     let before = query::settings(&old.rows).unwrap().unwrap();
     let new = restore(&old.rows, facts(12));
@@ -178,7 +178,7 @@ fn the_new_cluster_says_what_it_comes_from_and_keeps_the_seal_domain() {
     assert!(entry.target.ends_with("at index 12 by snapshot acme.snapshot"), "{}", entry.target);
     let verdict = query::verify_audit(&new.rows, None).unwrap();
     assert!(matches!(verdict, AuditVerdict::Intact(head) if head.number == entry.number));
-    // The time of the audit log never goes back, whatever the restoring machine's clock says.
+    // Audit log timestamps never decrease, regardless of the restoring machine's clock.
     assert_eq!(entry.time, query::clock(&old.rows).unwrap().now);
 
     let again = restore(&new.rows, Facts { from_cluster: NEW_CLUSTER, ..facts(new.index) });
@@ -187,7 +187,7 @@ fn the_new_cluster_says_what_it_comes_from_and_keeps_the_seal_domain() {
 }
 
 #[test]
-fn all_other_rows_are_the_same_and_two_restores_of_the_same_give_the_same_bytes() {
+fn other_rows_are_unchanged_and_restore_is_deterministic() {
     let old = with_events();
     let new = restore(&old.rows, facts(12));
     let changed = [
@@ -208,14 +208,14 @@ fn all_other_rows_are_the_same_and_two_restores_of_the_same_give_the_same_bytes(
 }
 
 #[test]
-fn a_retry_of_what_is_contained_gets_its_answer_from_before() {
+fn retry_of_a_request_in_the_backup_gets_its_original_result() {
     let mut old = Cluster::with_acme();
     let idempotency = Some(Idempotency { key: "k1".into(), request_digest: hash("body") });
     let envelope = Envelope::new(make::actor("admin"), make::create_organization("beta"))
         .with_idempotency(idempotency);
     let first = old.send_envelope(&envelope);
     let mut new = restore(&old.rows, facts(old.log.len() as u64));
-    // Within the time for which answers are kept.
+    // Within the idempotency retention period.
     let position = EntryPosition { index: new.index + 1, term: 5, time_ms: old.now + 1 };
     let mut overlay = Overlay::new(&new.rows);
     let retried = apply(&mut overlay, &position, &codec::encode(&envelope)).unwrap();
@@ -245,7 +245,7 @@ fn many_cursors_are_raised_in_steps() {
 }
 
 #[test]
-fn a_row_that_cannot_be_read_or_raised_ends_the_restore() {
+fn row_that_cannot_be_read_or_raised_fails_the_restore() {
     assert!(raise(Space::Document, b"no record", false).is_err());
     let full = OrganizationCounters { journal_last: u64::MAX, ..OrganizationCounters::default() };
     assert!(raise(Space::OrganizationCounters, &codec::encode(&full), false).is_err());

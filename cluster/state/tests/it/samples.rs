@@ -8,7 +8,7 @@ use peat_gateway_state::record::*;
 use crate::golden::{change, enrollment_commands, filter, kinds};
 use crate::support::make::{self, app, doc, hash, org, sink_id};
 
-/// A choice of dead letters with every field set.
+/// A dead-letter selection with every field set.
 pub(crate) fn choice() -> LetterChoice {
     LetterChoice {
         sequences: vec![7, 300],
@@ -20,7 +20,7 @@ pub(crate) fn choice() -> LetterChoice {
     }
 }
 
-/// A sample of every command, all of which `acme` of `Cluster::with_acme` understands.
+/// A sample of every command, each targeting `acme` as set up by `Cluster::with_acme`.
 pub(crate) fn commands(fence: Fence) -> Vec<(&'static str, Command)> {
     let (org_id, app_id, document) = (org("acme"), app("alpha"), doc("notes:1"));
     let expected_revision = Some(3);

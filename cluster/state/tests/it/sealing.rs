@@ -1,4 +1,4 @@
-//! Re-wrapping under another key: nothing is lost, nothing is overwritten, and it ends (INV-7).
+//! Rewrapping under a new key loses nothing, overwrites nothing, and terminates (INV-7).
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::NodeId;
@@ -21,16 +21,16 @@ fn begun(cluster: &mut Cluster) -> KeyRewrap {
 }
 
 fn stored(cluster: &Cluster) -> KeyRewrap {
-    query::key_rewrap(&cluster.rows).expect("rows are read").expect("there is one")
+    query::key_rewrap(&cluster.rows).expect("rows are read").expect("a rewrap exists")
 }
 
 fn genesis(cluster: &Cluster) -> SealedSecret {
     let genesis = query::genesis(&cluster.rows, &org("acme"), &app("alpha"));
-    genesis.expect("rows are read").expect("there is one")
+    genesis.expect("rows are read").expect("the genesis exists")
 }
 
 #[test]
-fn every_space_that_holds_sealed_secrets_is_in_the_one_table() {
+fn every_space_that_holds_encrypted_secrets_is_listed_for_rewrap() {
     let source = include_str!("../../src/space.rs");
     let holders: Vec<&str> = source
         .lines()
@@ -40,11 +40,11 @@ fn every_space_that_holds_sealed_secrets_is_in_the_one_table() {
         .collect();
     let listed: Vec<String> = SEALED.iter().map(|space| format!("{space:?}")).collect();
     assert_eq!(holders, listed);
-    assert!(SEALED.is_sorted(), "a pass goes through them in key order");
+    assert!(SEALED.is_sorted(), "a pass scans them in key order");
 }
 
 #[test]
-fn a_secret_gets_its_new_envelope_only_while_it_is_the_one_that_was_read() {
+fn envelope_is_replaced_only_if_unchanged_since_it_was_read() {
     let mut cluster = Cluster::with_acme();
     let rewrap = begun(&mut cluster);
     assert_eq!(query::settings(&cluster.rows).unwrap().unwrap().key_check, vec![4; 4]);
@@ -61,7 +61,7 @@ fn a_secret_gets_its_new_envelope_only_while_it_is_the_one_that_was_read() {
     // A repeated step, or a step based on an outdated read, changes nothing.
     cluster.done(step(&cluster, &before, b"late"));
     assert_eq!(genesis(&cluster).envelope, b"new");
-    // A formation that was deleted meanwhile doesn't get its genesis back.
+    // The genesis of a formation that was deleted in the meantime is not re-created.
     cluster.done(make::delete_formation("acme", "alpha"));
     cluster.done(step(&cluster, &before, b"late"));
     assert!(cluster.rows.of(Space::Genesis).is_empty());
@@ -70,7 +70,7 @@ fn a_secret_gets_its_new_envelope_only_while_it_is_the_one_that_was_read() {
 }
 
 #[test]
-fn it_ends_only_with_a_pass_that_found_nothing_and_began_after_all_late_writes() {
+fn rewrap_finishes_only_after_an_empty_pass_that_started_after_all_late_writes() {
     let mut cluster = Cluster::with_acme();
     let rewrap = begun(&mut cluster);
     let empty = |cluster: &Cluster| {
@@ -98,7 +98,7 @@ fn it_ends_only_with_a_pass_that_found_nothing_and_began_after_all_late_writes()
 }
 
 #[test]
-fn work_of_a_rewrapping_that_another_one_replaced_is_refused() {
+fn step_of_a_superseded_rewrap_is_rejected() {
     let mut cluster = Cluster::with_acme();
     let first = begun(&mut cluster);
     let second = begun(&mut cluster);
@@ -116,7 +116,7 @@ fn work_of_a_rewrapping_that_another_one_replaced_is_refused() {
 }
 
 #[test]
-fn no_row_but_a_sealed_secret_can_be_replaced() {
+fn only_encrypted_secrets_can_be_replaced() {
     let mut cluster = Cluster::with_acme();
     let rewrap = begun(&mut cluster);
     let mut row = make::rewrapped("acme", "alpha", &genesis(&cluster), b"new");
@@ -130,7 +130,7 @@ fn no_row_but_a_sealed_secret_can_be_replaced() {
 }
 
 #[test]
-fn a_pass_visits_every_sealed_secret_once_from_wherever_it_stopped() {
+fn pass_visits_every_encrypted_secret_once_and_resumes_from_any_position() {
     let mut cluster = Cluster::with_acme();
     cluster.done(make::create_formation("acme", "beta", "00000002"));
     let new = CreateSink { credentials: Some(make::sealed(1)), ..make::new_sink("acme", "S2") };
@@ -156,7 +156,7 @@ fn a_pass_visits_every_sealed_secret_once_from_wherever_it_stopped() {
 }
 
 #[test]
-fn a_removed_node_s_keys_are_forgotten() {
+fn keys_of_a_removed_node_are_deleted() {
     let mut cluster = Cluster::with_acme();
     let report = ReportKeys { node: NodeId(9), keys: vec![KEY.into()] };
     cluster.done(Command::ReportKeys(report));

@@ -1,4 +1,4 @@
-//! Mesh slots: each formation's own place among the ports of a node, from cluster version 5 on.
+//! Mesh slots: each formation's dedicated offset in a node's port range, since cluster version 5.
 
 use peat_gateway_state::command::{FIRST_VERSION, RaiseVersion};
 use peat_gateway_state::ids::AppId;
@@ -9,7 +9,7 @@ use peat_gateway_state::{Command, VERSION};
 use crate::support::Cluster;
 use crate::support::make::{self, app, org};
 
-/// The slots of an organisation's formations by id.
+/// The slots of an organization's formations by ID.
 fn slots(cluster: &Cluster, id: &str) -> Vec<(String, Option<u16>)> {
     let found = query::formations(&cluster.rows, &org(id), None, usize::MAX).expect("formations");
     found.into_iter().map(|found| (found.app_id.to_string(), found.mesh_slot)).collect()
@@ -29,7 +29,7 @@ fn raise(cluster: &mut Cluster) -> peat_gateway_state::Applied {
 }
 
 #[test]
-fn a_new_formation_gets_the_lowest_slot_that_no_other_has() {
+fn new_formation_gets_the_lowest_free_slot() {
     let mut cluster = Cluster::new();
     for id in ["acme", "beta"] {
         cluster.done(make::create_organization(id));
@@ -53,7 +53,7 @@ fn a_new_formation_gets_the_lowest_slot_that_no_other_has() {
 }
 
 #[test]
-fn a_formation_keeps_its_slot_whatever_is_changed() {
+fn formation_keeps_its_slot_across_changes() {
     let mut cluster = Cluster::with_acme();
     create(&mut cluster, "acme", "beta", 2);
     let before = slots(&cluster, "acme");
@@ -67,7 +67,7 @@ fn a_formation_keeps_its_slot_whatever_is_changed() {
 }
 
 #[test]
-fn a_refused_formation_takes_no_slot() {
+fn rejected_formation_takes_no_slot() {
     let mut cluster = Cluster::with_acme();
     cluster.refused(make::create_formation("acme", "beta", "00000001"));
     create(&mut cluster, "acme", "gamma", 2);
@@ -75,12 +75,12 @@ fn a_refused_formation_takes_no_slot() {
 }
 
 #[test]
-fn raising_the_version_gives_slots_in_the_order_in_which_formations_were_created() {
+fn raising_the_version_assigns_slots_in_creation_order() {
     let mut cluster = Cluster::new_at(FIRST_VERSION);
     for id in ["acme", "beta"] {
         cluster.done(make::create_organization(id));
     }
-    // The last two formations are created at the same time, so their ids decide the order.
+    // The last two formations are created at the same time, so their IDs decide the order.
     for (number, (id, app_id)) in (1..).zip([("beta", "z"), ("acme", "y"), ("beta", "x")]) {
         cluster.now += 1;
         create(&mut cluster, id, app_id, number);
@@ -96,8 +96,8 @@ fn raising_the_version_gives_slots_in_the_order_in_which_formations_were_created
     assert!(effects.formations && effects.settings, "{effects:?}");
     assert_eq!(slots(&cluster, "acme"), named([("x", 2), ("y", 1)]));
     assert_eq!(slots(&cluster, "beta"), named([("x", 3), ("z", 0)]));
-    assert_eq!(revision(&cluster), before, "a client's condition would fail for it");
-    // A second raise assigns no slots again.
+    assert_eq!(revision(&cluster), before, "a new revision would fail a client's If-Match");
+    // Raising the version again doesn't reassign slots.
     cluster.done(make::delete_formation("beta", "z"));
     raise(&mut cluster);
     assert_eq!(slots(&cluster, "acme"), named([("x", 2), ("y", 1)]));

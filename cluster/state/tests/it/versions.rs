@@ -1,4 +1,4 @@
-//! The cluster's version: which commands need which, refusals, and raising (INV-10).
+//! Cluster versions: the version that each command requires, rejections, and raising the version (INV-10).
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::samples;
 use crate::support::Cluster;
 use crate::support::make;
 
-/// The variants that the first release knows. Nothing is ever added here.
+/// The variants that the first release supports. Never add to this list.
 const FIRST_RELEASE: &[&str] = &[
     "AppendChanges",
     "BeginRewrap",
@@ -54,30 +54,30 @@ fn raise(cluster: &Cluster, version: u16) -> Command {
     Command::RaiseVersion(RaiseVersion { fence: cluster.fence(), version })
 }
 
-/// A command that only version 5 knows.
+/// A command that requires version 5.
 fn remember(cluster: &Cluster) -> Command {
     let peer = Peer { dialect: Some(PeerDialect::Named), ..make::peer(1, 5) };
     make::remember(cluster.fence(), "acme", "alpha", vec![peer])
 }
 
 fn version(cluster: &Cluster) -> u16 {
-    query::settings(&cluster.rows).expect("rows are read").expect("settings are there").version
+    query::settings(&cluster.rows).expect("rows are read").expect("settings exist").version
 }
 
 #[test]
-fn commands_that_the_first_release_does_not_know_need_more() {
+fn commands_unknown_to_the_first_release_need_a_newer_version() {
     let mut seen = BTreeSet::new();
     for (label, command) in samples::commands(Cluster::new().fence()) {
         let variant = label.split('-').next().unwrap();
         let needed = command.minimum_version();
         if !FIRST_RELEASE.contains(&variant) {
-            assert!(needed > FIRST_VERSION, "{label} claims that the first release knows it");
+            assert!(needed > FIRST_VERSION, "{label} claims that the first release supports it");
         }
-        assert!(needed <= VERSION, "{label} needs more than this build understands");
+        assert!(needed <= VERSION, "{label} needs a newer version than this build supports");
         let envelope = Envelope::new(make::actor("admin"), command);
         assert_eq!(Envelope::version_of(&codec::encode(&envelope)), Some(needed), "{label}");
         if FIRST_RELEASE.contains(&label) {
-            assert_eq!(needed, FIRST_VERSION, "{label} is no longer what the first release knows");
+            assert_eq!(needed, FIRST_VERSION, "{label} no longer works with the first release");
             seen.insert(label);
         }
     }
@@ -85,7 +85,7 @@ fn commands_that_the_first_release_does_not_know_need_more() {
 }
 
 #[test]
-fn forms_of_commands_that_the_first_release_does_not_know_need_more() {
+fn command_forms_unknown_to_the_first_release_need_a_newer_version() {
     let commands = samples::commands(Cluster::new().fence()).into_iter();
     let newer: Vec<_> = commands
         .map(|(label, command)| (label, command.minimum_version()))
@@ -110,18 +110,18 @@ fn forms_of_commands_that_the_first_release_does_not_know_need_more() {
 }
 
 #[test]
-fn bytes_that_are_no_envelope_have_no_version() {
+fn invalid_envelope_bytes_have_no_version() {
     for bytes in [&[][..], &[0x84], &[0x84, 0x61, b'x'], &[0x01]] {
         assert_eq!(Envelope::version_of(bytes), None, "{bytes:?}");
     }
 }
 
 #[test]
-fn command_newer_than_the_cluster_is_refused_until_the_version_is_raised() {
+fn command_newer_than_the_cluster_is_rejected_until_the_version_is_raised() {
     let mut cluster = Cluster::with_acme_at(FIRST_VERSION);
     let before = cluster.rows.clone();
     let Outcome::Refused(refusal) = cluster.send(remember(&cluster)).outcome else {
-        panic!("it was not refused")
+        panic!("the command was not rejected")
     };
     assert_eq!(
         (refusal.code.as_str(), refusal.kind),
@@ -152,7 +152,7 @@ fn version_is_raised_once_with_its_audit_entry_and_never_lowered() {
 }
 
 #[test]
-fn a_cluster_that_began_before_the_first_version_is_not_applied() {
+fn cluster_initialized_below_the_first_version_is_not_applied() {
     let settings = ClusterSettings { version: FIRST_VERSION - 1, ..make::settings() };
     let command = Command::InitializeCluster(InitializeCluster { term: 1, settings });
     let bytes = codec::encode(&Envelope::new(make::actor("admin"), command));
@@ -161,7 +161,7 @@ fn a_cluster_that_began_before_the_first_version_is_not_applied() {
 }
 
 #[test]
-fn a_build_that_does_not_know_the_new_version_stops_where_it_is_raised() {
+fn build_without_the_new_version_stops_at_the_entry_that_raises_it() {
     let mut cluster = Cluster::new();
     let command = raise(&cluster, VERSION + 1);
     let index = cluster.next_index();

@@ -23,7 +23,7 @@ const HOUR_MS: u64 = 3_600_000;
 fn certificate(applied: &Applied) -> Certificate {
     match &applied.outcome {
         Outcome::Certificate(certificate) => (**certificate).clone(),
-        other => panic!("{other:?} is no certificate"),
+        other => panic!("expected a certificate, got {other:?}"),
     }
 }
 
@@ -72,7 +72,7 @@ fn a_token_with_one_use_certifies_one_key() {
 }
 
 #[test]
-fn a_key_that_asks_again_gets_the_certificate_that_it_has_and_uses_up_nothing() {
+fn key_that_retries_gets_its_existing_certificate_and_consumes_nothing() {
     let mut cluster = Cluster::with_acme();
     cluster.done(create_token("acme", "alpha", "T1", Some(1)));
     let first = certificate(&cluster.done(enroll("n1", 1, by_token("T1"))));
@@ -88,8 +88,7 @@ fn a_key_that_asks_again_gets_the_certificate_that_it_has_and_uses_up_nothing() 
 }
 
 #[test]
-fn the_state_s_hash_is_right_after_a_certificate_is_replaced_by_one_that_expires_at_the_same_time()
-{
+fn state_hash_is_correct_after_replacing_a_certificate_with_one_of_the_same_expiry() {
     let mut cluster = Cluster::with_acme();
     let expires_at = cluster.now + HOUR_MS;
     let timed = |expires_at| {
@@ -136,7 +135,7 @@ fn a_tokens_tier_and_permissions_are_those_of_its_certificates() {
 }
 
 #[test]
-fn tokens_and_certificates_end_with_their_formation() {
+fn tokens_and_certificates_are_deleted_with_their_formation() {
     let mut cluster = Cluster::with_acme();
     cluster.done(create_token("acme", "alpha", "T1", None));
     cluster.done(enroll("n1", 1, by_token("T1")));
@@ -185,11 +184,11 @@ fn no_hour_has_more_enrollments_than_the_quota_and_operators_are_not_locked_out(
         }
     }
     assert!(enrolled.windows(4).all(|four| four[3] - four[0] >= HOUR_MS), "{enrolled:?}");
-    assert!(enrolled.len() >= 25, "the window opens again: {}", enrolled.len());
+    assert!(enrolled.len() >= 25, "the quota window should slide: {}", enrolled.len());
 }
 
 #[test]
-fn a_flood_of_an_open_formation_leaves_the_others_half_of_the_quota() {
+fn flooding_an_open_formation_leaves_half_of_the_quota_for_others() {
     let mut cluster = Cluster::with_acme();
     set_quotas(&mut cluster, 1000, 10);
     cluster.done(make::create_formation("acme", "beta", "00000002"));
@@ -202,13 +201,13 @@ fn a_flood_of_an_open_formation_leaves_the_others_half_of_the_quota() {
     for number in 101..=105 {
         cluster.done(issue("acme", "beta", signed(&format!("n{number}"), number), by_token("T1")));
     }
-    // The organisation's quota is exact all the same.
+    // The organization's total quota is still enforced exactly.
     let one_more = issue("acme", "beta", signed("n106", 106), by_token("T1"));
     assert_eq!(cluster.refused(one_more), code::ENROLLMENT_QUOTA_EXCEEDED);
 }
 
 #[test]
-fn an_expired_certificate_keeps_its_node_id_until_it_is_forgotten() {
+fn expired_certificate_reserves_its_node_id_until_it_is_purged() {
     let mut cluster = Cluster::with_acme();
     let short = SignedCertificate { expires_at: cluster.now + 10, ..signed("n1", 1) };
     cluster.done(issue("acme", "alpha", short, Entitlement::Operator));
@@ -250,7 +249,7 @@ fn a_renewal_keeps_the_identity_and_counts_generations() {
 }
 
 #[test]
-fn a_certificate_is_renewed_once_when_two_thirds_of_its_time_are_over() {
+fn certificate_is_renewed_once_after_two_thirds_of_its_lifetime() {
     let mut cluster = Cluster::with_acme();
     let lasting = |from: u64| SignedCertificate {
         issued_at: from,
@@ -267,7 +266,7 @@ fn a_certificate_is_renewed_once_when_two_thirds_of_its_time_are_over() {
     let in_time = renewal(&cluster);
     let second = certificate(&cluster.done(in_time.clone()));
     assert_eq!((second.generation, second.expires_at), (2, cluster.now + 300));
-    // The renewal's answer was lost, or the holder asks in a loop.
+    // The renewal's response was lost, or the holder retries in a loop.
     assert_eq!(certificate(&cluster.done(in_time)), second);
     assert_eq!(stored(&cluster, "n1"), Some(second));
 }

@@ -1,4 +1,4 @@
-//! The refusals of enrolment, from a state that has something to refuse.
+//! Enrollment rejections, and the state needed to trigger them.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::outcome::code;
@@ -15,7 +15,7 @@ use crate::support::make::{self, app, org};
 
 use RefusalKind::{Conflict, Invalid, NotFound, PreconditionFailed, TooMany, Unavailable};
 
-/// In `alpha`, whose policy is controlled: `n1` is valid, `n2` revoked, `n3` expired; `T1` is used up.
+/// In `alpha`, whose policy is controlled: `n1` is valid, `n2` revoked, `n3` expired; `T1` is exhausted.
 pub(crate) fn prepare(cluster: &mut Cluster) {
     let operator = Entitlement::Operator;
     cluster.done(issue("acme", "alpha", signed("n2", 2), operator.clone()));
@@ -76,7 +76,7 @@ pub(crate) fn cases() -> Vec<Case> {
             operator(SignedCertificate { issued_at: u64::MAX, ..signed("n9", 9) }),
         ),
         (code::NODE_ID_TAKEN, Conflict, operator(signed("n1", 9))),
-        // An expired certificate keeps its node id for a while.
+        // An expired certificate reserves its node ID until it is purged.
         (code::NODE_ID_TAKEN, Conflict, operator(signed("n3", 9))),
         (code::KEY_TAKEN, Conflict, operator(signed("n9", 1))),
         (code::KEY_REVOKED, Conflict, operator(signed("n9", 2))),
@@ -86,7 +86,7 @@ pub(crate) fn cases() -> Vec<Case> {
         (code::TOKEN_REFUSED, Conflict, by(by_token("ghost"))),
         (code::REQUEST_NOT_FOUND, NotFound, by(Entitlement::Request)),
         (code::REQUEST_NOT_FOUND, NotFound, deny("acme", "alpha", 9)),
-        // The certificate's issuer is the authority, which is no mesh node.
+        // The certificate's issuer is the mesh's authority, which is not a mesh node.
         (code::ISSUER_REFUSED, Conflict, by(Entitlement::Delegate)),
         (code::PRECONDITION_FAILED, PreconditionFailed, renew("acme", "alpha", signed("n1", 1), 1)),
         (code::NOT_FOUND, NotFound, renew("acme", "alpha", signed("n1", 9), 1)),
@@ -99,7 +99,7 @@ pub(crate) fn cases() -> Vec<Case> {
         ),
         (code::CERTIFICATE_REVOKED, Conflict, revoke("acme", "alpha", "n2", false)),
         (code::NOT_FOUND, NotFound, revoke("acme", "alpha", "ghost", true)),
-        // The key is another node id's, or nobody's.
+        // The key belongs to another node ID, or is unknown.
         (code::NOT_FOUND, NotFound, eject("acme", "alpha", "n1", 2)),
         (code::NOT_FOUND, NotFound, eject("acme", "alpha", "n1", 9)),
         (code::INVALID_REASON, Invalid, long_reason(revoke("acme", "alpha", "n1", false))),

@@ -33,7 +33,7 @@ fn a_revoked_key_is_never_certified_again_and_its_node_id_is_free_for_another() 
 }
 
 #[test]
-fn an_ejected_delegate_takes_along_all_that_it_and_its_delegates_signed() {
+fn ejecting_a_delegate_revokes_all_that_it_and_its_delegates_signed() {
     let mut cluster = Cluster::with_acme();
     let may_enroll = |node_id, subject, issuer| SignedCertificate {
         permissions: permission::ENROLL,
@@ -70,20 +70,20 @@ fn what_a_revoked_delegate_signed_is_ejected_after_another_key_took_its_node_id(
     cluster.done(revoke("acme", "alpha", "lead", false));
     delegated(&mut cluster, "lead", 3, 0xff);
     delegated(&mut cluster, "n4", 4, 3);
-    // Ejecting by node id alone would hit the replacement's key.
+    // Ejecting by node ID alone would eject the replacement's key.
     assert_eq!(cluster.refused(revoke("acme", "alpha", "lead", true)), code::NODE_ID_TAKEN);
     let outcome = cluster.done(eject("acme", "alpha", "lead", 1)).outcome;
     assert_eq!(outcome, Outcome::Revoked { certificate: None, others: 1 });
     let is_revoked = |cluster: &Cluster, node| stored(cluster, node).unwrap().revoked_at.is_some();
     assert!(is_revoked(&cluster, "n2"));
     assert!(!is_revoked(&cluster, "lead") && !is_revoked(&cluster, "n4"));
-    // The replacement can be ejected too, if it is named.
+    // The replacement can be ejected too, if its key is specified.
     cluster.done(eject("acme", "alpha", "lead", 3));
     assert!(is_revoked(&cluster, "lead") && is_revoked(&cluster, "n4"));
 }
 
 #[test]
-fn an_ejection_goes_on_behind_delegates_that_were_revoked_before() {
+fn ejection_continues_past_already_revoked_delegates() {
     let mut cluster = Cluster::with_acme();
     delegated(&mut cluster, "n1", 1, 0xff);
     delegated(&mut cluster, "n2", 2, 1);
@@ -95,7 +95,7 @@ fn an_ejection_goes_on_behind_delegates_that_were_revoked_before() {
 }
 
 #[test]
-fn no_delegate_gives_a_higher_tier_than_its_own() {
+fn delegate_cannot_grant_a_higher_tier_than_its_own() {
     let mut cluster = Cluster::with_acme();
     delegated(&mut cluster, "n1", 1, 0xff);
     let of_tier = |tier| {

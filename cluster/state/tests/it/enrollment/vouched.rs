@@ -1,4 +1,4 @@
-//! Admission rules, and certificates on a provider's word.
+//! Admission rules, and certificates issued for identity provider credentials.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::ScopedId;
@@ -46,7 +46,7 @@ fn judged(cluster: &Cluster, proof: &str) -> Entitlement {
 }
 
 #[test]
-fn one_proof_certifies_one_key_and_a_refusal_does_not_use_it_up() {
+fn one_credential_certifies_one_key_and_a_rejection_does_not_consume_it() {
     let (mut cluster, _) = prepared();
     let proof = judged(&cluster, "first");
     let short = SignedCertificate { expires_at: cluster.now + 1000, ..signed("n1", 1) };
@@ -63,12 +63,12 @@ fn one_proof_certifies_one_key_and_a_refusal_does_not_use_it_up() {
     assert_eq!(cluster.refused(second.clone()), code::QUOTA_EXCEEDED);
     set_quotas(&mut cluster, 9, 100);
     cluster.done(second);
-    assert_eq!(cluster.rows.of(Space::UsedProof).len(), 1, "the ended proof is forgotten");
+    assert_eq!(cluster.rows.of(Space::UsedProof).len(), 1, "the expired credential is purged");
     assert_eq!(cluster.refused(enroll("n3", 3, proof)), code::PROOF_USED);
 }
 
 #[test]
-fn a_verdict_counts_only_while_provider_rules_and_policy_stand() {
+fn rule_evaluation_is_valid_only_while_provider_rules_and_policy_are_unchanged() {
     let (mut cluster, provider_revision) = prepared();
     let proof = judged(&cluster, "proof");
     for (meanwhile, code) in [
@@ -88,7 +88,7 @@ fn a_verdict_counts_only_while_provider_rules_and_policy_stand() {
 }
 
 #[test]
-fn rules_are_ordered_and_bounded_and_end_with_what_they_belong_to() {
+fn rules_are_ordered_bounded_and_deleted_with_their_owner() {
     let (mut cluster, _) = prepared();
     let order = |cluster: &Cluster| {
         let rules = query::rules(&cluster.rows, &org("acme")).unwrap();

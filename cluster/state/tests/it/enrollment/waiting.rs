@@ -1,4 +1,4 @@
-//! Enrolment requests that wait for an operator or were denied.
+//! Pending and denied enrollment requests.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::PublicKey;
@@ -25,7 +25,7 @@ fn key(number: u32) -> PublicKey {
     PublicKey(key)
 }
 
-/// A device asks from an address; returns the code where it is refused.
+/// Submits a device's request from an address; returns the code if it is rejected.
 fn ask(cluster: &mut Cluster, address: &str, number: u32) -> Result<(), String> {
     let command = Command::RequestEnrollment(RequestEnrollment {
         org_id: org("acme"),
@@ -53,7 +53,7 @@ fn kept(cluster: &Cluster) -> Vec<EnrollmentRequest> {
 }
 
 #[test]
-fn a_strict_formation_admits_whom_an_operator_approves() {
+fn strict_formation_admits_devices_that_an_operator_approves() {
     let mut cluster = Cluster::with_acme();
     cluster.done(create_token("acme", "alpha", "T1", None));
     cluster.done(set_policy("acme", "alpha", EnrollmentPolicy::Strict));
@@ -62,7 +62,7 @@ fn a_strict_formation_admits_whom_an_operator_approves() {
     let asked = cluster.done(request("acme", "alpha", "n1", 1)).outcome;
     cluster.now += 5;
     assert_eq!(cluster.done(request("acme", "alpha", "n1", 1)).outcome, asked);
-    // An approval is for the node id that was asked for.
+    // An approval applies only to the requested node ID.
     assert_eq!(cluster.refused(enroll("n2", 1, Entitlement::Request)), code::REQUEST_NOT_FOUND);
     let approved = certificate(&cluster.done(enroll("n1", 1, Entitlement::Request)));
     assert_eq!(approved.grounds, Grounds::Request);
@@ -80,7 +80,7 @@ fn a_strict_formation_admits_whom_an_operator_approves() {
 }
 
 #[test]
-fn what_a_waiting_key_asks_for_stays_as_it_was_seen() {
+fn pending_request_cannot_be_modified() {
     let mut cluster = strict();
     cluster.done(request("acme", "alpha", "drone-2", 1));
     let seen = kept(&cluster);
@@ -93,7 +93,7 @@ fn what_a_waiting_key_asks_for_stays_as_it_was_seen() {
     };
     cluster.done(higher);
     assert_eq!(kept(&cluster), seen);
-    // A denial applies to the key, whatever the node id.
+    // A denial applies to the key, whatever the node ID.
     cluster.done(deny("acme", "alpha", 1));
     let told = cluster.done(request("acme", "alpha", "hq", 1)).outcome;
     let Outcome::EnrollmentRequest(told) = told else { panic!("{told:?}") };
@@ -101,12 +101,12 @@ fn what_a_waiting_key_asks_for_stays_as_it_was_seen() {
 }
 
 #[test]
-fn no_source_takes_the_places_of_others_that_wait() {
+fn one_source_cannot_take_all_pending_request_slots() {
     let mut cluster = strict();
     let refused = Err(code::TOO_MANY_REQUESTS.to_owned());
     for number in 0..REQUESTS_PER_SOURCE_MAX {
         assert_eq!(ask(&mut cluster, "192.0.2.1", number), Ok(()));
-        // A single host has a whole network of 64 bits.
+        // A single host controls an entire /64 network.
         let address = format!("2001:db8::{number:x}");
         assert_eq!(ask(&mut cluster, &address, 100 + number), Ok(()));
     }
@@ -114,7 +114,7 @@ fn no_source_takes_the_places_of_others_that_wait() {
     assert_eq!(ask(&mut cluster, "2001:db8::ffff:0:0:1", 200), refused);
     assert_eq!(ask(&mut cluster, "192.0.2.2", 200), Ok(()));
     assert_eq!(ask(&mut cluster, "2001:db8:0:1::1", 201), Ok(()));
-    // A waiting device keeps its place, and a denial frees the place.
+    // A pending device keeps its slot, and a denial frees the slot.
     assert_eq!(ask(&mut cluster, "192.0.2.1", 0), Ok(()));
     cluster.done(deny_key(key(0)));
     assert_eq!(ask(&mut cluster, "192.0.2.1", 202), Ok(()));
@@ -138,7 +138,7 @@ fn a_formation_keeps_a_bounded_number_of_requests() {
 }
 
 #[test]
-fn the_oldest_denied_request_gives_way_to_a_new_one() {
+fn oldest_denied_request_is_evicted_by_a_new_one() {
     let mut cluster = strict();
     for number in 0..=DENIED_PER_FORMATION_MAX {
         cluster.now += 1;

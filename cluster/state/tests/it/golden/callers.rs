@@ -1,4 +1,4 @@
-//! Samples of what is stored about providers, roles, API tokens, sessions and approvals.
+//! Samples of the stored types for providers, roles, API tokens, sessions and approvals.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::MeshNodeId;

@@ -1,10 +1,10 @@
-//! Which types must have golden bytes: all that the sources encode.
+//! Checks that every type that the sources encode has golden bytes.
 
 use std::fs;
 
 use super::{crate_root, read_golden};
 
-/// Types in a source file that derive `Encode`, each with its variants where it is an enum.
+/// Returns the types in a source file that derive `Encode`, with the variants of each enum.
 fn encoded_types(source: &str) -> Vec<(String, Vec<String>)> {
     let mut types: Vec<(String, Vec<String>)> = Vec::new();
     let (mut encoded, mut within_enum) = (false, false);
@@ -55,5 +55,5 @@ fn no_stored_type_or_variant_lacks_golden_bytes() {
             }
         }
     }
-    assert!(seen > 50, "only {seen} types were found: the sources look different now");
+    assert!(seen > 50, "found only {seen} types; the source layout may have changed");
 }

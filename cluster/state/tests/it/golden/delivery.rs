@@ -1,4 +1,4 @@
-//! Samples of what is stored about the state of sinks, seeks and catching up.
+//! Samples of the stored types for sink status, seeks and catching up.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::record::*;

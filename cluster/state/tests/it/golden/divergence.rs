@@ -1,4 +1,4 @@
-//! Samples of what is stored about diverged documents and the senders of events.
+//! Samples of the stored types for diverged documents and event senders.
 
 use peat_gateway_state::command::EventBody;
 use peat_gateway_state::ids::PublicKey;

@@ -1,4 +1,4 @@
-//! Samples of what enrolment stores.
+//! Samples of the stored types for enrollment.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::ScopedId;
@@ -9,7 +9,7 @@ use super::Samples;
 use crate::support::enroll::{self, by_token, key, node, signed, token_id};
 use crate::support::make::{app, hash, org};
 
-/// A sample of every command of enrolment.
+/// A sample of every enrollment command.
 pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let token = CreateToken {
         max_uses: Some(3),
@@ -180,7 +180,7 @@ fn add_rules(samples: &mut Samples) {
     let rule = AdmissionRule { id, terms: terms.clone(), stamp };
     samples.add("full", &rule);
     samples.add("full", &terms);
-    samples.add("full", &terms.allows.expect("the sample allows"));
+    samples.add("full", &terms.allows.expect("the sample is an allow rule"));
     samples.add("full", &*voucher);
     samples.add_variants(&[
         RuleChange::Create(terms.clone()),

@@ -1,4 +1,4 @@
-//! Samples of audit entries, of what stands beside the chains, and of jobs.
+//! Samples of audit entries, auxiliary audit records, and jobs.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::record::*;
@@ -48,7 +48,7 @@ pub(super) fn add(samples: &mut Samples) {
     ]);
 }
 
-/// Adds what one of these commands is made of, and the record that the command leaves.
+/// Adds the components of one of these commands, and the record that the command writes.
 pub(super) fn add_parts(samples: &mut Samples, command: Command) {
     let org_id = Some(org("acme"));
     match command {
@@ -62,7 +62,7 @@ pub(super) fn add_parts(samples: &mut Samples, command: Command) {
         }
         Command::SetForwarding(c) => {
             samples.add("full", &c);
-            let settings = c.settings.expect("the sample sets a forwarding");
+            let settings = c.settings.expect("the sample configures forwarding");
             samples.add("full", &settings);
             samples.add(
                 "full",

@@ -1,4 +1,4 @@
-//! Samples of what is stored about dead letters.
+//! Samples of the stored types for dead letters.
 
 use peat_gateway_state::Outcome;
 use peat_gateway_state::command::Refused;

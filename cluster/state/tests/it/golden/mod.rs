@@ -1,8 +1,8 @@
-//! Golden bytes: what one build wrote, every later build reads, and writes again the same.
+//! Golden bytes: every later build must decode what an earlier build wrote, and re-encode it identically.
 //!
-//! `tests/golden/<Type>.hex` has a line per sample: `v1 <label> <hex>`. A label of an enum begins with the variant's
-//! name. A type or variant in the sources without golden bytes fails the test; `UPDATE=1` adds missing samples and
-//! never changes existing samples.
+//! `tests/golden/<Type>.hex` has one line per sample: `v1 <label> <hex>`. An enum's label starts with the
+//! variant's name. A type or variant in the sources without golden bytes fails the test. `UPDATE=1` adds
+//! missing samples and never changes existing ones.
 
 mod callers;
 mod coverage;
@@ -34,7 +34,7 @@ use crate::support::make::{self, app, doc, hash, org, sink_id};
 #[derive(Default)]
 struct Samples(BTreeMap<String, Vec<(String, Vec<u8>, Check)>>);
 
-/// Decodes bytes and encodes the value again.
+/// Decodes bytes and re-encodes the value.
 type Check = fn(&[u8]) -> Result<Vec<u8>, String>;
 
 impl Samples {
@@ -57,7 +57,7 @@ impl Samples {
         for value in values {
             let shown = format!("{value:?}");
             let end = shown.find(|c: char| !c.is_alphanumeric()).unwrap_or(shown.len());
-            self.add(shown.get(..end).expect("it ends at a character"), value);
+            self.add(shown.get(..end).expect("it is a char boundary"), value);
         }
     }
 }
@@ -446,7 +446,7 @@ fn records(samples: &mut Samples) {
 }
 
 fn crate_root() -> PathBuf {
-    std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo names it when it runs tests").into()
+    std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it when it runs tests").into()
 }
 
 fn golden_file(name: &str) -> PathBuf {
@@ -470,7 +470,7 @@ fn unhex(text: &str) -> Vec<u8> {
 fn read_golden(name: &str) -> BTreeMap<String, Vec<u8>> {
     let text = fs::read_to_string(golden_file(name)).unwrap_or_default();
     let line = |line: &str| {
-        let (label, bytes) = line.rsplit_once(' ').expect("a line has three words");
+        let (label, bytes) = line.rsplit_once(' ').expect("a line has three fields");
         (label.to_owned(), unhex(bytes))
     };
     text.lines().map(line).collect()
@@ -489,7 +489,7 @@ fn golden_bytes_of_every_type_are_read_and_written_the_same() {
             let Some(written) = golden.get(&key) else {
                 panic!("{name} has no golden bytes '{key}'; write them with UPDATE=1")
             };
-            assert_eq!(hex(written), hex(&bytes), "{name} '{key}' is written differently now");
+            assert_eq!(hex(written), hex(&bytes), "the encoding of {name} '{key}' has changed");
             assert_eq!(check(written).as_ref(), Ok(written), "{name} '{key}'");
         }
         if update {

@@ -1,4 +1,4 @@
-//! Samples of what is stored for peat-node: wrapped content, and devices without certificates.
+//! Samples of the stored types for peat-node: wrapped content, and devices without certificates.
 
 use peat_gateway_state::command::{CreateSink, UpdateSink};
 use peat_gateway_state::record::{Document, Peer, RunEvent, Wrapping};

@@ -1,4 +1,4 @@
-//! Samples of what is stored about keys that seal secrets.
+//! Samples of the stored types for encryption keys.
 
 use peat_gateway_state::Outcome;
 use peat_gateway_state::ids::NodeId;
@@ -26,7 +26,7 @@ fn rewrap() -> KeyRewrap {
     }
 }
 
-/// Adds the samples of key reports and re-wrapping.
+/// Adds the samples of key reports and rewrap.
 pub(super) fn add(samples: &mut Samples) {
     samples.add("full", &rewrap());
     samples.add_variants(&[Outcome::Rewrap(rewrap())]);

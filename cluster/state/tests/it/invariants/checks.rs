@@ -1,4 +1,4 @@
-//! What must hold after every entry, recomputed from the rows alone.
+//! Invariants that must hold after every entry, recomputed from the rows alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,15 +14,15 @@ use super::{enrolling, sealing};
 use crate::support::make::{app, org};
 use crate::support::{Cluster, Rows};
 
-/// The checks' memory of earlier entries.
+/// State that the checks carry over from earlier entries.
 #[derive(Default)]
 pub(crate) struct Checks {
-    /// The events journalled since each formation's creation. A recreated formation may journal them again.
+    /// The events journaled since each formation's creation. A recreated formation may journal them again.
     journalled: BTreeMap<(OrgId, AppId), BTreeSet<Hash32>>,
 }
 
 impl Checks {
-    /// Checks all that must hold after an entry.
+    /// Checks all invariants after an entry.
     pub(crate) fn after(
         &mut self,
         before: &Rows,
@@ -70,14 +70,14 @@ impl Checks {
                 if event.sequence > known {
                     let life = (id.clone(), event.event.app_id.clone());
                     let fresh = self.journalled.entry(life).or_default();
-                    assert!(fresh.insert(event.event.event_id), "{event:?} is there twice");
+                    assert!(fresh.insert(event.event.event_id), "{event:?} is a duplicate");
                 }
             }
         }
     }
 }
 
-/// The version never goes down. A command that needs a newer version is refused, unless the command
+/// The version never decreases. A command that requires a newer version is rejected, unless the command
 /// sets the version.
 fn nothing_is_newer_than_the_cluster(
     before: &Rows,
@@ -87,11 +87,11 @@ fn nothing_is_newer_than_the_cluster(
     rows: &Rows,
 ) {
     let settings =
-        |rows| query::settings(rows).expect("rows in memory are read").expect("are there");
+        |rows| query::settings(rows).expect("rows in memory are read").expect("settings exist");
     let (old, new) = (settings(before), settings(rows));
-    assert!(new.version >= old.version, "the version went down");
+    assert!(new.version >= old.version, "the version decreased");
     let too_new = envelope.version > old.version && !envelope.command.sets_version();
-    // A retry gets the answer kept under its key, regardless of the version.
+    // A retry gets the result stored under its key, regardless of the version.
     if too_new && !repeated {
         assert!(matches!(applied.outcome, Outcome::Refused(_)), "{envelope:?}: {applied:?}");
     }
@@ -125,7 +125,7 @@ fn cursor(rows: &Rows, id: &OrgId, sink: &Sink) -> Option<Cursor> {
     query::cursor(rows, id, &sink.sink_id).expect("rows in memory are read")
 }
 
-/// The rows of a space within an organisation.
+/// The rows of a space within an organization.
 fn of_org<'r>(rows: &'r Rows, space: Space, id: &OrgId) -> Vec<(&'r [u8], &'r [u8])> {
     let (start, end) = keys::organization_range(id);
     let within = |key: &[u8]| start.as_slice() <= key && key < end.as_slice();
@@ -166,13 +166,13 @@ fn clock_moves_forward(before: &Rows, cluster: &Cluster) {
 
 fn kept_answers_and_expiries_match(rows: &Rows) {
     let answers = rows.of(Space::Idempotency).into_iter().map(|(key, value)| {
-        let record: IdempotencyRecord = codec::decode(value).expect("an answer is a record");
+        let record: IdempotencyRecord = codec::decode(value).expect("a valid idempotency record");
         (record.expires_at, key)
     });
     let expiries = rows
         .of(Space::IdempotencyExpiry)
         .into_iter()
-        .map(|(key, _)| keys::idempotency_of_expiry(key).expect("an expiry names an answer"));
+        .map(|(key, _)| keys::idempotency_of_expiry(key).expect("a valid expiry key"));
     assert_eq!(answers.collect::<BTreeSet<_>>(), expiries.collect::<BTreeSet<_>>());
     let forgotten = query::clock(rows).expect("rows in memory are read").forgotten_before;
     assert!(rows.of(Space::IdempotencyExpiry).first().is_none_or(|(key, _)| {
@@ -196,11 +196,10 @@ fn mesh_ids_match_formations(rows: &Rows) {
     assert_eq!(stored, owners);
 }
 
-/// Every formation has a slot for itself from version 5 on, and none before; a formation's slot
-/// never changes.
+/// Every formation has a dedicated slot since version 5, and none before. A formation's slot never changes.
 fn slots_match_formations(before: &Rows, rows: &Rows) {
     let version =
-        query::settings(rows).expect("rows in memory are read").expect("are there").version;
+        query::settings(rows).expect("rows in memory are read").expect("settings exist").version;
     let mut owners = BTreeMap::new();
     for id in ORGS.map(org) {
         for Formation { app_id, mesh_id, mesh_slot, created_at, .. } in formations(rows, &id) {
@@ -241,7 +240,7 @@ fn counters_equal_a_recount(rows: &Rows, id: &OrgId) {
             let kept =
                 [Space::OrganizationCounters, Space::Audit, Space::AuditHead, Space::AuditMark];
             if !kept.contains(space) && ![Space::MeshId, Space::MeshSlot].contains(space) {
-                assert!(of_org(rows, *space, id).is_empty(), "{space:?} of a deleted organisation");
+                assert!(of_org(rows, *space, id).is_empty(), "{space:?} of a deleted organization");
             }
         }
     }
@@ -262,10 +261,10 @@ fn journal_is_gapless(before: &Rows, rows: &Rows, id: &OrgId) {
     }
 }
 
-/// Without a sequence of its own, a document would be left out of catching up by content.
+/// Without a unique sequence, a document would be skipped when a sink catches up by content.
 fn each_document_has_a_sequence_of_its_own(rows: &Rows, id: &OrgId) {
     let version =
-        query::settings(rows).expect("rows in memory are read").expect("are there").version;
+        query::settings(rows).expect("rows in memory are read").expect("settings exist").version;
     let numbered =
         query::documents_changed_after(rows, id, 0, usize::MAX).expect("rows in memory are read");
     assert_eq!(
@@ -291,7 +290,7 @@ fn quotas_hold_where_something_grew(before: &Rows, rows: &Rows, id: &OrgId) {
     }
 }
 
-/// INV-4, for cursors of sinks that were there before and stay in their round.
+/// INV-4, for cursors of sinks that existed before the entry and stay in the same round.
 fn cursors_do_not_go_back(before: &Rows, rows: &Rows, id: &OrgId) {
     for sink in sinks(before, id) {
         let Some(new) = cursor(rows, id, &sink) else {
@@ -311,7 +310,7 @@ fn cursors_do_not_go_back(before: &Rows, rows: &Rows, id: &OrgId) {
             let last = counters(rows, id).journal_last;
             assert!((1..=last).all(|sequence| !covered(&old, sequence) || covered(&new, sequence)));
         }
-        assert!(!covered(&new, new.acknowledged + 1), "{new:?} isn't in its simplest form");
+        assert!(!covered(&new, new.acknowledged + 1), "{new:?} is not normalized");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Generated steps of enrolment, and what must hold of its rows after every entry.
+//! Generated enrollment steps, and the invariants of enrollment rows after every entry.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::support::enroll::{self, by_token, signed};
 use crate::support::make;
 use crate::support::{Cluster, Rows};
 
-/// Mesh nodes and tokens have few names, and there are few keys.
+/// Small pools of mesh node names, token names and keys.
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const TOKENS: [&str; 2] = ["T1", "T2"];
 const KEYS: u64 = 4;
@@ -182,7 +182,7 @@ pub(crate) fn rows_match_each_other(before: &Rows, rows: &Rows, org: &OrgId, app
 
     for revocation in query::revocations(rows, org, app, None, usize::MAX).expect(read) {
         let last = query::revoked_key(rows, org, app, &revocation.node_id).expect(read);
-        let last = last.expect("a node id of a revoked key is known");
+        let last = last.expect("a revoked key's node ID is indexed");
         let last = query::revocation(rows, org, app, &last).expect(read).expect("it is revoked");
         assert!(last.node_id == revocation.node_id && last.revoked_at >= revocation.revoked_at);
     }
@@ -199,12 +199,12 @@ pub(crate) fn rows_match_each_other(before: &Rows, rows: &Rows, org: &OrgId, app
     assert!(counters.certificates <= old.certificates || counters.certificates <= max);
 }
 
-/// Every token belongs to a formation that is there.
+/// Every token belongs to an existing formation.
 pub(crate) fn no_token_outlives_its_formation(rows: &Rows) {
     let owners: BTreeSet<_> = rows
         .of(Space::EnrollmentToken)
         .into_iter()
-        .map(|(_, value)| codec::decode::<EnrollmentToken>(value).expect("a token is a record"))
+        .map(|(_, value)| codec::decode::<EnrollmentToken>(value).expect("a valid token record"))
         .map(|token| (token.org_id, token.app_id))
         .collect();
     for (org, app) in owners {

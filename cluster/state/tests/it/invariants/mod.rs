@@ -1,4 +1,4 @@
-//! Generated command sequences hold the promises that are the state machine's (INV-3 to 5, 9 to 11).
+//! Generated command sequences uphold the state machine's guarantees (INV-3 to 5, 9 to 11).
 
 mod checks;
 mod enrolling;
@@ -18,15 +18,15 @@ use self::checks::Checks;
 use self::steps::{Step, steps};
 use crate::support::{Cluster, Rows, replay};
 
-/// Rows that a refused or repeated command may change: the clock, forgotten answers, its own answer
-/// and its audit entry. A refused command also deletes its staged parts.
+/// Rows that a rejected or retried command may change: the clock, purged idempotency records, its own
+/// idempotency record and its audit entry. A rejected command also deletes its staged parts.
 const TRACE: [Space; 5] =
     [Space::Cluster, Space::Audit, Space::AuditHead, Space::Idempotency, Space::IdempotencyExpiry];
 
-/// Runs in which every kind of command must have been done once.
+/// Maximum number of runs within which every kind of command must succeed once.
 const MOST_RUNS: usize = 4_000;
 
-/// Applies steps; `check` sees the rows before, what came out, and the cluster after.
+/// Applies steps. `check` receives the rows before each step, the result, and the cluster after it.
 fn run(
     steps: &[Step],
     mut check: impl FnMut(&Rows, &peat_gateway_state::Envelope, &peat_gateway_state::Applied, &Cluster),
@@ -95,10 +95,10 @@ proptest! {
     }
 }
 
-/// Without this the other tests could hold because nothing ever happens.
+/// Without this, the other tests could pass vacuously.
 #[test]
-fn generated_steps_get_every_kind_of_command_done() {
-    // The cluster starts initialised, and the other commands here change only rows that any command
+fn every_kind_of_command_succeeds_in_generated_steps() {
+    // The cluster starts initialized, and the other commands here change only rows that any command
     // may change.
     let invisible = [
         "InitializeCluster",
@@ -114,7 +114,7 @@ fn generated_steps_get_every_kind_of_command_done() {
         .filter(|name| !invisible.contains(&name.as_str()))
         .collect();
     let mut runner = TestRunner::deterministic();
-    // Most commands succeed within a few runs, but a denial needs a waiting request.
+    // Most commands succeed within a few runs, but a denial needs a pending request.
     for _ in 0..MOST_RUNS {
         if missing.is_empty() {
             return;
@@ -128,5 +128,5 @@ fn generated_steps_get_every_kind_of_command_done() {
             }
         });
     }
-    assert!(missing.is_empty(), "never done in {MOST_RUNS} runs: {missing:?}");
+    assert!(missing.is_empty(), "never succeeded in {MOST_RUNS} runs: {missing:?}");
 }

@@ -1,4 +1,4 @@
-//! Generated steps of keys that seal secrets.
+//! Generated steps for encryption keys.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::NodeId;
@@ -63,7 +63,7 @@ impl Action {
     }
 }
 
-/// Whether a re-wrapping was finished between two states.
+/// Whether a rewrap was finished between two states.
 pub(crate) fn finished(before: &Rows, rows: &Rows) -> bool {
     let finished = |rows: &Rows| {
         let rewrap = query::key_rewrap(rows).expect("rows in memory are read");

@@ -1,4 +1,4 @@
-//! Generated steps: small numbers that become commands against the present state.
+//! Generated steps: small numbers that are turned into commands for the current state.
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::ids::NodeId;
@@ -10,7 +10,7 @@ use super::{enrolling, sealing};
 use crate::support::Cluster;
 use crate::support::make::{self, app, doc, org, sink_id};
 
-/// Organisations, formations, sinks and documents have few names, so that steps meet.
+/// Organizations, formations, sinks and documents use small pools of names, so that steps interact.
 pub(crate) const ORGS: [&str; 2] = ["acme", "acmf"];
 pub(crate) const APPS: [&str; 2] = ["alpha", "alphb"];
 const SINKS: [&str; 2] = ["S1", "S2"];
@@ -24,11 +24,11 @@ pub(crate) struct Step {
     sink: usize,
     /// Chooses the action's remaining parameters.
     number: u64,
-    /// Ms by which the leader's clock moves first; it may go back.
+    /// How far the leader's clock moves before the step, in ms; may be negative.
     clock: i64,
-    /// An idempotency key and a body, each one of few.
+    /// An idempotency key and a body, each from a small pool.
     retry: Option<(u8, u8)>,
-    /// Whether leader work carries an old epoch.
+    /// Whether a leader-only command carries a stale epoch.
     stale: bool,
     action: Action,
 }
@@ -75,7 +75,7 @@ fn document() -> impl Strategy<Value = usize> {
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    // Mostly a run of events from the first, else few would have their ancestors.
+    // Usually start at the first event, or few events would have their ancestors.
     let start = prop_oneof![3 => Just(0u8), 2 => 0u8..12];
     let events =
         (start, 1u8..6).prop_map(|(start, count)| (start..12.min(start + count)).collect());
@@ -113,7 +113,7 @@ fn step() -> impl Strategy<Value = Step> {
     ];
     let retry = prop_oneof![2 => Just(None), 1 => (0u8..3, 0u8..2).prop_map(Some)];
     let clock = prop_oneof![8 => -2i64..50, 1 => Just(70_000i64)];
-    // The first of each name is chosen often, so that much happens in one place.
+    // Favor the first name in each pool, so that many steps target the same resources.
     let first = || prop_oneof![3 => Just(0usize), 1 => Just(1usize)];
     let around = (first(), first(), 0..SINKS.len(), 0u64..16, clock, retry);
     let stale = prop_oneof![12 => Just(false), 1 => Just(true)];
@@ -263,7 +263,7 @@ impl Step {
                     ahead.push((above + gap % 3, above + gap % 3 + length % 3));
                     above += gap % 3 + length % 3 + 1;
                 }
-                // Sometimes the cursor tries to move backwards.
+                // Sometimes the cursor tries to move backward.
                 let acknowledged = acknowledged.saturating_sub(number / 12);
                 make::commit(fence, vec![make::advance(org_id, sink, acknowledged, &ahead)])
             }

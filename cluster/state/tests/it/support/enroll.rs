@@ -1,4 +1,4 @@
-//! Short constructors for enrolment commands.
+//! Short constructors for enrollment commands.
 
 use peat_gateway_state::Command;
 use peat_gateway_state::command::*;
@@ -47,7 +47,7 @@ pub(crate) fn issue(
     })
 }
 
-/// The entitlement by a token whose secret is its id.
+/// The entitlement by a token whose secret is its ID.
 pub(crate) fn by_token(id: &str) -> Entitlement {
     Entitlement::Token { token_id: token_id(id), secret_hash: hash(id) }
 }
@@ -77,7 +77,7 @@ pub(crate) fn revoke(org_id: &str, app_id: &str, node_id: &str, eject: bool) -> 
     })
 }
 
-/// Ejects a key that has the node id, or had it.
+/// Ejects a current or former key of the node ID.
 pub(crate) fn eject(org_id: &str, app_id: &str, node_id: &str, subject: u8) -> Command {
     match revoke(org_id, app_id, node_id, true) {
         Command::RevokeCertificate(revoke) => {
@@ -87,7 +87,7 @@ pub(crate) fn eject(org_id: &str, app_id: &str, node_id: &str, subject: u8) -> C
     }
 }
 
-/// A token whose secret is its id, for any number of uses.
+/// A token whose secret is its ID, for any number of uses.
 pub(crate) fn new_token(org_id: &str, app_id: &str, id: &str) -> CreateToken {
     CreateToken {
         org_id: org(org_id),
@@ -154,7 +154,7 @@ pub(crate) fn reopen(org_id: &str, app_id: &str, subject: u8) -> Command {
     })
 }
 
-/// Terms that give in `alpha`, for proofs of `sso`, the rights that [`signed`] has.
+/// A rule definition that grants credentials from `sso` the tier and permissions of [`signed`] in `alpha`.
 pub(crate) fn rule_terms() -> RuleTerms {
     RuleTerms {
         label: "pilots".into(),
@@ -179,7 +179,7 @@ pub(crate) fn change_rule(id: &str, change: RuleChange) -> Command {
     })
 }
 
-/// Says that the rule `R1` admitted a proof of the provider `sso`.
+/// Attests that the rule `R1` admitted a credential from the provider `sso`.
 pub(crate) fn voucher(proof: &str) -> Box<Voucher> {
     Box::new(Voucher {
         idp_id: "sso".into(),

@@ -27,7 +27,7 @@ pub(crate) fn sha256(bytes: &[u8]) -> Hash32 {
     Hash32(Sha256::digest(bytes).into())
 }
 
-/// Returns the hash that stands for `text` in tests.
+/// Returns the hash that represents `text` in tests.
 pub(crate) fn hash(text: &str) -> Hash32 {
     sha256(text.as_bytes())
 }
@@ -208,7 +208,7 @@ pub(crate) fn change(name: &str, deps: &[&str]) -> NewEvent {
     }
 }
 
-/// A snapshot with one head, both named by text.
+/// A snapshot with one head. Its hash and the head are derived from `head`.
 pub(crate) fn snapshot(head: &str, saved: &[u8]) -> NewEvent {
     NewEvent {
         change_hash: sha256(&hash(head).0),
@@ -281,13 +281,13 @@ pub(crate) fn commit(fence: Fence, advances: Vec<CursorAdvance>) -> Command {
     Command::CommitCursors(CommitCursors { fence, advances })
 }
 
-/// Says what became of refused events of `acme/S1`.
+/// Reports the outcome of rejected events for `acme/S1`.
 pub(crate) fn settle(fence: Fence, report: LetterReport) -> Command {
     let (org_id, sink_id) = (org("acme"), sink_id("S1"));
     Command::SettleLetters(SettleLetters { fence, org_id, sink_id, report })
 }
 
-/// An event that was refused after `attempts` tries. With 0 tries, the event only waits.
+/// An event that was rejected after `attempts` attempts. With 0 attempts, it is only blocked by another.
 pub(crate) fn refused(sequence: u64, attempts: u32, answer: &str) -> Refused {
     Refused { sequence, attempts, answer: answer.into(), staged: None, answer_headers: None }
 }
@@ -343,7 +343,7 @@ pub(crate) fn begin_rewrap(key: &str) -> Command {
     })
 }
 
-/// A row of `org app` in [`peat_gateway_state::Space::Genesis`] that gets another envelope.
+/// A row of `org app` in [`peat_gateway_state::Space::Genesis`] with a replacement envelope.
 pub(crate) fn rewrapped(
     org_id: &str,
     app_id: &str,
@@ -358,7 +358,7 @@ pub(crate) fn rewrapped(
     }
 }
 
-/// A step that ends a pass and found nothing.
+/// A step that completes a pass without finding anything.
 pub(crate) fn rewrap_step(fence: Fence, rewrap: u64) -> RewrapSecrets {
     RewrapSecrets {
         fence,

@@ -1,4 +1,4 @@
-//! A cluster of one in memory: rows, a state hash, and entries applied one after another.
+//! An in-memory single-node cluster: rows, a state hash, and entries applied sequentially.
 
 pub(crate) mod enroll;
 pub(crate) mod make;
@@ -38,8 +38,8 @@ impl Rows {
         rows.map(|((_, key), value)| (key.as_slice(), value.as_slice())).collect()
     }
 
-    /// Returns a copy without some spaces. Leaving out `AuditHead` also strips the chain ends from
-    /// organisations' rows.
+    /// Returns a copy without some key spaces. Omitting `AuditHead` also strips the chain heads from
+    /// organization rows.
     pub(crate) fn without(&self, spaces: &[Space]) -> Rows {
         let mut rows = self.clone();
         rows.0.retain(|(space, _), _| !spaces.contains(space));
@@ -47,7 +47,7 @@ impl Rows {
             for (_, value) in
                 rows.0.iter_mut().filter(|((space, _), _)| *space == Space::Organization)
             {
-                let row: OrganizationRow = codec::decode(value).expect("an organisation's row");
+                let row: OrganizationRow = codec::decode(value).expect("an organization's row");
                 *value = codec::encode(&row.organization);
             }
         }
@@ -125,7 +125,7 @@ impl Cluster {
         Self::new_at(VERSION)
     }
 
-    /// Returns a cluster of the given version, initialised and with a claimed epoch.
+    /// Returns a cluster of the given version, initialized and with a claimed epoch.
     pub(crate) fn new_at(version: u16) -> Self {
         let mut cluster = Self::empty();
         cluster.initialize_at(version);
@@ -133,12 +133,12 @@ impl Cluster {
         cluster
     }
 
-    /// A state with the organisation `acme`, its formation `alpha` and its file sink `S1`.
+    /// A state with the organization `acme`, its formation `alpha` and its file sink `S1`.
     pub(crate) fn with_acme() -> Self {
         Self::with_acme_at(VERSION)
     }
 
-    /// Returns a cluster of the given version with organisation `acme`, a formation and a sink.
+    /// Returns a cluster of the given version with organization `acme`, a formation and a sink.
     pub(crate) fn with_acme_at(version: u16) -> Self {
         let mut cluster = Self::new_at(version);
         cluster.done(make::create_organization("acme"));
@@ -147,18 +147,18 @@ impl Cluster {
         cluster
     }
 
-    /// Writes the first settings.
+    /// Writes the initial settings.
     pub(crate) fn initialize(&mut self) -> Applied {
         self.initialize_at(VERSION)
     }
 
-    /// Writes the first settings of a cluster of this version.
+    /// Writes the initial settings for a cluster of this version.
     pub(crate) fn initialize_at(&mut self, version: u16) -> Applied {
         let settings = ClusterSettings { version, ..make::settings() };
         self.send(Command::InitializeCluster(InitializeCluster { term: self.term, settings }))
     }
 
-    /// Claims an epoch in the present term.
+    /// Claims an epoch in the current term.
     pub(crate) fn claim(&mut self) -> Applied {
         let claim = ClaimEpoch { term: self.term, node: NodeId(7) };
         let applied = self.send(Command::ClaimEpoch(claim));
@@ -180,25 +180,25 @@ impl Cluster {
 
     /// Applies an envelope as the next entry.
     pub(crate) fn send_envelope(&mut self, envelope: &Envelope) -> Applied {
-        self.apply_bytes(codec::encode(envelope)).expect("the envelope is understood")
+        self.apply_bytes(codec::encode(envelope)).expect("the envelope is valid")
     }
 
-    /// Applies a command that must be done.
+    /// Applies a command that must succeed.
     #[track_caller]
     pub(crate) fn done(&mut self, command: Command) -> Applied {
         let applied = self.send(command.clone());
         if let Outcome::Refused(refusal) = &applied.outcome {
-            panic!("{command:?} was refused: {refusal:?}");
+            panic!("{command:?} was rejected: {refusal:?}");
         }
         applied
     }
 
-    /// Applies a command that must be refused; returns the code.
+    /// Applies a command that must be rejected; returns the code.
     #[track_caller]
     pub(crate) fn refused(&mut self, command: Command) -> String {
         match self.send(command.clone()).outcome {
             Outcome::Refused(refusal) => refusal.code,
-            outcome => panic!("{command:?} was not refused: {outcome:?}"),
+            outcome => panic!("{command:?} was not rejected: {outcome:?}"),
         }
     }
 
@@ -220,7 +220,7 @@ impl Cluster {
     }
 }
 
-/// Applies a log in batches whose sizes come from `sizes`, again and again.
+/// Applies a log in batches, cycling through `sizes` for the batch sizes.
 pub(crate) fn replay(log: &[(EntryPosition, Vec<u8>)], sizes: &[usize]) -> (Rows, StateHash) {
     let mut rows = Rows::default();
     let mut hash = StateHash::default();
