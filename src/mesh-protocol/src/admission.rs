@@ -1,19 +1,19 @@
-//! Enrolment over QUIC: how devices that are no members yet reach the node that admits them.
+//! Enrollment over QUIC: how a device that isn't a member yet contacts the enrollment server.
 //!
 //! ```text
-//!   device                                           whoever admits
+//!   device                                           enrollment server
 //!     │ connect, one stream: request, finish ──────────►│ read, check the signature
 //!     │                                                 │ Enroll::enroll decides
 //!     │◄────────────────────────────── response, finish │
-//!     │ close ─────────────────────────────────────────►│ only now the connection ends
+//!     │ close ─────────────────────────────────────────►│ the connection stays open until here
 //! ```
 //!
-//! Published services close the connection right after writing, and the close can overtake the
-//! response: the device is admitted and never knows. Here the connection stays open until the
-//! device closes it or a time limit passes.
+//! In released peat-mesh versions, the server closes the connection right after writing. The close can
+//! overtake the response, so the device never learns that it was admitted. Here the connection stays open
+//! until the device closes it or a timeout expires.
 //!
-//! Anybody may ask, so everything is limited: how many at once, how long each step takes, how much is
-//! read. What is no valid request is denied with the reason; [`Enroll`] learns that, and decides nothing.
+//! Requests are unauthenticated, so concurrency, the duration of each step, and the bytes read are all limited.
+//! An invalid request is denied with a reason. [`Enroll`] is notified of it but makes no decision.
 
 use std::error::Error;
 use std::fmt::Debug;
@@ -34,59 +34,59 @@ use crate::enrollment::{
 use crate::link::remote_address;
 use crate::link_error::LinkError;
 
-/// How many devices may be enrolling at once; a further one is turned away and should try again.
+/// Maximum number of concurrent enrollments. Further devices are rejected and should retry.
 pub const ENROLLMENTS_MAX: usize = 64;
-/// How long a device may take from its connection to the end of its request; then it is turned away.
+/// Timeout for a device to send its whole request after connecting.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a decision may take; then the device is told to ask again.
+/// Timeout for a decision. After it, the device is told to retry.
 pub const DECISION_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a device may take to read its response and to close; then the connection ends.
+/// Timeout for a device to read its response and close the connection.
 pub const FAREWELL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a device waits for its response.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(45);
-/// How much of an oversized request is read and thrown away, in bytes. Most devices read the refusal only
-/// when they have written everything.
+/// Maximum number of bytes of an oversized request that are read and discarded. Most devices read the
+/// rejection only after they have written the whole request.
 const DISCARDED_BYTES_MAX: u64 = 1 << 20;
 
 /// Decides which devices are admitted to a mesh.
 pub trait Enroll: Debug + Send + Sync {
-    /// Decides about a request whose signature is that of its key. It may be dropped after
-    /// [`DECISION_TIMEOUT`]; the device then asks again with the same request.
+    /// Decides on a request whose signature has been verified. The future may be dropped after
+    /// [`DECISION_TIMEOUT`], in which case the device retries the same request.
     fn enroll(
         &self,
         request: EnrollmentRequest,
         from: Option<SocketAddr>,
     ) -> BoxFuture<'_, EnrollmentResponse>;
 
-    /// Reports a request that was denied as unreadable, or as not signed by the named key. Must not
+    /// Reports a request that was denied because it is malformed or not signed by its subject key. Must not
     /// block.
     fn refused(&self, why: &EnrollmentError, from: Option<SocketAddr>);
 }
 
-/// A device got no response. It may have been admitted all the same: ask again, with the same key.
+/// The device received no response. It may still have been admitted, so retry with the same key.
 #[derive(Debug, thiserror::Error)]
 pub enum NoResponse {
-    /// The admitting node was not reached, or turned the device away.
-    #[error("enrol: nobody was asked")]
+    /// The server was unreachable or rejected the connection.
+    #[error("failed to enroll: could not connect to the enrollment server")]
     NotReached(#[source] LinkError),
-    /// The connection ended before the whole response came.
-    #[error("enrol: the connection was lost before the response came")]
+    /// The connection closed before the whole response arrived.
+    #[error("failed to enroll: the connection was lost before the response arrived")]
     Lost(#[source] io::Error),
-    /// Nothing came in time.
-    #[error("enrol: no response within {RESPONSE_TIMEOUT:?}")]
+    /// The response timed out.
+    #[error("failed to enroll: no response within {RESPONSE_TIMEOUT:?}")]
     Timeout,
-    /// What came is no response.
+    /// The response is malformed.
     #[error(transparent)]
     Malformed(#[from] EnrollmentError),
 }
 
-/// Serves one device until it closes the connection, or a time limit does.
+/// Serves one device until it closes the connection or a timeout expires.
 pub(crate) async fn admit(connection: Connection, enroll: &dyn Enroll) {
     let from = remote_address(&connection);
     match serve(&connection, enroll, from).await {
         Ok(()) => connection.close(0_u32.into(), b"enrolment ended"),
         Err(error) => {
-            tracing::debug!(error = &*error, ?from, "a device that wanted to enrol was lost");
+            tracing::debug!(error = &*error, ?from, "lost connection to an enrolling device");
             connection.close(0_u32.into(), b"no enrolment request came");
         }
     }
@@ -117,11 +117,11 @@ async fn serve(
         connection.closed().await;
         Ok(())
     };
-    // A device that doesn't close has had its time.
+    // It isn't an error if the device doesn't close the connection in time.
     timeout(FAREWELL_TIMEOUT, farewell).await.unwrap_or(Ok(()))
 }
 
-/// Returns a response to whatever came.
+/// Returns the response to a message, whether or not it is valid.
 async fn respond(
     message: Result<Zeroizing<Vec<u8>>, EnrollmentError>,
     enroll: &dyn Enroll,
@@ -140,18 +140,18 @@ async fn respond(
     if let Err(error) = request.verify() {
         return deny(error, timestamp_ms);
     }
-    // After a timeout the device may or may not be admitted, so only "ask again" is a true answer.
+    // After a timeout the device may or may not be admitted, so the only accurate response is pending.
     timeout(DECISION_TIMEOUT, enroll.enroll(request, from))
         .await
         .unwrap_or(EnrollmentResponse { decision: Decision::Pending, timestamp_ms })
 }
 
 async fn discard(receive: RecvStream) {
-    // The result doesn't matter: the connection ends either way.
+    // The result doesn't matter, because the connection is closed either way.
     drop(copy(&mut receive.take(DISCARDED_BYTES_MAX), &mut sink()).await);
 }
 
-/// Asks for admission over a connection, and closes it.
+/// Sends an enrollment request on a connection, reads the response, and closes the connection.
 pub(crate) async fn ask(
     connection: Connection,
     request: &EnrollmentRequest,
@@ -166,7 +166,7 @@ pub(crate) async fn ask(
         .await
         .map_err(|_| NoResponse::Timeout)?
         .map_err(NoResponse::Lost)?;
-    // This tells the other side that the response has come.
+    // Closing signals to the server that the response has arrived.
     connection.close(0_u32.into(), b"enrolment response received");
     Ok(EnrollmentResponse::decode(&message?)?)
 }
@@ -175,16 +175,16 @@ fn lost(error: ConnectionError) -> io::Error {
     io::Error::other(error)
 }
 
-/// Puts a message's length before it.
+/// Prefixes a message with its length.
 fn framed(message: &[u8]) -> Zeroizing<Vec<u8>> {
-    let length = u32::try_from(message.len()).expect("enrolment messages are limited to 64 KiB");
+    let length = u32::try_from(message.len()).expect("enrollment messages are limited to 64 KiB");
     let mut framed = Zeroizing::new(Vec::with_capacity(LENGTH_BYTES + message.len()));
     framed.extend_from_slice(&length.to_le_bytes());
     framed.extend_from_slice(message);
     framed
 }
 
-/// Reads a message after its length; the inner error if it announces more than is allowed.
+/// Reads a length-prefixed message. Returns the inner error if the length exceeds the limit.
 async fn read_message(
     receive: &mut (impl AsyncRead + Unpin),
 ) -> io::Result<Result<Zeroizing<Vec<u8>>, EnrollmentError>> {

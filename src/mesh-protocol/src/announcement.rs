@@ -1,4 +1,4 @@
-//! Certificates and revocations as documents: how the members of a mesh learn of them.
+//! Encodes certificates and revocations as documents, which is how they propagate through a mesh.
 //!
 //! ```text
 //!   certificates:<subject key in hex>   { cert_data, node_id, tier, subject, issuer, permissions, … }
@@ -30,7 +30,7 @@ pub(crate) fn fields(
     written_at_ms: u64,
 ) -> [(&'static str, Value); 8] {
     let claims = certificate.claims();
-    // Published nodes read signed numbers.
+    // Released peat-mesh versions read signed integers.
     let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX).into();
     [
         ("cert_data", STANDARD.encode(certificate.encode()).into()),
@@ -44,8 +44,8 @@ pub(crate) fn fields(
     ]
 }
 
-/// Returns the frame that announces a certificate as a whole document. Every sender makes the same
-/// bytes, so a mesh that hears several announcements has the document once.
+/// Returns the frame that announces a certificate as a whole document. The encoding is deterministic, so
+/// announcements from several senders result in a single document.
 #[must_use]
 pub fn announce(certificate: &MeshCertificate) -> Frame {
     let claims = certificate.claims();
@@ -53,8 +53,7 @@ pub fn announce(certificate: &MeshCertificate) -> Frame {
     whole(key(certificate), written, &fields(certificate, claims.issued_at_ms))
 }
 
-/// Returns the frame that tells a node that a key was revoked: the whole document, with the same
-/// bytes from every sender.
+/// Returns the frame that announces a key's revocation as a whole document. The encoding is deterministic.
 #[must_use]
 pub fn revoke(subject_key: &[u8; 32], reason: &str, timestamp_ms: u64) -> Frame {
     let subject = hex::encode(subject_key);
@@ -67,7 +66,7 @@ pub fn revoke(subject_key: &[u8; 32], reason: &str, timestamp_ms: u64) -> Frame 
     whole(key, (subject_key, timestamp_ms), &fields)
 }
 
-/// Makes a whole document. Each write time gets a new actor, because receivers would lack an
+/// Builds a whole document. Each write time gets a new actor, because receivers would lack an
 /// earlier change of the same actor.
 fn whole(key: String, (subject_key, at_ms): (&[u8; 32], u64), fields: &[(&str, Value)]) -> Frame {
     let actor = [subject_key.as_slice(), &at_ms.to_be_bytes()].concat();
@@ -77,7 +76,7 @@ fn whole(key: String, (subject_key, at_ms): (&[u8; 32], u64), fields: &[(&str, V
             Some(number) => ScalarValue::Int(number),
             None => value.as_str().unwrap_or_default().into(),
         };
-        document.put(ROOT, *name, value).expect("a new document takes any field");
+        document.put(ROOT, *name, value).expect("a new document accepts any field");
     }
     document.commit_with(CommitOptions::default().with_time(0));
     Frame { key, kind: FrameKind::StateSnapshot, payload: document.save().into() }
@@ -113,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revocation_is_told_with_the_same_bytes_each_time() {
+    fn a_revocation_is_announced_with_the_same_bytes_each_time() {
         let frame = revoke(&[5; 32], "not returned", 9);
         assert_eq!(frame, revoke(&[5; 32], "not returned", 9));
         assert_eq!(frame.key, format!("revocations:{}", "05".repeat(32)));

@@ -1,8 +1,8 @@
-//! Several frames in the payload of one ([`FrameKind::SyncBatch`]).
+//! Batches: several frames in the payload of one frame ([`FrameKind::SyncBatch`]).
 //!
-//! A node that is asked for everything puts all its documents into one batch of any size. So a
-//! receiver takes the entries from the stream one by one ([`read_start`]); only a batch already in
-//! memory is read as a whole ([`SyncBatch::decode`]).
+//! In response to a full sync request, a device sends all its documents in one batch of unbounded size. A
+//! receiver therefore streams the entries one by one ([`read_start`]). Only a batch that is already in memory
+//! is decoded as a whole ([`SyncBatch::decode`]).
 //!
 //! ```text
 //!   u64 BE batch id │ u64 BE created (ms) │ u8 ttl │ u32 BE entries │ entry … (laid out as frames)
@@ -14,18 +14,18 @@ use tokio::io::AsyncRead;
 use crate::frame::{FRAME_BYTES_MAX, Frame, FrameError, FrameKind, FrameLimits, read_exact};
 use crate::reader::{Missing, Reader};
 
-/// Key of frames with a batch.
+/// The key of batch frames.
 pub const BATCH_KEY: &str = "batch";
-/// The time to live that published nodes write; nothing decrements it.
+/// The time to live that released peat-mesh versions write. Nothing decrements it.
 pub const BATCH_TTL: u8 = 5;
-/// Most entries of a batch; a batch that announces more is refused. Without this bound, 64 MiB
+/// Maximum number of entries in a batch. A batch that declares more is rejected. Without this limit, 64 MiB
 /// could hold millions of tiny entries.
 pub const BATCH_ENTRIES_MAX: usize = 1 << 18;
 
-/// Bytes of a batch before its entries.
+/// Size of a batch's header in bytes.
 pub(crate) const START_BYTES: usize = 21;
 
-/// Reads what precedes a batch's entries from a stream, and returns how many entries are announced.
+/// Reads a batch's header from a stream, and returns the declared number of entries.
 pub(crate) async fn read_start<R: AsyncRead + Unpin>(
     stream: &mut R,
     limits: &FrameLimits,
@@ -36,17 +36,17 @@ pub(crate) async fn read_start<R: AsyncRead + Unpin>(
     Ok(u32::from_be_bytes([a, b, c, d]))
 }
 
-/// Whether entries of this kind count; published nodes skip others.
+/// Whether batch entries of this kind are processed. Released peat-mesh versions skip all others.
 pub(crate) fn takes(kind: FrameKind) -> bool {
     matches!(kind, FrameKind::DeltaSync | FrameKind::StateSnapshot | FrameKind::Tombstone)
 }
 
-/// Several frames that travel as one.
+/// Several frames that are sent as one.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct SyncBatch {
-    /// Often 0: of no use to tell batches apart.
+    /// Often 0, so it can't be used to distinguish batches.
     pub batch_id: u64,
-    /// When the sender made the batch, in milliseconds since 1970.
+    /// When the sender created the batch, in Unix ms.
     pub created_at_ms: u64,
     /// The batch's time-to-live byte; see [`BATCH_TTL`].
     pub ttl: u8,
@@ -54,23 +54,23 @@ pub struct SyncBatch {
     pub entries: Vec<Frame>,
 }
 
-/// A batch could not be written or read; none of its entries counts.
+/// A batch could not be encoded or decoded. None of its entries is used.
 #[derive(Debug, thiserror::Error)]
 pub enum BatchError {
-    /// The input ends inside a field.
-    #[error("decode a sync batch: it ends inside its {field}")]
+    /// The input is truncated.
+    #[error("failed to decode sync batch: truncated {field}")]
     Truncated {
-        /// The name of the field that was cut short.
+        /// The name of the truncated field.
         field: &'static str,
     },
     /// There are too many entries.
-    #[error("sync batch: {entries} entries are over the limit of {BATCH_ENTRIES_MAX}")]
+    #[error("invalid sync batch: {entries} entries exceed the limit of {BATCH_ENTRIES_MAX}")]
     TooManyEntries {
-        /// The number of entries that the batch has or announces.
+        /// The actual or declared number of entries.
         entries: usize,
     },
-    /// An entry is not a frame.
-    #[error("sync batch: entry {index} is not a frame")]
+    /// An entry is not a valid frame.
+    #[error("invalid sync batch: entry {index} is not a valid frame")]
     Entry {
         /// The position of the bad entry in the batch.
         index: usize,
@@ -78,14 +78,14 @@ pub enum BatchError {
         #[source]
         source: FrameError,
     },
-    /// Something follows the last entry.
-    #[error("decode a sync batch: {bytes} bytes follow its last entry")]
+    /// There are trailing bytes after the last entry.
+    #[error("failed to decode sync batch: {bytes} trailing bytes after the last entry")]
     Trailing {
-        /// The number of surplus bytes.
+        /// The number of trailing bytes.
         bytes: usize,
     },
-    /// The batch does not fit a frame.
-    #[error("encode a sync batch: its entries are over the {FRAME_BYTES_MAX} bytes of a frame")]
+    /// The batch does not fit in a frame.
+    #[error("failed to encode sync batch: it exceeds the frame limit of {FRAME_BYTES_MAX} bytes")]
     TooLong,
 }
 
@@ -96,10 +96,10 @@ impl From<Missing> for BatchError {
 }
 
 impl SyncBatch {
-    /// Reads a frame's payload; the entries share its memory.
+    /// Decodes a frame's payload. The entries share its memory.
     ///
     /// # Errors
-    /// The payload is not a batch: nothing in it can be trusted.
+    /// The payload is not a valid batch, so none of it can be trusted.
     pub fn decode(payload: &Bytes) -> Result<Self, BatchError> {
         let mut reader = Reader::new(payload);
         let batch_id = reader.u64_be("id")?;

@@ -1,23 +1,23 @@
-//! Which certificates a member trusts.
+//! The set of certificates that a member trusts.
 //!
 //! ```text
 //!   authority ──signs──► certificate                          trusted
 //!   authority ──signs──► certificate with ENROLL ──signs──► certificate     trusted, in this order
-//!   anybody   ──signs──► certificate of itself                refused
+//!   any key   ──signs──► its own certificate                  rejected
 //! ```
 //!
-//! The last line differs from published libraries, which accept every certificate that is signed by
-//! its own subject: anybody with a key would be an authority. Here such a certificate is accepted
-//! only if its key was named as an authority from outside.
+//! The last case differs from released peat-mesh versions, which accept every self-signed certificate and so
+//! let any key act as an authority. Here a self-signed certificate is accepted only if its key was explicitly
+//! configured as an authority.
 
 use std::collections::{BTreeSet, HashMap};
 
 use crate::certificate::{CertificateError, MeshCertificate, Permissions};
 
-/// The authorities of a mesh, and the certificates that lead back to them, one for each key.
+/// A mesh's authorities and the certificates that chain to them, one per key.
 ///
-/// A bundle doesn't check the mesh id: published nodes put their host's name there. So keep one
-/// bundle per mesh, and remember that two meshes which were made of one seed share their authority.
+/// A bundle doesn't check the mesh ID, because released peat-mesh versions put their hostname there. Keep one
+/// bundle per mesh, and note that two meshes created from the same seed share their authority.
 #[derive(Clone, Debug, Default)]
 pub struct CertificateBundle {
     authorities: BTreeSet<[u8; 32]>,
@@ -25,16 +25,16 @@ pub struct CertificateBundle {
     subject_by_node_id: HashMap<String, [u8; 32]>,
 }
 
-/// A certificate was not added. The bundle is as it was.
+/// A certificate was rejected. The bundle is unchanged.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum Untrusted {
     /// The certificate's signature doesn't verify.
     #[error(transparent)]
     Forged(#[from] CertificateError),
-    /// The issuer is neither an authority nor a member that may enrol others.
+    /// The issuer is neither an authority nor a member that may enroll others.
     #[error(
-        "trust the certificate of {node_id:?}: its issuer {} is no authority and has no valid \
-         certificate with the permission to enrol; add the issuer's certificate first",
+        "untrusted certificate for {node_id:?}: its issuer {} is not an authority and has no valid \
+         certificate with the enroll permission; add the issuer's certificate first",
         hex::encode(issuer_key)
     )]
     UnknownIssuer {
@@ -46,18 +46,17 @@ pub enum Untrusted {
 }
 
 impl CertificateBundle {
-    /// Returns a bundle that trusts what these keys sign, and has no certificates yet.
+    /// Returns an empty bundle that trusts certificates signed by these keys.
     #[must_use]
     pub fn new(authorities: impl IntoIterator<Item = [u8; 32]>) -> Self {
         Self { authorities: authorities.into_iter().collect(), ..Self::default() }
     }
 
-    /// Adds a certificate, in place of an earlier one of the same key.
+    /// Adds a certificate, replacing any earlier one for the same key.
     ///
-    /// The issuer must be an authority, or have a certificate in this bundle which is valid now and
-    /// permits to enrol. So a chain is added from its top. An added certificate stays when its
-    /// issuer's certificate expires. A certificate that has expired itself is added, but admits
-    /// nobody.
+    /// The issuer must be an authority, or have a currently valid certificate with the enroll permission in
+    /// this bundle, so a chain must be added from the root down. A certificate stays in the bundle when its
+    /// issuer's certificate expires. An expired certificate can be added, but doesn't admit anyone.
     ///
     /// # Errors
     /// See [`Untrusted`].
@@ -81,7 +80,7 @@ impl CertificateBundle {
     /// existed. Certificates that the key issued stay.
     pub fn remove(&mut self, subject_key: &[u8; 32]) -> bool {
         let Some(removed) = self.by_subject.remove(subject_key) else { return false };
-        // A later device may have taken the name over.
+        // Another device may have taken over the name.
         let node_id = &removed.claims().node_id;
         if self.subject_by_node_id.get(node_id) == Some(subject_key) {
             self.subject_by_node_id.remove(node_id);
@@ -89,7 +88,7 @@ impl CertificateBundle {
         true
     }
 
-    /// Returns the certificate of a peer's key if there is one which is valid now.
+    /// Returns the certificate for a peer's key, if it is currently valid.
     #[must_use]
     pub fn validate_peer(&self, subject_key: &[u8; 32], now_ms: u64) -> Option<&MeshCertificate> {
         self.by_subject.get(subject_key).filter(|certificate| certificate.valid_at(now_ms))
@@ -106,7 +105,7 @@ impl CertificateBundle {
         if self.authorities.contains(issuer_key) {
             return true;
         }
-        // Otherwise a member that may enrol could renew its own certificate for ever.
+        // Otherwise a member with the enroll permission could renew its own certificate indefinitely.
         issuer_key != subject_key
             && self
                 .validate_peer(issuer_key, now_ms)

@@ -1,12 +1,12 @@
-//! Certificates of a mesh: a device's identity and rights, signed by an issuer.
+//! Mesh certificates: a device's identity and permissions, signed by an issuer.
 //!
 //! ```text
 //!   32 subject key │ u8 + mesh id │ u8 + node id │ u8 tier │ u8 permissions │
 //!   u64 LE issued (ms) │ u64 LE expires (ms, 0: never) │ 32 issuer key │ 64 signature of all before
 //! ```
 //!
-//! A certificate that verifies was signed by the issuer that it names, which may be anyone. Whether
-//! that issuer may speak for the mesh is decided by a [`crate::bundle::CertificateBundle`].
+//! Verifying a certificate proves only that it was signed by its stated issuer, which may be anyone. A
+//! [`crate::bundle::CertificateBundle`] decides whether that issuer is trusted.
 
 use std::fmt;
 use std::ops::BitOr;
@@ -16,14 +16,13 @@ use ed25519_dalek::{Signature, Signer as _, SigningKey, VerifyingKey};
 
 use crate::reader::{Missing, Reader};
 
-/// Longest mesh id and longest node id of a certificate, in bytes; longer ones are refused. Their
-/// length is one byte on the wire.
+/// Maximum length of a certificate's mesh ID and node ID, in bytes. The length is one byte on the wire.
 pub const ID_BYTES_MAX: usize = u8::MAX as usize;
 
-/// Bytes of an encoded certificate besides its two ids.
+/// Size of an encoded certificate in bytes, excluding its two IDs.
 const FIXED_BYTES: usize = 148;
 
-/// Where in the hierarchy a device stands.
+/// A device's level in the mesh hierarchy.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[repr(u8)]
 pub enum Tier {
@@ -31,9 +30,9 @@ pub enum Tier {
     Enterprise = 0,
     /// Between headquarters and the field.
     Regional = 1,
-    /// A node in the field with subordinate nodes.
+    /// A device in the field with subordinate devices.
     Tactical = 2,
-    /// A device without subordinate nodes.
+    /// A device without subordinate devices.
     Edge = 3,
 }
 
@@ -44,7 +43,7 @@ impl Tier {
         self as u8
     }
 
-    /// Returns the tier with this byte on the wire, or none if there is none.
+    /// Returns the tier for a wire byte, or `None` if it is unknown.
     #[must_use]
     pub fn from_byte(byte: u8) -> Option<Self> {
         match byte {
@@ -68,15 +67,15 @@ impl fmt::Display for Tier {
     }
 }
 
-/// The text names no tier.
+/// The text is not a tier name.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
-#[error("read a tier: {0:?} is none of enterprise, regional, tactical, edge")]
+#[error("invalid tier {0:?}: expected enterprise, regional, tactical or edge")]
 pub struct UnknownTier(pub String);
 
 impl FromStr for Tier {
     type Err = UnknownTier;
 
-    /// Reads a name; case and surrounding space do not matter.
+    /// Parses a tier name, ignoring case and surrounding whitespace.
     fn from_str(text: &str) -> Result<Self, UnknownTier> {
         match text.trim().to_ascii_lowercase().as_str() {
             "enterprise" => Ok(Self::Enterprise),
@@ -88,12 +87,12 @@ impl FromStr for Tier {
     }
 }
 
-/// What a device may do: a set of bits. Bits without a name are kept as they are.
+/// A device's permissions, as a bit set. Unknown bits are preserved.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Permissions(u8);
 
 impl Permissions {
-    /// Relay other nodes' writes.
+    /// Relay other devices' writes.
     pub const RELAY: Self = Self(0x01);
     /// The device may send emergency messages.
     pub const EMERGENCY: Self = Self(0x02);
@@ -101,9 +100,9 @@ impl Permissions {
     pub const ENROLL: Self = Self(0x04);
     /// Administer the mesh.
     pub const ADMIN: Self = Self(0x80);
-    /// What an ordinary device gets: relay and emergency.
+    /// The permissions of an ordinary device: relay and emergency.
     pub const STANDARD: Self = Self(0x03);
-    /// What the authority's own certificate has: everything that has a name.
+    /// The permissions of the authority's own certificate: all defined bits.
     pub const AUTHORITY: Self = Self(0x87);
 
     /// Returns the byte on the wire.
@@ -118,7 +117,7 @@ impl Permissions {
         Self(bits)
     }
 
-    /// Whether all of `others` are among these.
+    /// Whether these permissions include all of `others`.
     #[must_use]
     pub const fn contains(self, others: Self) -> bool {
         self.0 & others.0 == others.0
@@ -133,7 +132,7 @@ impl BitOr for Permissions {
     }
 }
 
-/// What a certificate says of a device.
+/// A certificate's claims about a device.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Claims {
     /// The device's Ed25519 public key.
@@ -146,7 +145,7 @@ pub struct Claims {
     pub tier: Tier,
     /// What the device may do in the mesh.
     pub permissions: Permissions,
-    /// From when on this holds, in milliseconds since 1970.
+    /// Unix time in ms from which the certificate is valid.
     pub issued_at_ms: u64,
     /// Unix time in ms from which the certificate is invalid; 0 is never.
     pub expires_at_ms: u64,
@@ -160,48 +159,48 @@ pub struct MeshCertificate {
     signature: [u8; 64],
 }
 
-/// A certificate could not be made, read or verified.
+/// A certificate could not be issued, decoded or verified.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum CertificateError {
-    /// An id is too long to be carried.
+    /// An ID is too long for the wire format.
     #[error(
-        "issue a certificate: its {field} has {bytes} bytes, at most {ID_BYTES_MAX} are allowed; \
+        "failed to issue certificate: the {field} has {bytes} bytes, but the limit is {ID_BYTES_MAX}; \
          choose a shorter one"
     )]
     IdTooLong {
         /// The name of the field that is too long.
         field: &'static str,
-        /// The length of the refused id.
+        /// The length of the rejected ID.
         bytes: usize,
     },
-    /// The input is shorter than any certificate.
+    /// The input is shorter than the minimum length.
     #[error(
-        "decode a certificate: {bytes} bytes are fewer than the {FIXED_BYTES} of the shortest one"
+        "failed to decode certificate: got {bytes} bytes, expected at least {FIXED_BYTES}"
     )]
     TooShort {
-        /// How many bytes there were.
+        /// The length of the input.
         bytes: usize,
     },
-    /// The input ends inside a field.
-    #[error("decode a certificate: it ends inside its {field}")]
+    /// The input is truncated.
+    #[error("failed to decode certificate: truncated {field}")]
     Truncated {
-        /// The name of the field that was cut short.
+        /// The name of the truncated field.
         field: &'static str,
     },
-    /// An id is not UTF-8.
-    #[error("decode a certificate: its {field} is not UTF-8")]
+    /// An ID is not UTF-8.
+    #[error("failed to decode certificate: the {field} is not UTF-8")]
     NotUtf8 {
         /// The name of the field with the invalid text.
         field: &'static str,
     },
     /// The tier byte is unknown.
-    #[error("decode a certificate: {byte} is not a tier")]
+    #[error("failed to decode certificate: unknown tier {byte}")]
     UnknownTier {
-        /// The value that names no tier.
+        /// The unrecognized value.
         byte: u8,
     },
-    /// The signature is not the named issuer's signature of these claims.
-    #[error("verify a certificate: its signature is not that of its issuer; do not trust it")]
+    /// The signature doesn't match the claims and the issuer's key.
+    #[error("failed to verify certificate: invalid issuer signature; do not trust it")]
     BadSignature,
 }
 
@@ -212,10 +211,10 @@ impl From<Missing> for CertificateError {
 }
 
 impl MeshCertificate {
-    /// Makes a certificate by signing claims with the issuer's key.
+    /// Issues a certificate by signing the claims with the issuer's key.
     ///
     /// # Errors
-    /// An id has more than [`ID_BYTES_MAX`] bytes: choose another.
+    /// An ID is longer than [`ID_BYTES_MAX`] bytes.
     pub fn issue(claims: Claims, issuer: &SigningKey) -> Result<Self, CertificateError> {
         check_id(&claims.mesh_id, "mesh id")?;
         check_id(&claims.node_id, "node id")?;
@@ -237,15 +236,13 @@ impl MeshCertificate {
         self.issuer_key
     }
 
-    /// Whether the certificate was issued by its own subject, as the certificate of a mesh's
-    /// authority is.
+    /// Whether the certificate is self-signed, like the certificate of a mesh's authority.
     #[must_use]
     pub fn is_root(&self) -> bool {
         self.claims.subject_key == self.issuer_key
     }
 
-    /// Whether the certificate is valid at this time: from its issue on, up to but excluding its
-    /// expiry.
+    /// Whether the certificate is valid at this time. The issue time is inclusive and the expiry exclusive.
     #[must_use]
     pub fn valid_at(&self, now_ms: u64) -> bool {
         now_ms >= self.claims.issued_at_ms && self.time_remaining_ms(now_ms) > 0
@@ -263,13 +260,13 @@ impl MeshCertificate {
     /// Checks the signature of the named issuer, but not whether the issuer is trusted.
     ///
     /// # Errors
-    /// The signature is wrong, or the issuer's key is a weak one for which anybody can sign.
+    /// The signature is invalid, or the issuer's key is a weak key for which anyone can sign.
     pub fn verify(&self) -> Result<(), CertificateError> {
         verify(&self.issuer_key, &self.signed_bytes(), &self.signature)
             .ok_or(CertificateError::BadSignature)
     }
 
-    /// Returns the form that travels.
+    /// Returns the wire form.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut encoded = self.signed_bytes();
@@ -278,10 +275,10 @@ impl MeshCertificate {
     }
 
     /// Decodes the wire form without verifying the signature. Trailing bytes are ignored, as in
-    /// published libraries.
+    /// peat-mesh.
     ///
     /// # Errors
-    /// The input is not a certificate: nothing can be done with it.
+    /// The input is not a valid certificate.
     pub fn decode(input: &[u8]) -> Result<Self, CertificateError> {
         if input.len() < FIXED_BYTES {
             return Err(CertificateError::TooShort { bytes: input.len() });
@@ -335,10 +332,10 @@ fn read_id(reader: &mut Reader<'_>, field: &'static str) -> Result<String, Certi
     Ok(id.map_err(|_| CertificateError::NotUtf8 { field })?.to_owned())
 }
 
-/// Appends an id after its length.
+/// Appends a length-prefixed ID.
 pub(crate) fn put_id(output: &mut Vec<u8>, id: &str) {
     let bytes = u8::try_from(id.len()).expect(
-        "whoever builds a message limits ids to 255 bytes, and decoding reads an 8-bit length",
+        "callers limit IDs to 255 bytes, and decoding reads an 8-bit length",
     );
     output.push(bytes);
     output.extend_from_slice(id.as_bytes());
@@ -350,8 +347,8 @@ pub fn signed_by(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
     verify(key, message, signature).is_some()
 }
 
-/// Whether the key's owner signed the message. Keys of small order are refused: with such a key,
-/// one signature fits many messages.
+/// Verifies a signature. Keys of small order are rejected, because with such a key one signature is valid
+/// for many messages.
 pub(crate) fn verify(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> Option<()> {
     let key = VerifyingKey::from_bytes(key).ok()?;
     key.verify_strict(message, &Signature::from_bytes(signature)).ok()

@@ -1,8 +1,8 @@
-//! This machine's clock.
+//! The system clock.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Returns the time in milliseconds since 1970; 0 before that.
+/// Returns the Unix time in milliseconds, or 0 if the clock is before 1970.
 pub(crate) fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)

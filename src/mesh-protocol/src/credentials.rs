@@ -1,4 +1,4 @@
-//! What members of a mesh may know of it: no seed, no authority secret.
+//! The credentials that members of a mesh receive. They exclude the seed and the authority's secret key.
 //!
 //! ```text
 //!   u16 LE name length │ name │ 8 mesh id │ 32 formation secret │ 32 authority public key │ u8 policy
@@ -12,12 +12,12 @@ use crate::genesis::Genesis;
 use crate::policy::Policy;
 use crate::reader::{Missing, Reader};
 
-/// Bytes of encoded credentials besides the name.
+/// Size of encoded credentials in bytes, excluding the name.
 const FIXED_BYTES: usize = 75;
-/// Bytes of a mesh id: eight hexadecimal digits.
+/// Length of a mesh ID: eight hexadecimal digits.
 const MESH_ID_BYTES: usize = 8;
 
-/// A member's credentials. `Debug` hides the formation secret, which admits to the mesh.
+/// A member's credentials. `Debug` omits the formation secret, which grants access to the mesh.
 #[derive(Clone)]
 pub struct Credentials {
     mesh_name: String,
@@ -27,31 +27,31 @@ pub struct Credentials {
     policy: Policy,
 }
 
-/// Credentials could not be read.
+/// Credentials could not be decoded.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum CredentialsError {
-    /// The input is shorter than any credentials.
-    #[error("decode credentials: {bytes} bytes are fewer than the {FIXED_BYTES} of the shortest")]
+    /// The input is shorter than the minimum length.
+    #[error("failed to decode credentials: got {bytes} bytes, expected at least {FIXED_BYTES}")]
     TooShort {
-        /// How many bytes there were.
+        /// The length of the input.
         bytes: usize,
     },
-    /// The input ends inside a field.
-    #[error("decode credentials: they end inside the {field}")]
+    /// The input is truncated.
+    #[error("failed to decode credentials: truncated {field}")]
     Truncated {
-        /// The name of the field that was cut short.
+        /// The name of the truncated field.
         field: &'static str,
     },
-    /// The name or the mesh id is not UTF-8.
-    #[error("decode credentials: the {field} is not UTF-8")]
+    /// The name or the mesh ID is not UTF-8.
+    #[error("failed to decode credentials: the {field} is not UTF-8")]
     NotUtf8 {
         /// The name of the field with the invalid text.
         field: &'static str,
     },
     /// The policy byte is unknown.
-    #[error("decode credentials: {byte} is not a policy")]
+    #[error("failed to decode credentials: unknown policy {byte}")]
     UnknownPolicy {
-        /// The value that names no membership policy.
+        /// The unrecognized value.
         byte: u8,
     },
 }
@@ -63,7 +63,7 @@ impl From<Missing> for CredentialsError {
 }
 
 impl Genesis {
-    /// Returns what members may know: no seed, no authority secret.
+    /// Returns the credentials for members, which exclude the seed and the authority's secret key.
     #[must_use]
     pub fn credentials(&self) -> Credentials {
         Credentials::new(self)
@@ -89,7 +89,7 @@ impl Credentials {
         &self.mesh_name
     }
 
-    /// Returns the mesh's id: eight bytes of text, hexadecimal if the mesh is well made.
+    /// Returns the mesh ID: eight bytes of text, normally hexadecimal.
     #[must_use]
     pub fn mesh_id(&self) -> &str {
         &self.mesh_id
@@ -107,13 +107,13 @@ impl Credentials {
         self.authority_public_key
     }
 
-    /// Returns how the mesh admits devices.
+    /// Returns the mesh's admission policy.
     #[must_use]
     pub fn policy(&self) -> Policy {
         self.policy
     }
 
-    /// Returns the form that is handed to members. Secret.
+    /// Returns the encoded form that is distributed to members. Secret.
     #[must_use]
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
         let name_bytes = u16::try_from(self.mesh_name.len())
@@ -128,10 +128,10 @@ impl Credentials {
         encoded
     }
 
-    /// Decodes credentials. Trailing bytes are ignored, as in published libraries.
+    /// Decodes credentials. Trailing bytes are ignored, as in peat-mesh.
     ///
     /// # Errors
-    /// The input is not credentials: nothing can be done with it.
+    /// The input is not valid credentials.
     pub fn decode(input: &[u8]) -> Result<Self, CredentialsError> {
         if input.len() < FIXED_BYTES {
             return Err(CredentialsError::TooShort { bytes: input.len() });

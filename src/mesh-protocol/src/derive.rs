@@ -1,4 +1,4 @@
-//! The one key derivation of the protocol: HKDF-SHA256 with 32 bytes of output (RFC 5869).
+//! The protocol's only key derivation function: HKDF-SHA256 with 32 bytes of output (RFC 5869).
 
 use hkdf::Hkdf;
 use sha2::Sha256;

@@ -1,26 +1,26 @@
-//! How published nodes authenticate.
+//! The handshake variants of released peat-mesh and peat-protocol versions.
 //!
-//! | dialect | nodes | the connector says first |
+//! | dialect | used by | the connector sends first |
 //! |---|---|---|
 //! | versioned | peat-mesh 0.8.1 and later | the version, one byte |
-//! | unversioned | peat-mesh 0.5.2 to 0.8.0 | nothing; two such nodes wait for one another |
-//! | named | peat-protocol up to 0.9.0-rc.58 | the formation's id |
-//! | keyless | peat-mesh 0.6 that was given no formation key | nothing; there is no authentication |
+//! | unversioned | peat-mesh 0.5.2 to 0.8.0 | nothing; two such peers wait for each other |
+//! | named | peat-protocol up to 0.9.0-rc.58 | the formation ID |
+//! | keyless | peat-mesh 0.6 without a formation key | nothing; there is no authentication |
 //!
-//! An acceptor hears the first and the third. A connector has to guess, and a wrong guess costs the
-//! other node some seconds, so a caller that knows a peer's dialect should name it.
+//! An acceptor can detect the versioned and named dialects. A connector has to guess, and a wrong guess costs
+//! the peer a few seconds, so a caller that knows a peer's dialect should specify it.
 
 /// How a peer authenticates.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub enum Dialect {
-    /// The connector says its version first.
+    /// The connector sends its version first.
     #[default]
     Versioned,
-    /// The connector says nothing first, but we can answer before we are asked.
+    /// The connector has no preamble, but can start its response before it receives the challenge.
     Unversioned,
-    /// The connector names the formation first, and no message has a length.
+    /// The connector sends the formation ID first, and messages have no length prefix.
     Named,
-    /// Nobody is asked for anything. Good enough only where the peer's endpoint id is derived from the formation's
-    /// secret: TLS has then proved that the peer knows the secret.
+    /// There is no handshake. Safe only if the peer's endpoint ID is derived from the formation's secret,
+    /// because TLS then proves that the peer knows the secret.
     Keyless,
 }

@@ -1,15 +1,15 @@
-//! The QUIC endpoint of one member: dials and accepts sync connections, and authenticates both. It may
-//! also admit devices that are no members yet.
+//! A member's QUIC endpoint. It dials, accepts and authenticates sync connections, and can also enroll
+//! devices that aren't members yet.
 //!
 //! ```text
 //!   connect ──► QUIC ──► handshake ──────────────────────────────► Link
-//!   Acceptor ──► QUIC ─┬► certificate if demanded, handshake ────► Link, in order of completion
-//!                      └► enrolment, if it admits (see admission)
+//!   Acceptor ──► QUIC ─┬► certificate if required, handshake ────► Link, in order of completion
+//!                      └► enrollment, if enabled (see admission)
 //!   enroll ──► QUIC ──► request ─────────────────────────────────► response
 //! ```
 //!
-//! Nothing but the given socket addresses is used: no relay, no DNS, no published addresses, no port
-//! mapping. A mesh may be cut off from everything else.
+//! Only the given socket addresses are used. There is no relay, DNS, address publishing or port mapping,
+//! because a mesh may be isolated from all other networks.
 
 use std::error::Error;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -37,38 +37,37 @@ pub use crate::places::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX};
 
 /// The application protocol of sync connections.
 pub const SYNC_ALPN: &[u8] = b"cap/automerge/1";
-/// How often a silent connection is kept alive; some nodes drop it after 5 s of silence.
+/// Keep-alive interval. Some devices drop a connection after 5 s of inactivity.
 pub const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
-/// How often a connection is tried before [`MeshEndpoint::connect`] gives up; nodes that are just
-/// starting refuse the first.
+/// Maximum number of attempts in [`MeshEndpoint::connect`]. Devices that are starting up reject the first.
 pub const CONNECT_ATTEMPTS_MAX: u32 = 3;
-/// Pause between attempts.
+/// Delay between connection attempts.
 pub const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(200);
-/// How long reaching a peer may take; a peer that does not answer is not tried again.
+/// Timeout for connecting to a peer. An attempt that times out is not retried.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// An incoming peer that is silent for this long is taken to be waiting for us to speak
+/// An incoming peer that sends nothing for this long is assumed to be waiting for this side to send first
 /// ([`LinkError::Mute`]).
 pub const FIRST_WORD_TIMEOUT: Duration = Duration::from_secs(10);
-/// Most open streams of a peer. Further streams wait.
+/// Maximum number of streams that a peer may have open. Further streams wait.
 pub const PEER_STREAMS_MAX: u32 = 128;
-/// How many one-way streams a peer may have open; they carry heartbeats, which are ignored.
+/// Maximum number of unidirectional streams that a peer may have open. They carry heartbeats, which are
+/// ignored.
 const PEER_UNI_STREAMS_MAX: u32 = 8;
-/// How much a peer may send ahead of what was read, in bytes, per stream and per connection. A stream's is small: QUIC here
-/// closes a connection where more than 2,048 packets of one stream wait to be read, "too many gaps in stream buffer", and a
-/// packet may hold 1,200 bytes.
+/// Receive windows per stream and per connection, in bytes. The stream window is small because the QUIC library
+/// closes a connection with "too many gaps in stream buffer" if more than 2,048 packets of one stream are
+/// unread, and a packet may hold 1,200 bytes.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
-/// The receive window of a connection from a peer that is not authenticated, so that strangers
-/// can't fill the memory.
+/// The receive window of an unauthenticated connection. Small, so that outsiders can't exhaust memory.
 pub const STRANGER_WINDOW_BYTES: u32 = 128 << 10;
 
 const AUTH_FAILED_REASON: &[u8] = b"formation auth failed";
 const CERTIFICATE_REQUIRED_REASON: &[u8] = b"certificate required";
 
-/// A peer and where it may be reached.
+/// A peer's identity and addresses.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct PeerAddress {
-    /// The peer's endpoint id; see [`crate::identity::endpoint_id`].
+    /// The peer's endpoint ID; see [`crate::identity::endpoint_id`].
     pub id: EndpointId,
     /// The peer's UDP addresses, all of which are tried.
     pub sockets: Vec<SocketAddr>,
@@ -76,7 +75,7 @@ pub struct PeerAddress {
 
 /// The endpoint could not be opened.
 #[derive(Debug, thiserror::Error)]
-#[error("open the mesh endpoint on UDP {address}; choose a free address of this machine")]
+#[error("failed to bind the mesh endpoint to UDP {address}; choose a free local address")]
 pub struct BindError {
     /// The UDP address that could not be bound.
     pub address: SocketAddr,
@@ -85,18 +84,18 @@ pub struct BindError {
     pub source: Box<dyn Error + Send + Sync>,
 }
 
-/// The endpoint of one member of one formation. Cheap to clone; all clones are one endpoint.
+/// The endpoint of one member of one formation. Cheap to clone; clones share the endpoint.
 #[derive(Clone, Debug)]
 pub struct MeshEndpoint {
     endpoint: Endpoint,
 }
 
 impl MeshEndpoint {
-    /// Opens an endpoint on a UDP address; port 0 chooses a free one. An unspecified address,
-    /// `0.0.0.0` or `[::]`, stands for all of this machine's IPv4 and IPv6 addresses.
+    /// Binds an endpoint to a UDP address. Port 0 selects a free port. An unspecified address, `0.0.0.0` or
+    /// `[::]`, binds all local IPv4 and IPv6 addresses.
     ///
     /// # Errors
-    /// The address is taken or not of this machine.
+    /// The address is in use or not local.
     pub async fn bind(secret: SecretKey, bind: SocketAddr) -> Result<Self, BindError> {
         let transport = QuicTransportConfig::builder()
             .keep_alive_interval(KEEP_ALIVE_INTERVAL)
@@ -110,7 +109,7 @@ impl MeshEndpoint {
         Self::bind_with(secret, bind, transport).await
     }
 
-    /// As [`MeshEndpoint::bind`], with other limits.
+    /// Like [`MeshEndpoint::bind`], with custom transport limits.
     pub(crate) async fn bind_with(
         secret: SecretKey,
         bind: SocketAddr,
@@ -136,7 +135,7 @@ impl MeshEndpoint {
         &self.endpoint
     }
 
-    /// Returns this endpoint's id.
+    /// Returns this endpoint's ID.
     #[must_use]
     pub fn id(&self) -> EndpointId {
         self.endpoint.id()
@@ -148,13 +147,13 @@ impl MeshEndpoint {
         self.endpoint.bound_sockets()
     }
 
-    /// Connects to a peer and authenticates in the dialect that it speaks, with up to three quick
-    /// attempts. [`MeshEndpoint::connect_guessing`] finds out a peer's dialect.
+    /// Connects to a peer and authenticates in the given dialect, with up to three quick attempts. Use
+    /// [`MeshEndpoint::connect_guessing`] if the peer's dialect is unknown.
     ///
-    /// Cancel-safe: a cancelled attempt closes its connection.
+    /// Cancel-safe: a canceled attempt closes its connection.
     ///
     /// # Errors
-    /// See [`LinkError`]; the caller waits, then tries again.
+    /// See [`LinkError`]. The caller should retry after a delay.
     pub async fn connect(
         &self,
         peer: &PeerAddress,
@@ -165,7 +164,7 @@ impl MeshEndpoint {
         loop {
             match self.connect_once(peer, key, dialect).await {
                 Err(error) if attempt < CONNECT_ATTEMPTS_MAX && error.is_worth_retrying() => {
-                    tracing::debug!(%error, attempt, "mesh node refused, trying again");
+                    tracing::debug!(%error, attempt, "connection attempt failed; retrying");
                     attempt += 1;
                     sleep(CONNECT_RETRY_DELAY).await;
                 }
@@ -174,7 +173,7 @@ impl MeshEndpoint {
         }
     }
 
-    /// Connects once, and returns the connection past its handshake.
+    /// Makes one connection attempt, and returns the connection after its handshake.
     pub(crate) async fn connect_once(
         &self,
         peer: &PeerAddress,
@@ -183,7 +182,7 @@ impl MeshEndpoint {
     ) -> Result<Connection, LinkError> {
         let connection = self.reach(peer, SYNC_ALPN).await?;
         if dialect == Dialect::Keyless {
-            // The first stream would be taken for a document's.
+            // The peer would treat the first stream as a document stream.
             return settle(connection, Ok(()));
         }
         let greeted = async {
@@ -202,12 +201,13 @@ impl MeshEndpoint {
             .map_err(|error| LinkError::Connection(Box::new(error)))
     }
 
-    /// Asks a peer for admission to its mesh. The endpoint need not be a member's; any key will do.
+    /// Requests enrollment in a peer's mesh. The endpoint doesn't have to be a member and can use any key.
     ///
-    /// Cancel-safe: a cancelled attempt closes its connection. It may have been decided all the same.
+    /// Cancel-safe: a canceled attempt closes its connection. The server may still have decided the request.
     ///
     /// # Errors
-    /// See [`NoResponse`]. Published services mostly end the connection before their response arrives.
+    /// See [`NoResponse`]. Released peat-mesh servers usually close the connection before their response
+    /// arrives.
     pub async fn enroll(
         &self,
         at: &PeerAddress,
@@ -217,7 +217,7 @@ impl MeshEndpoint {
         admission::ask(connection, request).await
     }
 
-    /// Returns what accepts peers of this endpoint. One is enough; several would share the peers.
+    /// Returns an acceptor for this endpoint. One is enough; several would split the incoming peers.
     #[must_use]
     pub fn acceptor(&self, key: FormationKey) -> Acceptor {
         Acceptor {
@@ -231,14 +231,14 @@ impl MeshEndpoint {
         }
     }
 
-    /// Closes every connection and waits until the peers know, a few seconds at most.
+    /// Closes every connection and waits up to a few seconds for the peers to be notified.
     pub async fn close(&self) {
         self.endpoint.close().await;
     }
 }
 
-/// Accepts peers, up to [`HANDSHAKES_MAX`] handshakes at a time, so that a slow peer delays no
-/// other peer. Dropping the acceptor breaks off the handshakes and enrolments under way.
+/// Accepts peers, with up to [`HANDSHAKES_MAX`] concurrent handshakes so that a slow peer doesn't delay
+/// others. Dropping the acceptor aborts in-flight handshakes and enrollments.
 #[derive(Debug)]
 pub struct Acceptor {
     endpoint: Endpoint,
@@ -250,18 +250,18 @@ pub struct Acceptor {
     enrollments: JoinSet<()>,
 }
 
-/// An accepted connection: of an authenticated member, or of a device that wants to enrol.
+/// An accepted connection, from an authenticated member or from a device that wants to enroll.
 enum Greeted {
-    /// A peer that has proved in the handshake to know the formation's secret.
+    /// A peer that proved in the handshake that it knows the formation's secret.
     Member(Connection, Dialect),
-    /// A device that asks to be enrolled.
+    /// A device that requests enrollment.
     Applicant(Connection),
     /// A peer that connected and failed to authenticate.
     Failed(EndpointId, LinkError),
 }
 
 impl Acceptor {
-    /// Also accepts enrolment requests, which `enroll` decides.
+    /// Also accepts enrollment requests, which `enroll` decides.
     #[must_use]
     pub fn admitting(mut self, enroll: Arc<dyn Enroll>) -> Self {
         self.endpoint.set_alpns(vec![SYNC_ALPN.to_vec(), ENROLL_ALPN.to_vec()]);
@@ -269,22 +269,23 @@ impl Acceptor {
         self
     }
 
-    /// Accepts only members whose endpoint id is a key with a valid certificate in this bundle. Nothing is
-    /// shown on the connection, so the certificate must be there before. Devices that want to be admitted
-    /// need none.
+    /// Accepts only members whose endpoint ID has a valid certificate in this bundle. Peers don't present
+    /// certificates on the connection, so the bundle must already contain them. Enrolling devices don't need
+    /// a certificate.
     #[must_use]
     pub fn demanding(mut self, certified: Arc<CertificateBundle>) -> Self {
         self.certified = Some(certified);
         self
     }
 
-    /// Returns the next peer that is authenticated, or that failed; none once the endpoint is closed.
-    /// Enrolments go on meanwhile. Cancel-safe.
+    /// Returns the next authenticated peer or handshake error, or `None` once the endpoint is closed.
+    /// Enrollments continue in the meantime. Cancel-safe.
     pub async fn accept(&mut self) -> Option<Result<Link, LinkError>> {
         Some(self.accept_identified().await?.map_err(|(_, error)| error))
     }
 
-    /// As [`Acceptor::accept`], but an error comes with the peer's endpoint ID if the QUIC connection was established.
+    /// Like [`Acceptor::accept`], but an error includes the peer's endpoint ID if the QUIC connection was
+    /// established.
     pub async fn accept_identified(
         &mut self,
     ) -> Option<Result<Link, (Option<EndpointId>, LinkError)>> {
@@ -367,7 +368,7 @@ async fn greet(
             Err(HandshakeError::Malformed { step: "preamble", .. }) => return Err(mute()),
             spoken => spoken?,
         };
-        // The stream cannot be closed already: nobody else has this half.
+        // The stream can't already be closed, because nothing else holds this half.
         drop(send.finish());
         Ok(())
     };
@@ -378,7 +379,7 @@ async fn greet(
     })
 }
 
-/// Returns the sockets that serve an address: for an unspecified one, one of each family that the machine has.
+/// Returns the sockets to bind for an address. An unspecified address yields one per available IP family.
 fn sockets(bind: SocketAddr) -> Vec<SocketAddr> {
     if !bind.ip().is_unspecified() {
         return vec![bind];
@@ -390,13 +391,14 @@ fn sockets(bind: SocketAddr) -> Vec<SocketAddr> {
     both.into_iter().filter(is_there).map(|ip| SocketAddr::new(ip, bind.port())).collect()
 }
 
-/// Lets an authenticated connection through, and closes every other.
+/// Returns the connection if the handshake succeeded, and closes it otherwise.
 fn settle(connection: Connection, greeted: Result<(), LinkError>) -> Result<Connection, LinkError> {
     let Err(error) = greeted else {
         connection.set_receive_window(CONNECTION_WINDOW_BYTES.into());
         return Ok(connection);
     };
-    // A node that rejects closes at once, which overtakes its verdict: the reason says more.
+    // A peer that rejects the handshake closes immediately, which can overtake its verdict. The close reason
+    // is more informative than the read error.
     if let Some(ConnectionError::ApplicationClosed(close)) = connection.close_reason() {
         return Err(LinkError::Refused {
             code: close.error_code.into_inner(),

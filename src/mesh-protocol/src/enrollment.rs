@@ -1,7 +1,7 @@
-//! The request and the response with which a device is admitted to a mesh.
+//! The enrollment request and response, with which a device is admitted to a mesh.
 //!
 //! ```text
-//!   device                                              whoever admits
+//!   device                                              enrollment server
 //!     │ open a stream, u32 LE length │ request, finish ──►│
 //!     │◄─ u32 LE length │ response, finish                │
 //!
@@ -22,50 +22,49 @@ use zeroize::Zeroizing;
 use crate::certificate::{self, CertificateError, ID_BYTES_MAX, MeshCertificate, Tier};
 use crate::reader::{Missing, Reader};
 
-/// The application protocol of connections that enrol.
+/// The ALPN protocol of enrollment connections.
 pub const ENROLL_ALPN: &[u8] = b"peat/enroll/1";
-/// Longest request and longest response, in bytes without their length; longer ones are refused.
+/// Maximum size of a request or response in bytes, excluding the length prefix.
 pub const MESSAGE_BYTES_MAX: usize = 65_536;
-/// Bytes of the length before each message.
+/// Size of each message's length prefix in bytes.
 pub const LENGTH_BYTES: usize = 4;
-/// Longest token of a request, in bytes, chosen to fit beside the longest ids. Longer tokens are
-/// refused.
+/// Maximum length of a request's token in bytes, chosen so that it fits alongside the longest IDs.
 pub const TOKEN_BYTES_MAX: usize = MESSAGE_BYTES_MAX - REQUEST_FIXED_BYTES - 2 * ID_BYTES_MAX;
-/// Longest reason of a refusal, in bytes. A longer reason is cut, both when sent and when received.
+/// Maximum length of a rejection reason in bytes. A longer one is truncated on both send and receive.
 pub const REASON_BYTES_MAX: usize = 1024;
 
-/// Bytes of an encoded request besides its ids and its token.
+/// Size of an encoded request in bytes, excluding its IDs and token.
 const REQUEST_FIXED_BYTES: usize = 109;
-/// Room for every response: 18 fixed bytes and a secret, with either a reason or a certificate, which has
-/// at most 658.
+/// Capacity for any response: 18 fixed bytes and a secret, plus either a reason or a certificate of at most
+/// 658 bytes.
 const RESPONSE_BYTES_MAX: usize = 64 + REASON_BYTES_MAX;
 
-/// A message could not be made, read or verified.
+/// A message could not be built, decoded or verified.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum EnrollmentError {
-    /// A field is too long to be carried.
-    #[error("build an enrolment message: its {field} has {bytes} bytes, at most {max} are allowed")]
+    /// A field is too long for the wire format.
+    #[error("failed to build enrollment message: the {field} has {bytes} bytes; the limit is {max}")]
     FieldTooLong {
         /// The name of the field that is too long.
         field: &'static str,
-        /// The length of the refused field.
+        /// The length of the rejected field.
         bytes: usize,
-        /// Longest that is allowed.
+        /// The maximum length.
         max: usize,
     },
-    /// The message is longer than any that is allowed.
+    /// The message exceeds the size limit.
     #[error("decode an enrolment message: {bytes} bytes are over the limit of {MESSAGE_BYTES_MAX}")]
     TooLong {
-        /// The length of the refused message.
+        /// The length of the rejected message.
         bytes: usize,
     },
-    /// The message ends inside a field.
+    /// The message is truncated.
     #[error("decode an enrolment message: it ends inside its {field}")]
     Truncated {
-        /// The name of the field that was cut short.
+        /// The name of the truncated field.
         field: &'static str,
     },
-    /// A text is not UTF-8.
+    /// A text field is not UTF-8.
     #[error("decode an enrolment message: its {field} is not UTF-8")]
     NotUtf8 {
         /// The name of the field with the invalid text.
@@ -74,28 +73,28 @@ pub enum EnrollmentError {
     /// The tier byte is unknown.
     #[error("decode an enrolment request: {byte} is not a tier")]
     UnknownTier {
-        /// The value that names no tier.
+        /// The unrecognized value.
         byte: u8,
     },
     /// The status byte is unknown.
-    #[error("decode an enrolment response: {byte} is not a status")]
+    #[error("failed to decode enrollment response: unknown status {byte}")]
     UnknownStatus {
-        /// The value that names no decision.
+        /// The unrecognized value.
         byte: u8,
     },
-    /// The response approves, but has no certificate.
-    #[error("decode an enrolment response: it approves without a certificate; enrol again")]
+    /// The response is an approval but has no certificate.
+    #[error("failed to decode enrollment response: approval without a certificate; enroll again")]
     NoCertificate,
-    /// The response has a certificate that is none.
-    #[error("decode an enrolment response")]
+    /// The response's certificate is malformed.
+    #[error("failed to decode enrollment response")]
     Certificate(#[source] CertificateError),
-    /// The response has a formation secret that is none.
-    #[error("decode an enrolment response: the formation secret has {bytes} bytes instead of 32")]
+    /// The response's formation secret has the wrong length.
+    #[error("failed to decode enrollment response: the formation secret has {bytes} bytes, not 32")]
     NotASecret {
-        /// The length of the field, which no formation secret has.
+        /// The actual length of the field.
         bytes: usize,
     },
-    /// The device did not sign the request as it is.
+    /// The signature doesn't match the request and its subject key.
     #[error(
         "verify an enrolment request: its signature is not that of its key; whoever sent it may not \
          have that key"
@@ -109,16 +108,16 @@ impl From<Missing> for EnrollmentError {
     }
 }
 
-/// What a device asks for.
+/// The unsigned content of an enrollment request.
 #[derive(Clone, Eq, PartialEq)]
 pub struct Application {
     /// The mesh that the device wants to join; at most [`ID_BYTES_MAX`] bytes.
     pub mesh_id: String,
     /// The name that the device wants; at most [`ID_BYTES_MAX`] bytes.
     pub node_id: String,
-    /// The tier that the device wants. The admitting node may grant another.
+    /// The requested tier. The server may grant a different one.
     pub requested_tier: Tier,
-    /// The token that entitles the device: opaque bytes, at most [`TOKEN_BYTES_MAX`]. Secret.
+    /// The token that authorizes the enrollment: opaque bytes, at most [`TOKEN_BYTES_MAX`]. Secret.
     pub token: Zeroizing<Vec<u8>>,
     /// The time of the request by the device's clock, Unix time in ms.
     pub timestamp_ms: u64,
@@ -148,7 +147,7 @@ impl EnrollmentRequest {
     /// Signs an application with the key that is to be certified.
     ///
     /// # Errors
-    /// An id or the token is longer than the protocol allows.
+    /// An ID or the token is longer than the protocol allows.
     pub fn sign(application: Application, subject: &SigningKey) -> Result<Self, EnrollmentError> {
         check_length(application.mesh_id.len(), ID_BYTES_MAX, "mesh id")?;
         check_length(application.node_id.len(), ID_BYTES_MAX, "node id")?;
@@ -159,7 +158,7 @@ impl EnrollmentRequest {
         Ok(request)
     }
 
-    /// Returns what the device asks for.
+    /// Returns the request's content.
     #[must_use]
     pub fn application(&self) -> &Application {
         &self.application
@@ -175,13 +174,13 @@ impl EnrollmentRequest {
     /// be a replay.
     ///
     /// # Errors
-    /// The signature doesn't verify; refuse the request.
+    /// The signature doesn't verify. Reject the request.
     pub fn verify(&self) -> Result<(), EnrollmentError> {
         certificate::verify(&self.subject_key, &self.signed_bytes(), &self.signature)
             .ok_or(EnrollmentError::BadSignature)
     }
 
-    /// Returns the form that travels. Secret, as the token is in it.
+    /// Returns the wire form. Secret, because it contains the token.
     #[must_use]
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
         let mut encoded = self.signed_bytes();
@@ -192,7 +191,7 @@ impl EnrollmentRequest {
     /// Decodes a request without verifying its signature. Trailing bytes are ignored.
     ///
     /// # Errors
-    /// The input is not a request: refuse it.
+    /// The input is not a valid request. Reject it.
     pub fn decode(input: &[u8]) -> Result<Self, EnrollmentError> {
         let mut reader = reader(input)?;
         let subject_key = reader.array("subject key")?;
@@ -226,26 +225,26 @@ impl EnrollmentRequest {
     }
 }
 
-/// What was decided about a request.
+/// The decision on an enrollment request.
 #[derive(Clone, Eq, PartialEq)]
 pub enum Decision {
-    /// An operator still has to decide. Ask again later.
+    /// An operator still has to decide. Retry later.
     Pending,
     /// The device is admitted.
     Approved {
         /// The certificate issued for the device's key.
         certificate: Box<MeshCertificate>,
-        /// The secret that all members share, where the mesh hands it out on enrolment.
+        /// The secret that all members share, if the mesh distributes it on enrollment.
         formation_secret: Option<Zeroizing<[u8; 32]>>,
     },
     /// The device is not admitted.
     Denied {
-        /// The reason for the denial, as the device is told.
+        /// The reason for the denial, which is sent to the device.
         reason: String,
     },
-    /// The device was admitted once, and is no longer.
+    /// The device was admitted earlier but has been revoked.
     Revoked {
-        /// The reason for the revocation, as the device is told.
+        /// The reason for the revocation, which is sent to the device.
         reason: String,
     },
 }
@@ -275,18 +274,17 @@ impl fmt::Debug for Decision {
     }
 }
 
-/// The answer to a request.
+/// The response to an enrollment request.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct EnrollmentResponse {
-    /// What was decided.
+    /// The server's decision.
     pub decision: Decision,
-    /// The time of the decision, in milliseconds since 1970. Published services repeat the
-    /// request's time when they refuse.
+    /// The time of the decision, in Unix ms. Released peat-mesh servers echo the request's time in a denial.
     pub timestamp_ms: u64,
 }
 
 impl EnrollmentResponse {
-    /// Returns a refusal.
+    /// Returns a denial.
     #[must_use]
     pub fn denied(reason: impl Into<String>, timestamp_ms: u64) -> Self {
         Self { decision: Decision::Denied { reason: reason.into() }, timestamp_ms }
@@ -295,7 +293,7 @@ impl EnrollmentResponse {
     /// Returns the wire form. An approval may contain the formation's secret.
     #[must_use]
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
-        // Enough for the longest: see `EnrollmentRequest::signed_bytes`.
+        // Reserves the maximum size; see `EnrollmentRequest::signed_bytes` for why.
         let mut encoded = Zeroizing::new(Vec::with_capacity(RESPONSE_BYTES_MAX));
         encoded.push(self.decision.status_byte());
         match &self.decision {
@@ -317,11 +315,11 @@ impl EnrollmentResponse {
         encoded
     }
 
-    /// Reads what travelled. The certificate is not verified. Bytes after the response are ignored, and
-    /// so are a reason for approval and a certificate with a refusal.
+    /// Decodes the wire form without verifying the certificate. Trailing bytes are ignored, as are a reason in
+    /// an approval and a certificate in a denial.
     ///
     /// # Errors
-    /// The input is not a response: the request may have been decided all the same; ask again.
+    /// The input is not a valid response. The server may still have decided the request, so retry.
     pub fn decode(input: &[u8]) -> Result<Self, EnrollmentError> {
         let mut reader = reader(input)?;
         let status_byte = reader.u8("status")?;
@@ -356,7 +354,7 @@ fn approved(
     Ok(Decision::Approved { certificate: Box::new(certificate), formation_secret })
 }
 
-/// Begins to read a message of a length that is allowed.
+/// Returns a reader for a message, after checking its length.
 fn reader(input: &[u8]) -> Result<Reader<'_>, EnrollmentError> {
     if input.len() > MESSAGE_BYTES_MAX {
         return Err(EnrollmentError::TooLong { bytes: input.len() });
@@ -375,7 +373,7 @@ fn read_long<'a>(reader: &mut Reader<'a>, field: &'static str) -> Result<&'a [u8
     reader.take(bytes, field)
 }
 
-/// Reads what follows a byte that is not 0; after a 0 there is not even a length.
+/// Reads a presence byte and, unless it is 0, a length-prefixed field.
 fn read_optional<'a>(
     reader: &mut Reader<'a>,
     field: &'static str,
@@ -386,7 +384,7 @@ fn read_optional<'a>(
     }
 }
 
-/// Appends bytes after their length.
+/// Appends length-prefixed bytes.
 fn put_long(output: &mut Vec<u8>, value: &[u8]) {
     let bytes = u16::try_from(value.len())
         .expect("tokens, reasons, certificates and secrets are limited below 65536 bytes");

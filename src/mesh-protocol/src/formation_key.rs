@@ -1,4 +1,4 @@
-//! Proof of membership: a keyed answer to a random nonce.
+//! Challenge-response authentication of formation membership.
 //!
 //! ```text
 //!   key      = HKDF(salt = formation id, secret, "peat-protocol-v1-formation")
@@ -16,35 +16,35 @@ use zeroize::Zeroizing;
 
 use crate::derive::derive;
 
-/// Bytes of a challenge's nonce.
+/// Length of a challenge's nonce in bytes.
 pub const NONCE_BYTES: usize = 32;
-/// Bytes of the answer to a challenge.
+/// Length of the response to a challenge in bytes.
 pub const RESPONSE_BYTES: usize = 32;
-/// Longest formation id in bytes: with it a challenge just fits into the 1024 bytes that connectors
-/// accept. A longer one is refused.
+/// Maximum length of a formation ID in bytes. At this length, a challenge exactly fills the 1024 bytes that
+/// connectors accept.
 pub const FORMATION_ID_BYTES_MAX: usize = 990;
 
-/// The key with which a node proves its membership. `Debug` does not show the key.
+/// The key with which a peer proves its membership. `Debug` omits the key.
 #[derive(Clone)]
 pub struct FormationKey {
     formation_id: String,
     key: Zeroizing<[u8; 32]>,
 }
 
-/// A formation key could not be made.
+/// A formation key could not be derived.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum FormationKeyError {
-    /// The id does not fit into a challenge.
+    /// The ID does not fit in a challenge.
     #[error(
-        "make a formation key: the formation id has {bytes} bytes, at most \
-         {FORMATION_ID_BYTES_MAX} fit into a challenge; choose a shorter one"
+        "failed to derive formation key: the formation ID has {bytes} bytes, but at most \
+         {FORMATION_ID_BYTES_MAX} fit in a challenge; choose a shorter one"
     )]
     IdTooLong {
-        /// The length of the refused id.
+        /// The length of the rejected ID.
         bytes: usize,
     },
     /// The shared key is not base64.
-    #[error("make a formation key: the shared key is not standard base64")]
+    #[error("failed to derive formation key: the shared key is not standard base64")]
     NotBase64,
 }
 
@@ -52,7 +52,7 @@ impl FormationKey {
     /// Derives the key of a formation from its 32-byte secret.
     ///
     /// # Errors
-    /// The id has more than [`FORMATION_ID_BYTES_MAX`] bytes: no peer could be challenged with it.
+    /// The ID is longer than [`FORMATION_ID_BYTES_MAX`] bytes, so it wouldn't fit in a challenge.
     pub fn from_secret(
         formation_id: impl Into<String>,
         secret: &[u8; 32],
@@ -65,11 +65,11 @@ impl FormationKey {
         Ok(Self { formation_id, key })
     }
 
-    /// Derives the key from a shared key as configured on nodes: standard base64, surrounding space
-    /// ignored. What does not decode to 32 bytes is hashed first, as published libraries do.
+    /// Derives the key from a shared key as configured on devices: standard base64, with surrounding whitespace
+    /// ignored. A key that doesn't decode to 32 bytes is hashed first, as in peat-mesh.
     ///
     /// # Errors
-    /// As [`Self::from_secret`], and text that is not base64: correct the configuration.
+    /// Same as [`Self::from_secret`], or the text is not base64. Fix the configuration.
     pub fn from_base64(
         formation_id: impl Into<String>,
         shared_key: &str,
@@ -80,13 +80,13 @@ impl FormationKey {
         Self::from_secret(formation_id, &secret_of(&decoded))
     }
 
-    /// Returns the formation's id.
+    /// Returns the formation ID.
     #[must_use]
     pub fn formation_id(&self) -> &str {
         &self.formation_id
     }
 
-    /// Returns the answer to a nonce.
+    /// Returns the response to a nonce.
     #[must_use]
     pub fn respond(&self, nonce: &[u8; NONCE_BYTES]) -> [u8; RESPONSE_BYTES] {
         let mut mac = Hmac::<Sha256>::new_from_slice(self.key.as_slice())
@@ -96,7 +96,7 @@ impl FormationKey {
         mac.finalize().into_bytes().into()
     }
 
-    /// Whether `response` answers `nonce`; takes the same time either way.
+    /// Whether `response` is valid for `nonce`. Runs in constant time.
     #[must_use]
     pub fn verify(&self, nonce: &[u8; NONCE_BYTES], response: &[u8; RESPONSE_BYTES]) -> bool {
         self.respond(nonce).ct_eq(response).into()
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_verify_only_for_their_nonce_formation_and_secret() {
+    fn responses_verify_only_for_their_nonce_formation_and_secret() {
         let key = FormationKey::from_secret("acme", &[1; 32]).unwrap();
         let response = key.respond(&[9; 32]);
         assert!(key.verify(&[9; 32], &response));
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_that_fit_no_challenge_and_text_that_is_not_base64_are_refused() {
+    fn overlong_ids_and_invalid_base64_are_rejected() {
         assert!(FormationKey::from_secret("i".repeat(FORMATION_ID_BYTES_MAX), &[0; 32]).is_ok());
         let error = FormationKey::from_secret("i".repeat(991), &[0; 32]).unwrap_err();
         assert_eq!(error, FormationKeyError::IdTooLong { bytes: 991 });

@@ -13,17 +13,17 @@ use tokio::time::timeout;
 
 use crate::reader::{Missing, Reader};
 
-/// Longest payload that is read or sent, in bytes (64 MiB); a longer one ends its stream with an
-/// error. Published nodes set no limit.
+/// Maximum payload size that is read or sent, in bytes (64 MiB). A larger payload fails its stream. Released
+/// peat-mesh versions have no limit.
 pub const FRAME_BYTES_MAX: usize = 64 << 20;
-/// How long the peer may send nothing in the middle of a frame before its stream is given up.
+/// How long a peer may stall in the middle of a frame before its stream is abandoned.
 pub const FRAME_STALL_MAX: Duration = Duration::from_secs(30);
-/// By how much a payload's buffer grows ahead of what has arrived, in bytes.
+/// How far a payload's buffer may grow ahead of the received data, in bytes.
 const READ_AHEAD_BYTES_MAX: usize = 64 << 10;
-/// Bytes of a frame besides its key and payload.
+/// Size of a frame in bytes, excluding its key and payload.
 pub(crate) const FRAME_FIXED_BYTES: usize = 7;
 
-/// What a payload is.
+/// The type of a frame's payload.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[repr(u8)]
 pub enum FrameKind {
@@ -43,7 +43,7 @@ pub enum FrameKind {
     SyncBatch = 0x07,
     /// Opens a set reconciliation; key `_negentropy`.
     NegentropyInit = 0x08,
-    /// Answers a request for set reconciliation.
+    /// The response to a set reconciliation request.
     NegentropyResponse = 0x09,
     /// Has a number in the protocol, but is never sent.
     NegentropyRequest = 0x0A,
@@ -56,7 +56,7 @@ impl FrameKind {
         self as u8
     }
 
-    /// Returns the kind with this byte, or none if there is none.
+    /// Returns the kind for a wire byte, or `None` if it is unknown.
     #[must_use]
     pub fn from_byte(byte: u8) -> Option<Self> {
         Some(match byte {
@@ -78,20 +78,20 @@ impl FrameKind {
 /// A keyed, typed payload.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Frame {
-    /// Mostly a document's key, `<collection>:<id>`; at most 65535 bytes.
+    /// Usually a document's key, `<collection>:<id>`; at most 65535 bytes.
     pub key: String,
-    /// What the payload is.
+    /// The type of the payload.
     pub kind: FrameKind,
     /// At most [`FRAME_BYTES_MAX`] bytes.
     pub payload: Bytes,
 }
 
-/// What the reader of frames accepts.
+/// Limits for reading frames.
 #[derive(Clone, Copy, Debug)]
 pub struct FrameLimits {
-    /// Longest payload in bytes; a frame that announces more is refused before its payload is read.
+    /// Maximum payload size in bytes. A frame that declares more is rejected before its payload is read.
     pub payload_bytes_max: usize,
-    /// Longest pause in the middle of a frame; between frames a stream may be silent for ever.
+    /// Maximum stall in the middle of a frame. Between frames, a stream may be idle indefinitely.
     pub stall_max: Duration,
 }
 
@@ -101,54 +101,54 @@ impl Default for FrameLimits {
     }
 }
 
-/// A frame could not be written or read. The stream it came on is of no further use.
+/// A frame could not be written or read. Its stream is no longer usable.
 #[derive(Debug, thiserror::Error)]
 pub enum FrameError {
     /// The key does not fit its length field.
-    #[error("encode a frame: its key has {bytes} bytes, at most 65535 fit")]
+    #[error("failed to encode frame: the key has {bytes} bytes; the limit is 65535")]
     KeyTooLong {
-        /// The length of the refused key.
+        /// The length of the rejected key.
         bytes: usize,
     },
     /// The payload is over the limit.
-    #[error("frame of {kind:?}: {bytes} bytes of payload are over the limit of {max}")]
+    #[error("invalid {kind:?} frame: payload of {bytes} bytes exceeds the limit of {max}")]
     PayloadTooLong {
         /// The frame's kind.
         kind: FrameKind,
-        /// The length of the payload, or the length that a header announced.
+        /// The actual length of the payload, or the length that the header declared.
         bytes: usize,
-        /// The largest payload that is allowed, in bytes.
+        /// The maximum payload size in bytes.
         max: usize,
     },
-    /// The input ends inside a frame.
-    #[error("read a frame: the input ends inside its {field}")]
+    /// The frame is truncated.
+    #[error("failed to read frame: truncated {field}")]
     Truncated {
-        /// The part of the frame that was cut short.
+        /// The truncated part of the frame.
         field: &'static str,
     },
-    /// Something follows the frame.
-    #[error("decode a frame: {bytes} bytes follow it")]
+    /// There are trailing bytes after the frame.
+    #[error("failed to decode frame: {bytes} trailing bytes")]
     Trailing {
-        /// The number of surplus bytes.
+        /// The number of trailing bytes.
         bytes: usize,
     },
     /// The key is not UTF-8.
-    #[error("read a frame: its key is not UTF-8")]
+    #[error("failed to read frame: the key is not UTF-8")]
     KeyNotUtf8,
     /// The kind is unknown.
-    #[error("read a frame: {byte:#04x} is not a kind of frame")]
+    #[error("failed to read frame: unknown frame type {byte:#04x}")]
     UnknownKind {
-        /// The value that names no kind of frame.
+        /// The unrecognized value.
         byte: u8,
     },
-    /// The peer paused too long in the middle of a frame.
-    #[error("read a frame: nothing arrived for {stalled:?} in the middle of it")]
+    /// The peer stalled for too long in the middle of a frame.
+    #[error("failed to read frame: the peer stalled for {stalled:?} in the middle of the frame")]
     Stalled {
         /// How long the reader waited for the next bytes.
         stalled: Duration,
     },
     /// The stream failed.
-    #[error("read a frame: the stream failed")]
+    #[error("failed to read frame: stream error")]
     Io(#[source] io::Error),
 }
 
@@ -177,7 +177,7 @@ impl Frame {
         Ok(())
     }
 
-    /// Appends what precedes the payload; on an error nothing is appended.
+    /// Appends the header; on an error nothing is appended.
     pub(crate) fn encode_header(&self, encoded: &mut BytesMut) -> Result<(), FrameError> {
         let key_bytes = u16::try_from(self.key.len())
             .map_err(|_| FrameError::KeyTooLong { bytes: self.key.len() })?;
@@ -216,7 +216,7 @@ impl Frame {
     }
 }
 
-/// What precedes a payload.
+/// The fields that precede a frame's payload.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct FrameHeader {
     pub(crate) key: String,
@@ -225,7 +225,7 @@ pub(crate) struct FrameHeader {
 }
 
 impl FrameHeader {
-    /// Bytes of the whole frame.
+    /// Returns the size of the whole frame in bytes.
     pub(crate) fn frame_bytes(&self) -> usize {
         FRAME_FIXED_BYTES + self.key.len() + self.payload_bytes
     }
@@ -244,13 +244,13 @@ fn check_payload(kind: FrameKind, bytes: usize, max: usize) -> Result<(), FrameE
     if bytes > max { Err(FrameError::PayloadTooLong { kind, bytes, max }) } else { Ok(()) }
 }
 
-/// Reads the next frame of a stream; none if the stream ended between frames.
+/// Reads the next frame of a stream. Returns `None` if the stream ended between frames.
 ///
-/// Never allocates more than 64 KiB ahead of the received bytes. Not cancel-safe: a cancelled call
-/// loses the bytes read so far, and the stream is of no further use.
+/// Never allocates more than 64 KiB ahead of the received bytes. Not cancel-safe: a canceled call loses the
+/// bytes read so far, and leaves the stream unusable.
 ///
 /// # Errors
-/// The stream failed, ended or stalled inside a frame, or has something that is not a frame.
+/// The stream failed, ended or stalled inside a frame, or contains an invalid frame.
 pub async fn read_frame<R: AsyncRead + Unpin>(
     stream: &mut R,
     limits: &FrameLimits,
@@ -261,8 +261,8 @@ pub async fn read_frame<R: AsyncRead + Unpin>(
     }
 }
 
-/// Reads what precedes a payload; none if the stream ended between frames. The payload's length is not held against
-/// the limit yet.
+/// Reads a frame's header. Returns `None` if the stream ended between frames. The payload length is not
+/// checked against the limit yet.
 pub(crate) async fn read_header<R: AsyncRead + Unpin>(
     stream: &mut R,
     limits: &FrameLimits,
@@ -280,7 +280,7 @@ pub(crate) async fn read_header<R: AsyncRead + Unpin>(
     FrameHeader::parse(key, kind_and_length).map(Some)
 }
 
-/// Reads the payload that a header announced.
+/// Reads the payload that a header declared.
 pub(crate) async fn read_payload<R: AsyncRead + Unpin>(
     stream: &mut R,
     header: FrameHeader,
@@ -290,7 +290,7 @@ pub(crate) async fn read_payload<R: AsyncRead + Unpin>(
     let mut payload = BytesMut::new();
     while payload.len() < header.payload_bytes {
         let missing = header.payload_bytes - payload.len();
-        // The length is the peer's word only: the buffer grows as bytes really arrive.
+        // The declared length is untrusted, so the buffer grows only as bytes arrive.
         payload.reserve(missing.min(READ_AHEAD_BYTES_MAX));
         let mut window = (&mut payload).limit(missing);
         let read = stream.read_buf(&mut window);

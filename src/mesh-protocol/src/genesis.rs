@@ -1,11 +1,11 @@
-//! The genesis of a mesh: the seed from which everything secret about it is derived.
+//! The genesis of a mesh: the seed from which all of its secrets are derived.
 //!
 //! ```text
 //!   u16 LE name length │ name │ 32 seed │ 32 authority secret │ u64 LE created (ms) │ u8 policy
 //! ```
 //!
-//! The authority key is normally derived from the seed, but may come from elsewhere (a hardware
-//! module). So decoding always takes the stored key.
+//! The authority key is normally derived from the seed, but may come from an external source such as a
+//! hardware module. Decoding therefore always uses the stored key.
 //!
 //! A mesh that was started from a shared key has no seed to derive its secret from. Its genesis
 //! ends with `"PGSK" │ u16 LE length │ shared key`, which is this gateway's extension.
@@ -21,18 +21,18 @@ use crate::formation_key::secret_of;
 use crate::policy::Policy;
 use crate::reader::{Missing, Reader};
 
-/// Longest name that [`Genesis::create`] accepts, in bytes; a longer one is refused. The wire could
-/// carry 65535, but names travel in certificates, logs and file names.
+/// Maximum length of a name that [`Genesis::create`] accepts, in bytes. The wire format allows 65535, but
+/// names appear in certificates, logs and file names.
 pub const MESH_NAME_BYTES_MAX: usize = 128;
 
-/// Bytes of an encoded genesis besides its name.
+/// Size of an encoded genesis in bytes, excluding its name.
 const FIXED_BYTES: usize = 75;
 /// Marks a shared key after the fields that peat-mesh defines.
 const SHARED_KEY_MARK: [u8; 4] = *b"PGSK";
 /// Maximum length of a shared key, in bytes.
 pub const SHARED_KEY_BYTES_MAX: usize = 1024;
 
-/// The genesis of a mesh. Its holder owns the mesh; `Debug` shows nothing secret.
+/// The genesis of a mesh. Whoever holds it controls the mesh. `Debug` omits all secrets.
 #[derive(Clone)]
 pub struct Genesis {
     mesh_name: String,
@@ -43,40 +43,40 @@ pub struct Genesis {
     shared_key: Option<Zeroizing<Vec<u8>>>,
 }
 
-/// A genesis could not be made or read.
+/// A genesis could not be created or decoded.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum GenesisError {
     /// The name is too long.
     #[error(
-        "create a genesis: the mesh name has {bytes} bytes, at most {MESH_NAME_BYTES_MAX} are \
-         allowed; choose a shorter name"
+        "failed to create genesis: the mesh name has {bytes} bytes, but the limit is \
+         {MESH_NAME_BYTES_MAX}; choose a shorter name"
     )]
     NameTooLong {
-        /// The length of the refused name.
+        /// The length of the rejected name.
         bytes: usize,
     },
     /// The name has a control character.
-    #[error("create a genesis: the mesh name has a control character; leave it out")]
+    #[error("failed to create genesis: the mesh name contains a control character; remove it")]
     NameNotPrintable,
-    /// The input is shorter than any genesis.
-    #[error("decode a genesis: {bytes} bytes are fewer than the {FIXED_BYTES} of the shortest one")]
+    /// The input is shorter than the minimum length.
+    #[error("failed to decode genesis: got {bytes} bytes, expected at least {FIXED_BYTES}")]
     TooShort {
-        /// How many bytes there were.
+        /// The length of the input.
         bytes: usize,
     },
-    /// The input ends inside a field.
-    #[error("decode a genesis: it ends inside its {field}")]
+    /// The input is truncated.
+    #[error("failed to decode genesis: truncated {field}")]
     Truncated {
-        /// The name of the field that was cut short.
+        /// The name of the truncated field.
         field: &'static str,
     },
     /// The name is not UTF-8.
-    #[error("decode a genesis: its mesh name is not UTF-8")]
+    #[error("failed to decode genesis: the mesh name is not UTF-8")]
     NameNotUtf8,
     /// The policy byte is unknown.
-    #[error("decode a genesis: {byte} is not a policy")]
+    #[error("failed to decode genesis: unknown policy {byte}")]
     UnknownPolicy {
-        /// The value that names no membership policy.
+        /// The unrecognized value.
         byte: u8,
     },
 }
@@ -95,10 +95,10 @@ impl From<Missing> for GenesisError {
 }
 
 impl Genesis {
-    /// Makes the genesis of a new mesh from 32 random bytes; its authority key is derived from them.
+    /// Creates the genesis of a new mesh from 32 random bytes, from which its authority key is derived.
     ///
     /// # Errors
-    /// The name has more than [`MESH_NAME_BYTES_MAX`] bytes or a control character: choose another.
+    /// The name is longer than [`MESH_NAME_BYTES_MAX`] bytes or contains a control character.
     pub fn create(
         mesh_name: &str,
         policy: Policy,
@@ -147,23 +147,23 @@ impl Genesis {
         &self.authority
     }
 
-    /// Returns when the mesh was made, in milliseconds since 1970.
+    /// Returns when the mesh was created, in Unix ms.
     #[must_use]
     pub fn created_at_ms(&self) -> u64 {
         self.created_at_ms
     }
 
-    /// Returns how the mesh admits devices.
+    /// Returns the mesh's admission policy.
     #[must_use]
     pub fn policy(&self) -> Policy {
         self.policy
     }
 
-    /// Returns the mesh's id: eight upper-case hexadecimal digits.
+    /// Returns the mesh ID: eight uppercase hexadecimal digits.
     #[must_use]
     pub fn mesh_id(&self) -> String {
         let okm = self.derive_named(b"peat-mesh:mesh-id");
-        hex::encode_upper(okm.first_chunk::<4>().expect("32 bytes have a first four"))
+        hex::encode_upper(okm.first_chunk::<4>().expect("the output has 32 bytes"))
     }
 
     /// Returns the secret that every member shares.
@@ -182,7 +182,7 @@ impl Genesis {
         self.shared_key.clone().unwrap_or_else(|| Zeroizing::new(self.formation_secret().to_vec()))
     }
 
-    /// Returns the public half of the key that signs certificates.
+    /// Returns the public key of the authority that signs certificates.
     #[must_use]
     pub fn authority_public_key(&self) -> [u8; 32] {
         self.authority.verifying_key().to_bytes()
@@ -191,7 +191,7 @@ impl Genesis {
     /// Issues a certificate of this mesh, signed by its authority. `expires_at_ms` 0 means never.
     ///
     /// # Errors
-    /// `node_id` has more than [`crate::certificate::ID_BYTES_MAX`] bytes: choose another.
+    /// `node_id` is longer than [`crate::certificate::ID_BYTES_MAX`] bytes.
     pub fn issue_certificate(
         &self,
         subject_key: [u8; 32],
@@ -213,7 +213,7 @@ impl Genesis {
         MeshCertificate::issue(claims, &self.authority)
     }
 
-    /// Issues the authority's certificate of itself, which never expires.
+    /// Issues the authority's self-signed certificate, which never expires.
     ///
     /// # Errors
     /// As [`Self::issue_certificate`].
@@ -255,7 +255,7 @@ impl Genesis {
     /// Reads the stored form. Trailing bytes other than a shared key are ignored, as in peat-mesh.
     ///
     /// # Errors
-    /// The input is not a genesis: nothing can be done with it.
+    /// The input is not a valid genesis.
     pub fn decode(input: &[u8]) -> Result<Self, GenesisError> {
         if input.len() < FIXED_BYTES {
             return Err(GenesisError::TooShort { bytes: input.len() });
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_are_long_or_unprintable_are_refused() {
+    fn long_or_unprintable_names_are_rejected() {
         assert!(create(&"n".repeat(MESH_NAME_BYTES_MAX)).is_ok());
         let longer = "n".repeat(MESH_NAME_BYTES_MAX + 1);
         assert_eq!(create(&longer).unwrap_err(), GenesisError::NameTooLong { bytes: 129 });

@@ -1,4 +1,4 @@
-//! Finds a peer's dialect by trying one after the other.
+//! Detects a peer's dialect by trying each in turn.
 
 use std::time::Duration;
 
@@ -10,16 +10,16 @@ use crate::formation_key::FormationKey;
 use crate::handshake::HandshakeError;
 use crate::link::Link;
 
-/// How long a peer whose dialect is guessed may take to answer; then the next one is tried.
+/// Timeout for each guessed dialect before the next one is tried.
 pub const GUESS_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl MeshEndpoint {
-    /// Connects to a peer whose dialect is unknown; [`Link::dialect`] tells afterwards.
+    /// Connects to a peer whose dialect is unknown. [`Link::dialect`] returns the detected dialect.
     ///
-    /// `may_be_keyless` says whether the peer's endpoint id was derived from the formation's secret.
+    /// Set `may_be_keyless` if the peer's endpoint ID was derived from the formation's secret.
     ///
     /// # Errors
-    /// See [`LinkError`]: what went wrong in the newest dialect, which most nodes speak.
+    /// See [`LinkError`]. Returns the error for the newest dialect, which most devices use.
     pub async fn connect_guessing(
         &self,
         peer: &PeerAddress,
@@ -31,7 +31,8 @@ impl MeshEndpoint {
             Err(error) => error,
         };
         let others: &[Dialect] = match &first {
-            // What such a node takes for the length of our response is none, and it hangs up.
+            // An unversioned peer reads the preamble as part of the response length, finds it invalid, and
+            // closes the connection.
             LinkError::Refused { code, .. } if *code == u64::from(CLOSE_AUTH_FAILED) => {
                 &[Dialect::Unversioned]
             }

@@ -8,11 +8,11 @@
 //!      ◄───────────────────────── verdict: 0x01 accepted, anything else rejected
 //! ```
 //!
-//! The connector's first byte matters: a QUIC stream does not exist for the acceptor before one
-//! arrives, so without it both sides wait for ever.
+//! The connector's first byte is required: the acceptor doesn't see a QUIC stream until data arrives on it,
+//! so without that byte both sides would wait indefinitely.
 //!
-//! Devices with peat-protocol up to 0.9.0-rc.58, as ATAK plugins are, name the formation first and know no
-//! lengths of messages:
+//! Devices that use peat-protocol up to 0.9.0-rc.58, such as ATAK plugins, send the formation ID first and
+//! don't prefix messages with a length:
 //!
 //! ```text
 //!      u16 LE id length, formation id ───────────►
@@ -21,9 +21,9 @@
 //!      ◄───────────────────────────────── verdict
 //! ```
 //!
-//! An acceptor hears the difference and answers both. Nodes of 0.5.2 to 0.8.0 have the first
-//! dialect without its first byte: a connector reaches such nodes by beginning with its response's
-//! length, `20 00 00 00`, before the challenge arrives. [`Dialect`] has the list.
+//! An acceptor detects and supports both dialects. peat-mesh 0.5.2 to 0.8.0 uses the first dialect without
+//! its first byte. To reach such a peer, a connector sends its response's length, `20 00 00 00`, before the
+//! challenge arrives. See [`Dialect`] for the full list.
 
 use std::io;
 use std::time::Duration;
@@ -35,14 +35,14 @@ use crate::dialect::Dialect;
 use crate::formation_key::{FormationKey, NONCE_BYTES, RESPONSE_BYTES};
 use crate::reader::Reader;
 
-/// How long each step may take; then the handshake fails.
+/// Timeout for each step of the handshake.
 pub const HANDSHAKE_STEP_TIMEOUT: Duration = Duration::from_secs(30);
-/// Longest challenge that a connector accepts, in bytes.
+/// Maximum size of a challenge that a connector accepts, in bytes.
 pub const CHALLENGE_BYTES_MAX: usize = 1024;
-/// Longest response that an acceptor reads, in bytes.
+/// Maximum size of a response that an acceptor reads, in bytes.
 pub const RESPONSE_MESSAGE_BYTES_MAX: usize = 256;
 
-/// `FORMATION_AUTH_VERSION`: what the connector says first.
+/// `FORMATION_AUTH_VERSION`: the first byte that the connector sends.
 const PREAMBLE: u8 = 0x01;
 const ACCEPTED: u8 = 0x01;
 const REJECTED: u8 = 0x00;
@@ -52,60 +52,60 @@ const REJECTED: u8 = 0x00;
 pub enum HandshakeError {
     /// The peer belongs to another formation.
     #[error(
-        "authenticate to a mesh node: it belongs to formation {theirs:?}, we to {ours:?}; check the \
-         formation id on both sides"
+        "authentication failed: the device belongs to formation {theirs:?}, not {ours:?}; check the \
+         formation ID on both sides"
     )]
     WrongFormation {
-        /// Our formation id.
+        /// The local formation ID.
         ours: String,
-        /// What the challenge named.
+        /// The formation ID in the challenge.
         theirs: String,
     },
-    /// One side has another secret.
-    #[error("authenticate: the response was rejected; check the shared key on both sides")]
+    /// The two sides have different secrets.
+    #[error("authentication failed: the response was rejected; check the shared key on both sides")]
     Rejected,
-    /// The peer does not speak this handshake.
-    #[error("authenticate: the peer's {step} is malformed: {problem}")]
+    /// The peer doesn't follow this handshake protocol.
+    #[error("authentication failed: the peer's {step} is malformed: {problem}")]
     Malformed {
-        /// The step of the handshake at which the unexpected bytes came.
+        /// The handshake step at which the unexpected bytes arrived.
         step: &'static str,
-        /// What is wrong.
+        /// A description of the problem.
         problem: String,
     },
-    /// The peer took too long.
-    #[error("authenticate: the peer's {step} did not arrive within 30 s")]
+    /// A step timed out.
+    #[error("authentication failed: timed out after 30 s waiting for the peer's {step}")]
     Timeout {
-        /// What was waited for.
+        /// The step that timed out.
         step: &'static str,
     },
-    /// The stream failed or ended. A node that rejects mostly closes before its verdict arrives.
-    #[error("authenticate: the connection was lost during the {step}")]
+    /// The stream failed or closed. A peer that rejects the response usually closes before its verdict arrives.
+    #[error("authentication failed: the connection was lost during the {step}")]
     Lost {
-        /// The step of the handshake that was under way.
+        /// The handshake step that was in progress.
         step: &'static str,
         /// The error of the read or write.
         #[source]
         source: io::Error,
     },
-    /// The operating system gave no randomness.
-    #[error("authenticate: no random nonce could be made: {0}")]
+    /// The operating system's random number generator failed.
+    #[error("authentication failed: could not generate a nonce: {0}")]
     NoRandomness(getrandom::Error),
 }
 
-/// What an acceptor asks.
+/// The challenge that an acceptor sends.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Challenge {
     /// The formation that the acceptor belongs to.
     pub formation_id: String,
-    /// What the connector must answer.
+    /// The nonce that the connector must respond to.
     pub nonce: [u8; NONCE_BYTES],
 }
 
 impl Challenge {
-    /// Returns the bytes on the wire, without their length.
+    /// Returns the wire form, without the length prefix.
     ///
     /// # Panics
-    /// The formation id has more than 65535 bytes, which no [`FormationKey`] has.
+    /// The formation ID is longer than 65535 bytes, which [`FormationKey`] never allows.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let id_bytes =
@@ -113,7 +113,7 @@ impl Challenge {
         [&id_bytes.to_le_bytes(), self.formation_id.as_bytes(), &self.nonce].concat()
     }
 
-    /// Reads a challenge; bytes after it are an error.
+    /// Decodes a challenge. Trailing bytes are an error.
     ///
     /// # Errors
     /// [`HandshakeError::Malformed`].
@@ -128,15 +128,15 @@ impl Challenge {
         let formation_id = reader.take(id_bytes, "formation id").map_err(missing)?;
         let nonce = reader.array("nonce").map_err(missing)?;
         if !reader.is_empty() {
-            return Err(malformed("something follows the nonce"));
+            return Err(malformed("trailing data follows the nonce"));
         }
         let formation_id =
-            str::from_utf8(formation_id).map_err(|_| malformed("the formation id is not UTF-8"))?;
+            str::from_utf8(formation_id).map_err(|_| malformed("the formation ID is not UTF-8"))?;
         Ok(Self { formation_id: formation_id.to_owned(), nonce })
     }
 }
 
-/// Authenticates to a peer that we dialled, on the first stream of the connection.
+/// Authenticates to a dialed peer, on the first stream of the connection.
 ///
 /// # Errors
 /// See [`HandshakeError`]; the caller closes the connection.
@@ -151,7 +151,7 @@ where
     R: AsyncRead + Unpin,
 {
     let response_length = response_length();
-    // QUIC shows a stream to the acceptor only once bytes are sent.
+    // The acceptor sees a QUIC stream only once bytes are sent on it.
     match dialect {
         Dialect::Versioned => write(send, &[PREAMBLE], "preamble").await?,
         Dialect::Unversioned => write(send, &response_length, "preamble").await?,
@@ -183,7 +183,7 @@ fn response_length() -> [u8; 4] {
     u32::try_from(RESPONSE_BYTES).expect("it is 32").to_le_bytes()
 }
 
-/// Returns a formation's id after its length, as peat-protocol names it.
+/// Returns the length-prefixed formation ID that peat-protocol sends as its preamble.
 fn named(formation_id: &str) -> Vec<u8> {
     let id_bytes = u16::try_from(formation_id.len()).expect("formation keys limit their ids");
     [&id_bytes.to_le_bytes(), formation_id.as_bytes()].concat()
@@ -205,11 +205,11 @@ async fn read_challenge_without_length<R: AsyncRead + Unpin>(
     Ok(challenge)
 }
 
-/// Authenticates a peer that dialled us, on the first stream of the peer, and returns the peer's
-/// dialect. Afterwards the caller finishes the sending half.
+/// Authenticates an incoming peer on its first stream, and returns the peer's dialect. The caller then
+/// finishes the sending half.
 ///
 /// # Errors
-/// See [`HandshakeError`]; the caller closes the connection. A peer that is rejected has been told.
+/// See [`HandshakeError`]; the caller closes the connection. A rejected peer has been sent the verdict.
 pub async fn accept<W, R>(
     send: &mut W,
     receive: &mut R,
@@ -248,8 +248,8 @@ where
     }
 }
 
-/// Reads what a connector says first. An id of one byte can't be told from a version; no other is
-/// ambiguous, as devices that know no lengths have room for 222 bytes.
+/// Detects the dialect from the connector's preamble. Only a one-byte ID is ambiguous, because its length
+/// looks like the version. Devices that use the named dialect limit IDs to 222 bytes.
 async fn hear_dialect<R: AsyncRead + Unpin>(receive: &mut R) -> Result<Dialect, HandshakeError> {
     let mut first = [0];
     read(receive, &mut first, "preamble").await?;
@@ -259,10 +259,10 @@ async fn hear_dialect<R: AsyncRead + Unpin>(receive: &mut R) -> Result<Dialect, 
     let mut second = [0];
     read(receive, &mut second, "preamble").await?;
     if second != [0] {
-        let problem = format!("{:#04x} is neither version 1 nor the length of an id", first[0]);
+        let problem = format!("{:#04x} is neither version 1 nor the length of an ID", first[0]);
         return Err(HandshakeError::Malformed { step: "preamble", problem });
     }
-    // Whether the id is ours shows in the response, which is computed with it.
+    // The ID isn't checked here. It is an input to the response, so a wrong ID fails verification.
     let mut formation_id = vec![0; first[0].into()];
     read(receive, &mut formation_id, "formation id").await?;
     Ok(Dialect::Named)

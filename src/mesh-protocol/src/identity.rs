@@ -1,10 +1,10 @@
-//! Identities in a mesh: device ids, keys derived from seeds, endpoint ids.
+//! Identities in a mesh: device IDs, keys derived from seeds, and endpoint IDs.
 //!
-//! Any holder of the formation secret can compute every member's endpoint key. So an endpoint id
-//! identifies a claimed *name*, not a device. The formation key proves membership.
+//! Any holder of the formation secret can compute every member's endpoint key, so an endpoint ID identifies a
+//! claimed *name*, not a device. The formation key proves membership.
 //!
-//! Certificates are of keys. Nodes that demand one look up the peer's endpoint id, so a certified device
-//! connects with its own key, which only it has.
+//! Certificates are bound to keys. Peers that require a certificate look it up by endpoint ID, so a certified
+//! device connects with its own private key.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,19 +15,19 @@ use sha2::{Digest, Sha256};
 
 use crate::derive::derive;
 
-/// A device: the first 16 bytes of SHA-256 of its Ed25519 public key; 32 hexadecimal digits as text.
+/// A device ID: the first 16 bytes of the SHA-256 of its Ed25519 public key, displayed as 32 hex digits.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct DeviceId([u8; 16]);
 
 impl DeviceId {
-    /// Returns the id of the device with this public key.
+    /// Returns the ID of the device with this public key.
     #[must_use]
     pub fn of_public_key(public_key: &[u8; 32]) -> Self {
         let digest: [u8; 32] = Sha256::digest(public_key).into();
-        Self(*digest.first_chunk().expect("32 bytes have a first 16"))
+        Self(*digest.first_chunk().expect("the digest has 32 bytes"))
     }
 
-    /// Returns the id's bytes.
+    /// Returns the ID's bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8; 16] {
         &self.0
@@ -40,9 +40,9 @@ impl fmt::Display for DeviceId {
     }
 }
 
-/// The text is not a device id.
+/// The text is not a valid device ID.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
-#[error("read a device id: {0:?} is not 32 hexadecimal digits")]
+#[error("invalid device ID {0:?}: expected 32 hexadecimal digits")]
 pub struct NotADeviceId(pub String);
 
 impl FromStr for DeviceId {
@@ -63,21 +63,21 @@ pub fn signing_key_from_seed(seed: &[u8], context: &str) -> SigningKey {
 
 /// Derives the endpoint key of the member named `node_name`.
 ///
-/// `formation_secret` is the shared key as decoded from base64, whatever its length (unlike the
-/// formation key, which hashes secrets of other lengths than 32 bytes).
+/// `formation_secret` is the shared key as decoded from base64, at any length. The formation key, in
+/// contrast, hashes secrets that aren't 32 bytes long.
 #[must_use]
 pub fn endpoint_secret(formation_secret: &[u8], node_name: &str) -> SecretKey {
     let info = format!("iroh:{node_name}");
     SecretKey::from_bytes(&derive(&[], formation_secret, info.as_bytes()))
 }
 
-/// Returns the endpoint id of the member named `node_name`; see [`endpoint_secret`].
+/// Returns the endpoint ID of the member named `node_name`; see [`endpoint_secret`].
 #[must_use]
 pub fn endpoint_id(formation_secret: &[u8], node_name: &str) -> EndpointId {
     endpoint_secret(formation_secret, node_name).public()
 }
 
-/// Derives the endpoint key that peat-protocol nodes before 0.9.0-rc.18 use with a textual seed.
+/// Derives the endpoint key from a text seed, as peat-protocol does before 0.9.0-rc.18.
 #[must_use]
 pub fn endpoint_secret_before_rc18(seed: &str) -> SecretKey {
     let mut digest = Sha256::new_with_prefix(b"peat-iroh-key-v1:");
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn device_ids_survive_text_and_nothing_else_is_read() {
+    fn device_ids_round_trip_and_invalid_text_is_rejected() {
         let id = DeviceId::of_public_key(&[7; 32]);
         assert_eq!(id.to_string().parse(), Ok(id));
         for text in ["", "00", "zz27d11858866c6a4414f9be2e30c420", &"0".repeat(34)] {

@@ -1,4 +1,4 @@
-//! Automerge documents as JSON that people and sinks can use.
+//! Converts Automerge documents to JSON for users and sinks.
 //!
 //! | Automerge | JSON |
 //! |---|---|
@@ -6,8 +6,8 @@
 //! | list | array |
 //! | text, string | string |
 //! | integers, counter, timestamp (ms) | number |
-//! | float | number; null if it is not finite, which JSON cannot say |
-//! | bytes, and values of kinds not known yet | standard base64 string |
+//! | float | number; null if it is not finite, which JSON cannot represent |
+//! | bytes, and values of unknown types | standard base64 string |
 //! | boolean, null | themselves |
 //!
 //! A [`Value`] holds numbers in 64 bits, but a document that is stored as JSON text can have any
@@ -21,17 +21,17 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Map, Number, Value};
 
-/// How deep objects may nest, the root included; deeper ones become null. Common JSON parsers refuse
-/// deeper documents, and a hostile one must not exhaust the stack.
+/// Maximum nesting depth, including the root. Deeper objects become null. Common JSON parsers reject deeper
+/// documents, and a malicious document must not exhaust the stack.
 pub const JSON_DEPTH_MAX: usize = 100;
 
-/// Returns a document as a JSON object. Of conflicting values it shows Automerge's winner.
+/// Returns a document as a JSON object. Conflicts resolve to the value that Automerge picks.
 #[must_use]
 pub fn document<D: ReadDoc>(document: &D) -> Value {
     View { document, heads: None }.object(&ROOT, ObjType::Map, JSON_DEPTH_MAX)
 }
 
-/// The key under which peat-protocol's document API keeps a document, as the bytes of a JSON text.
+/// The key under which peat-protocol's document API stores a document, as the bytes of a JSON text.
 pub const WRAPPING_KEY: &str = "data";
 /// The keys that peat-protocol's document API adds when it marks a document as deleted.
 const DELETION_KEYS: &[&str] = &["_deleted", "_deleted_at", "_deleted_reason"];
@@ -44,7 +44,7 @@ pub fn content<D: ReadDoc>(document: &D) -> Value {
 }
 
 /// Returns the JSON stored as bytes under [`WRAPPING_KEY`], with the document's deletion marks;
-/// `None` where the key is missing or other keys exist.
+/// `None` if the key is missing or other keys exist.
 #[must_use]
 pub fn wrapped<D: ReadDoc>(document: &D) -> Option<Value> {
     let (mut content, mut deletion) = (None, Map::new());
@@ -62,7 +62,7 @@ pub fn wrapped<D: ReadDoc>(document: &D) -> Option<Value> {
     let mut content = content?;
     match &mut content {
         Value::Object(fields) => fields.append(&mut deletion),
-        // A list has no place for it.
+        // An array can't hold the deletion marks.
         _ if !deletion.is_empty() => return None,
         _ => {}
     }
@@ -118,7 +118,8 @@ fn compact(json: &str) -> String {
     text
 }
 
-/// Reads bytes as a JSON object or array that others can parse too; any other value may be bytes by chance.
+/// Parses bytes as a JSON object or array within the depth limit. Other JSON values aren't accepted, because
+/// binary data could parse as one by accident.
 #[must_use]
 pub fn json_in(bytes: &[u8]) -> Option<Value> {
     let value: Value = serde_json::from_slice(bytes).ok()?;
@@ -140,7 +141,7 @@ pub fn document_at<D: ReadDoc>(document: &D, heads: &[ChangeHash]) -> Value {
     View { document, heads: Some(heads) }.object(&ROOT, ObjType::Map, JSON_DEPTH_MAX)
 }
 
-/// Returns one value of a document with all below it, now or at some heads.
+/// Returns one value of a document with all its descendants, currently or at the given heads.
 #[must_use]
 pub fn value_at<D: ReadDoc>(
     document: &D,
@@ -174,7 +175,7 @@ pub fn scalar(value: &ScalarValueRef<'_>) -> Value {
     }
 }
 
-/// A document, now or at some heads.
+/// A document, either current or at the given heads.
 struct View<'a, D> {
     document: &'a D,
     heads: Option<&'a [ChangeHash]>,
@@ -215,8 +216,7 @@ impl<D: ReadDoc> View<'_, D> {
             None => self.document.text(object),
             Some(heads) => self.document.text_at(object, heads),
         };
-        // The call fails for objects that are no text only; the document itself named this one as
-        // text.
+        // The call fails only for objects that aren't text, and the document reported this one as text.
         text.map_or(Value::Null, Value::String)
     }
 
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn wrapped_json_is_shown_with_what_says_that_it_is_deleted() {
+    fn wrapped_json_includes_deletion_marks() {
         let mut doc = AutoCommit::new();
         doc.put(ROOT, "data", ScalarValue::Bytes(br#"{"speed":3}"#.to_vec())).unwrap();
         assert_eq!(content(&doc), json!({"speed": 3}));
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_can_be_seen_as_it_was() {
+    fn document_can_be_read_at_earlier_heads() {
         let mut doc = AutoCommit::new();
         doc.put(ROOT, "n", 1_i64).unwrap();
         let list = doc.put_object(ROOT, "list", ObjType::List).unwrap();
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nests_too_deep_becomes_null() {
+    fn objects_nested_too_deeply_become_null() {
         let mut doc = AutoCommit::new();
         let mut object = ROOT;
         for _ in 0..JSON_DEPTH_MAX + 10 {

@@ -1,9 +1,9 @@
-//! The Peat mesh wire protocol, and a mesh node to test against.
+//! The Peat mesh wire protocol, and a simulated device to test against.
 //!
 //! ```text
-//!   genesis ──► certificate ──► bundle (whom to trust)         enrollment · admission (how to get one)
+//!   genesis ──► certificate ──► bundle (trust store)           enrollment · admission (issuance)
 //!      │
-//!      └──► formation secret ──► identity (endpoint ids)       formation_key (who is a member)
+//!      └──► formation secret ──► identity (endpoint IDs)       formation_key (membership)
 //!                                          │                            │
 //!                                       endpoint ── QUIC, one handshake per connection
 //!                                          │
@@ -11,12 +11,12 @@
 //!                                          │
 //!                     frame · batch · tombstone · negentropy      (bytes, no IO)
 //!                                          │
-//!                              json · patches                     (Automerge values for people)
+//!                              json · patches                     (Automerge values as JSON)
 //! ```
 //!
-//! The codecs are total: no input causes a panic, or an allocation above a small multiple of the
-//! received bytes. [`node`] is the other side: it behaves as published mesh nodes do, their pacing
-//! included, so that tests and `peat-gateway mesh-node` have a real counterpart.
+//! The codecs are total: no input causes a panic, or an allocation above a small multiple of the received
+//! bytes. [`node`] simulates a device. It behaves like released peat-mesh versions, including their rate
+//! limits, so that tests and `peat-gateway mesh-node` have a realistic peer.
 
 pub mod admission;
 pub mod announcement;

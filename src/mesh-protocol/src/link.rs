@@ -1,4 +1,4 @@
-//! An authenticated sync connection: frames in, frames out.
+//! An authenticated sync connection that sends and receives frames.
 //!
 //! ```text
 //!   peer's streams ──┐                                    ┌── one stream per frame ──► peer
@@ -7,14 +7,13 @@
 //!                                        Link::recv   LinkSender::send
 //! ```
 //!
-//! Published nodes use streams in three ways: one frame per stream, several frames on one stream of
-//! which old receivers read only the first, or one persistent stream with frames both ways, which
-//! *we* may have opened. Reading every stream until its end and writing one frame per stream
-//! interoperates with all three.
+//! Released peat-mesh versions use streams in three ways: one frame per stream; several frames on one stream,
+//! of which old receivers read only the first; or one persistent bidirectional stream, which *this* side may
+//! have opened. Reading every stream to its end and writing one frame per stream interoperates with all three.
 //!
-//! Receive and send in different tasks, and never let receiving wait for sending. Published nodes
-//! answer each of our frames on a stream of their own, and keep ours open until they could: a side
-//! that stops reading soon can't send either, and both sides wait for ever.
+//! Receive and send in different tasks, and never block receiving on sending. Released versions respond to
+//! each frame on a stream of their own, and keep the original stream open until that succeeds. A side that
+//! stops reading soon can't send either, and the two deadlock.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -32,29 +31,28 @@ use crate::frame::{
     Frame, FrameError, FrameHeader, FrameKind, FrameLimits, read_header, read_payload,
 };
 
-/// How many events wait for the receiver; then readers stop, and QUIC stops the peer.
+/// Maximum number of events queued for the receiver. At the limit, readers block and QUIC applies backpressure.
 pub const INBOUND_EVENTS_MAX: usize = 64;
-/// Payloads above this many bytes are read one at a time per link, and the next one only when the last
-/// was received, so that a peer cannot fill the memory with half-sent frames.
+/// Payloads above this size in bytes are read one at a time per link, each only after the previous one was
+/// consumed, so that a peer cannot exhaust memory with partially sent frames.
 pub const SMALL_PAYLOAD_BYTES_MAX: usize = 256 << 10;
-/// How many frames may be on their way at once, answers on their streams included; further ones wait. Published nodes
-/// take 100 streams at a time.
+/// Maximum number of in-flight outbound frames, including those whose streams are still open for responses.
+/// Further frames wait. Released peat-mesh versions accept 100 concurrent streams.
 pub const OUTBOUND_STREAMS_MAX: usize = 64;
 
-/// What a peer did.
+/// Input received from a peer.
 #[derive(Debug)]
 pub enum LinkEvent {
     /// The peer sent a frame.
     Frame(Frame),
-    /// One entry of a batch of several, which are handed on one by one. The peer doesn't wait for
-    /// an answer about each.
+    /// One entry of a multi-entry batch. Entries are delivered one by one, and the peer doesn't expect a reply
+    /// to each.
     Listed(Frame),
-    /// The peer sent something that is not a frame; the rest of that stream is ignored, other
-    /// streams go on.
+    /// The peer sent an invalid frame. The rest of that stream is ignored, and other streams continue.
     Malformed(FrameError),
 }
 
-/// Why a link ended.
+/// Why a link closed.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum LinkClosed {
     /// The peer closed the connection.
@@ -66,28 +64,28 @@ pub enum LinkClosed {
     },
     /// This side closed the connection.
     ByUs,
-    /// The connection was lost; in which way, in words.
+    /// The connection was lost, for the given reason.
     Lost(String),
 }
 
-/// A frame was not sent, or not all of it.
+/// A frame was not sent, or was sent only partially.
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
     /// The frame cannot be sent at all.
-    #[error("send a frame: it is not valid")]
+    #[error("failed to send frame: the frame is invalid")]
     Frame(#[source] FrameError),
-    /// The peer does not want this frame.
-    #[error("send a frame: the peer stopped reading it")]
+    /// The peer stopped the stream.
+    #[error("failed to send frame: the peer stopped the stream")]
     Stopped,
     /// The link is closed.
-    #[error("send a frame: the link is closed")]
+    #[error("failed to send frame: the link is closed")]
     Closed,
 }
 
-/// An event, and the right to the memory that a large one takes.
+/// A queued event, with the memory permit that a large one holds.
 struct Queued {
     event: LinkEvent,
-    /// Given back when the event is received.
+    /// Released when the event is received.
     large: Option<OwnedSemaphorePermit>,
 }
 
@@ -114,7 +112,7 @@ pub struct LinkSender {
     listed: Arc<Listed>,
 }
 
-/// Entries of batches, counted. A node that is asked for everything answers with batches.
+/// Counters of batch entries. A device responds to a full sync request with batches.
 #[derive(Debug, Default)]
 struct Listed {
     announced: AtomicU64,
@@ -149,20 +147,20 @@ impl Link {
         self.dialect
     }
 
-    /// Returns the peer's endpoint id, which TLS has proved.
+    /// Returns the peer's endpoint ID, as authenticated by TLS.
     #[must_use]
     pub fn peer_id(&self) -> EndpointId {
         self.sender.peer_id()
     }
 
-    /// Returns the address that is used to reach the peer now, if there is one.
+    /// Returns the peer's current address, if any.
     #[must_use]
     pub fn remote_address(&self) -> Option<SocketAddr> {
         remote_address(&self.sender.connection)
     }
 
-    /// Waits for the next event; none once the connection has ended and all was received. Events of
-    /// one stream come in order, events of different streams in any order. Cancel-safe.
+    /// Waits for the next event. Returns `None` once the connection is closed and the queue is drained. Events
+    /// are ordered within a stream, but not across streams. Cancel-safe.
     pub async fn recv(&mut self) -> Option<LinkEvent> {
         let Queued { event, large } = self.events.recv().await?;
         drop(large);
@@ -183,12 +181,12 @@ impl Link {
         self.sender.send(frame).await
     }
 
-    /// Closes the connection. What was sent but not yet received may be lost.
+    /// Closes the connection. Data that is still in flight may be lost.
     pub fn close(&self, code: u32, reason: &str) {
         self.sender.close(code, reason);
     }
 
-    /// Waits until the connection has ended.
+    /// Waits until the connection is closed.
     pub async fn closed(&self) -> LinkClosed {
         self.sender.closed().await
     }
@@ -201,13 +199,13 @@ impl Drop for Link {
 }
 
 impl LinkSender {
-    /// Returns the peer's endpoint id, which TLS has proved.
+    /// Returns the peer's endpoint ID, as authenticated by TLS.
     #[must_use]
     pub fn peer_id(&self) -> EndpointId {
         self.connection.remote_id()
     }
 
-    /// Returns how many entries the peer's batches have had so far, by its own word.
+    /// Returns the total number of entries that the peer's batches have declared so far.
     #[must_use]
     pub fn entries_announced(&self) -> u64 {
         self.listed.announced.load(Ordering::Relaxed)
@@ -219,19 +217,18 @@ impl LinkSender {
         self.entries_announced().saturating_sub(self.listed.taken.load(Ordering::Relaxed))
     }
 
-    /// Returns whether the peer still works on a frame of ours: the peer's side of the stream is
-    /// open.
+    /// Returns whether the peer is still processing a sent frame, meaning that its side of the stream is open.
     #[must_use]
     pub fn is_worked_on(&self) -> bool {
         self.outbound.available_permits() < OUTBOUND_STREAMS_MAX
     }
 
-    /// Sends a frame on a stream of its own, and returns when all of it is in QUIC's hands. Frames may
-    /// overtake one another. Waits for as long as the peer takes nothing: whether the peer still works is for the
-    /// caller to judge. Not cancel-safe: a cancelled frame may arrive truncated.
+    /// Sends a frame on its own stream, and returns once QUIC has accepted all of it. Frames may be reordered.
+    /// Blocks for as long as the peer doesn't read, so the caller must detect an unresponsive peer. Not
+    /// cancel-safe: a canceled frame may arrive truncated.
     ///
     /// # Errors
-    /// See [`SendError`]. The peer may or may not have the frame, except when it was not valid.
+    /// See [`SendError`]. Unless the frame was invalid, the peer may or may not have received it.
     pub async fn send(&self, frame: Frame) -> Result<(), SendError> {
         let (header, payload) = split(frame)?;
         let permit = tokio::select! {
@@ -245,17 +242,17 @@ impl LinkSender {
                 _ => SendError::Closed,
             })?;
         }
-        // A peer that has the whole frame may already have stopped the stream: no error.
+        // A peer that has the whole frame may already have stopped the stream, which isn't an error.
         drop(send.finish());
         self.readers.read(Stream { send, receive, permit: Some(permit) }).await
     }
 
-    /// Closes the connection. What was sent but not yet received may be lost.
+    /// Closes the connection. Data that is still in flight may be lost.
     pub fn close(&self, code: u32, reason: &str) {
         self.connection.close(code.into(), reason.as_bytes());
     }
 
-    /// Waits until the connection has ended.
+    /// Waits until the connection is closed.
     pub async fn closed(&self) -> LinkClosed {
         match self.connection.closed().await {
             ConnectionError::ApplicationClosed(close) => LinkClosed::ByPeer {
@@ -268,22 +265,22 @@ impl LinkSender {
     }
 }
 
-/// Returns a frame's bytes before the payload, and the payload, which is not copied.
+/// Returns a frame's encoded header and its payload, without copying the payload.
 fn split(frame: Frame) -> Result<(Bytes, Bytes), SendError> {
     let mut header = BytesMut::new();
     frame.encode_header(&mut header).map_err(SendError::Frame)?;
     Ok((header.freeze(), frame.payload))
 }
 
-/// A stream that is read until its end. The sending half of a peer's stream is kept open and unused as
-/// long: dropping it early would end a persistent stream that the peer may still use.
+/// A stream that is read to its end. The unused sending half of a peer's stream stays open until then, because
+/// dropping it early would close a persistent stream that the peer may still use.
 struct Stream {
     send: SendStream,
     receive: RecvStream,
     permit: Option<OwnedSemaphorePermit>,
 }
 
-/// Hands our own streams to the readers.
+/// Passes locally opened streams to the readers.
 #[derive(Clone, Debug)]
 struct Readers {
     streams: mpsc::Sender<Stream>,
@@ -297,7 +294,7 @@ impl std::fmt::Debug for Stream {
 
 impl Readers {
     async fn read(&self, stream: Stream) -> Result<(), SendError> {
-        // There are never more of our streams than the channel has room for: this waits for nobody.
+        // The channel has capacity for all outbound streams, so this never blocks.
         self.streams.send(stream).await.map_err(|_| SendError::Closed)
     }
 }
@@ -311,8 +308,8 @@ struct Inbound {
     listed: Arc<Listed>,
 }
 
-/// Reads every stream of a connection until it ends. The number of readers is bounded: the peer's
-/// streams by QUIC, ours by their permits.
+/// Reads every stream of a connection until it closes. The number of readers is bounded, by QUIC for the
+/// peer's streams and by permits for outbound streams.
 async fn read_all(
     connection: Connection,
     inbound: Inbound,
@@ -331,29 +328,29 @@ async fn read_all(
             }
             heartbeats = connection.accept_uni() => {
                 let Ok(mut heartbeats) = heartbeats else { break };
-                // The stream is ours alone and just opened, so it can be stopped.
+                // The stream was just opened and nothing else holds it, so it can be stopped.
                 drop(heartbeats.stop(0_u32.into()));
             }
             Some(_) = readers.join_next() => {}
         }
     }
-    // What has arrived completely is still handed on; readers end because their streams have failed.
+    // Complete frames are still delivered. The readers then exit, because their streams have failed.
     drop(inbound);
     while readers.join_next().await.is_some() {}
 }
 
-/// Why a stream is read no further.
+/// Why reading a stream stopped.
 enum Ended {
-    /// The stream ended or failed, or nobody receives any more.
+    /// The stream ended or failed, or the receiver was dropped.
     Quietly,
-    /// The peer sent bytes that are no frame.
+    /// The peer sent an invalid frame.
     Malformed(FrameError),
 }
 
 impl From<FrameError> for Ended {
     fn from(error: FrameError) -> Self {
         match error {
-            // Reset by the peer, or the connection is gone: nothing that the peer said wrongly.
+            // A stream reset or a lost connection isn't a protocol violation by the peer.
             FrameError::Io(error) => {
                 tracing::debug!(%error, "mesh stream ended early");
                 Self::Quietly
@@ -364,11 +361,11 @@ impl From<FrameError> for Ended {
 }
 
 impl Inbound {
-    /// Reads one stream until its end, a failure, or until nobody receives any more.
+    /// Reads one stream until it ends or fails, or the receiver is dropped.
     async fn read_stream(self, mut stream: Stream) {
         let ended = self.read_frames(&mut stream.receive).await;
         if let Err(Ended::Malformed(error)) = ended {
-            // Handing on fails only where the link has no receiver any more.
+            // Delivery fails only if the link's receiver was dropped.
             drop(self.hand_on(LinkEvent::Malformed(error), None).await);
         }
         let Stream { send, receive, permit } = stream;
@@ -393,7 +390,7 @@ impl Inbound {
         self.listed.announced.fetch_add(entries, Ordering::Relaxed);
         let mut taken = 0;
         let read = self.read_entries(receive, bytes, entries, &mut taken).await;
-        // What didn't come doesn't come any more.
+        // The missing entries will never arrive, so they no longer count as outstanding.
         self.listed.taken.fetch_add(entries - taken, Ordering::Relaxed);
         read
     }
@@ -449,7 +446,7 @@ impl Inbound {
     }
 }
 
-/// Returns the address from which a peer sends now, if it has one.
+/// Returns the peer's current address, if any.
 pub(crate) fn remote_address(connection: &Connection) -> Option<SocketAddr> {
     let paths = connection.paths();
     let selected = paths.iter().find(|path| path.is_selected());

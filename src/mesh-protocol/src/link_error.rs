@@ -1,4 +1,4 @@
-//! Why no link to a peer came about, and the codes with which peers refuse one.
+//! Errors in establishing a link, and the close codes with which peers reject one.
 
 use std::error::Error;
 use std::net::SocketAddr;
@@ -11,64 +11,64 @@ use crate::handshake::HandshakeError;
 
 /// Close code: the peer failed the formation handshake.
 pub const CLOSE_AUTH_FAILED: u32 = 1;
-/// Close code: the node demands a certificate that it does not have of us.
+/// Close code: the closing side requires a certificate and has none for its peer.
 pub const CLOSE_CERTIFICATE_REQUIRED: u32 = 2;
-/// Close code: the node has not discovered our endpoint id.
+/// Close code: the closing side has not discovered its peer's endpoint ID.
 pub const CLOSE_NOT_A_MEMBER: u32 = 3;
-/// How long an incoming peer may take until it is authenticated, all steps together.
+/// Overall timeout for authenticating an incoming peer.
 pub const GREETING_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// No link to a peer came about. Nothing was exchanged but the handshake; try again later.
+/// A link could not be established. Nothing but the handshake was exchanged. Retry later.
 #[derive(Debug, thiserror::Error)]
 pub enum LinkError {
-    /// The peer did not answer.
-    #[error("connect to a mesh node: no answer within 10 s from {sockets:?}")]
+    /// The peer did not respond.
+    #[error("failed to connect to device: no response within 10 s from {sockets:?}")]
     Unreachable {
         /// The addresses that were tried.
         sockets: Vec<SocketAddr>,
     },
     /// The connection failed.
-    #[error("connect to a mesh node: the connection failed")]
+    #[error("failed to connect to device: connection error")]
     Connection(#[source] Box<dyn Error + Send + Sync>),
-    /// The peer speaks, but not the formation's language.
+    /// The peer is reachable, but the formation handshake failed.
     #[error(transparent)]
     Handshake(#[from] HandshakeError),
-    /// The peer closed the connection instead of answering. Codes: 1 wrong secret, 2 certificate
-    /// required, 3 not discovered by the node.
-    #[error("connect to a mesh node: it refused with code {code}: {reason}")]
+    /// The peer closed the connection instead of responding. Codes: 1 wrong secret, 2 certificate required,
+    /// 3 not discovered by the peer.
+    #[error("failed to connect to device: rejected with code {code}: {reason}")]
     Refused {
         /// The application code with which the peer closed the connection.
         code: u64,
         /// The text that the peer sent with its close code.
         reason: String,
     },
-    /// The peer connected, and then waited for us, as published nodes of 0.5.2 to 0.8.0 do, or began without
-    /// authenticating. Such a node can't be accepted; dial it instead.
+    /// The peer connected and then either waited for this side to send first, as peat-mesh 0.5.2 to 0.8.0 does,
+    /// or started syncing without authenticating. Such a peer can't be accepted; dial it instead.
     #[error(
-        "accept a mesh node: {peer} connected from {address} and didn't authenticate; it must be dialled"
+        "failed to accept device: {peer} connected from {address} but didn't authenticate; it must be dialed"
     )]
     Mute {
-        /// The endpoint id of the peer that didn't authenticate.
+        /// The endpoint ID of the peer that didn't authenticate.
         peer: EndpointId,
         /// The address from which the peer connected.
         address: String,
     },
-    /// The peer connected with a key of which there is no valid certificate.
-    #[error("accept a mesh node: there is no valid certificate of its endpoint id {peer}")]
+    /// The peer connected with a key that has no valid certificate.
+    #[error("failed to accept device: no valid certificate for endpoint ID {peer}")]
     NotCertified {
-        /// The peer's endpoint id: the key that is to be certified.
+        /// The peer's endpoint ID, which is the key that needs a certificate.
         peer: EndpointId,
     },
-    /// The peer took too long for all steps together.
-    #[error("accept a mesh node: it was not authenticated within {} s", GREETING_TIMEOUT.as_secs())]
+    /// The handshake as a whole timed out.
+    #[error("failed to accept device: handshake timed out after {} s", GREETING_TIMEOUT.as_secs())]
     TooSlow,
-    /// The task of a handshake panicked.
-    #[error("accept a mesh node: the handshake broke off")]
+    /// The handshake task panicked.
+    #[error("failed to accept device: the handshake task failed")]
     Broken(#[source] JoinError),
 }
 
 impl LinkError {
-    /// Whether another attempt at once may succeed.
+    /// Whether an immediate retry may succeed.
     pub(crate) fn is_worth_retrying(&self) -> bool {
         match self {
             Self::Connection(_) => true,

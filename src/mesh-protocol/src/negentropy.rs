@@ -1,9 +1,9 @@
-//! Set reconciliation (negentropy version 1), as far as the mesh uses it.
+//! The subset of set reconciliation (negentropy version 1) that the mesh uses.
 //!
-//! An observer sends one message, [`EMPTY_INIT`]: "I have nothing". The node answers with a batch of
-//! everything it has, past its own rate limit. Real reconciliation does not work between published
-//! nodes, since each side stamps its items with its own clock; so only lists of ids are spoken here,
-//! no fingerprints.
+//! An observer sends one message, [`EMPTY_INIT`], which means "I have nothing". The device responds with a
+//! batch of all its documents, bypassing its rate limit. Real reconciliation doesn't work between released
+//! peat-mesh versions, because each side timestamps its items with its own clock. This module therefore
+//! supports only ID lists, not fingerprints.
 //!
 //! ```text
 //!   0x61 │ range …      range: varint timestamp bound (0: infinity) │ varint + id prefix │ varint mode │ …
@@ -18,9 +18,9 @@ use crate::reader::{Missing, Reader};
 
 /// Key of negentropy frames.
 pub const NEGENTROPY_KEY: &str = "_negentropy";
-/// Asks a node for everything it has: an empty list of ids up to infinity.
+/// Requests all of a device's documents: an empty list of IDs, in a range up to infinity.
 pub const EMPTY_INIT: &[u8] = &[PROTOCOL_VERSION, 0, 0, MODE_ID_LIST, 0];
-/// Most ids in one message; a message with more is refused.
+/// Maximum number of IDs in one message. A message with more is rejected.
 pub const IDS_MAX: usize = 1 << 20;
 
 const PROTOCOL_VERSION: u8 = 0x61;
@@ -28,47 +28,47 @@ const MODE_SKIP: u8 = 0;
 const MODE_FINGERPRINT: u8 = 1;
 const MODE_ID_LIST: u8 = 2;
 const FINGERPRINT_BYTES: usize = 16;
-/// Longest varint of a 64-bit number, in bytes.
+/// Maximum length of a 64-bit varint, in bytes.
 const VARINT_BYTES_MAX: usize = 10;
 
-/// An item's id: SHA-256 of its document's key.
+/// An item's ID: the SHA-256 of its document's key.
 pub type ItemId = [u8; 32];
 
-/// Returns the id of a document's item.
+/// Returns the item ID of a document.
 #[must_use]
 pub fn item_id(document_key: &str) -> ItemId {
     Sha256::digest(document_key.as_bytes()).into()
 }
 
-/// A negentropy message could not be read.
+/// A negentropy message could not be decoded.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum NegentropyError {
-    /// The message ends inside a field.
-    #[error("decode a negentropy message: it ends inside its {field}")]
+    /// The message is truncated.
+    #[error("failed to decode negentropy message: truncated {field}")]
     Truncated {
-        /// The name of the field that was cut short.
+        /// The name of the truncated field.
         field: &'static str,
     },
     /// The version is not 1.
-    #[error("decode a negentropy message: {byte:#04x} is not version 1")]
+    #[error("failed to decode negentropy message: {byte:#04x} is not version 1")]
     UnknownVersion {
         /// The version byte that the message begins with.
         byte: u8,
     },
-    /// A number does not fit 64 bits.
-    #[error("decode a negentropy message: its {field} does not fit 64 bits")]
+    /// A number does not fit in 64 bits.
+    #[error("failed to decode negentropy message: the {field} does not fit in 64 bits")]
     Overflow {
         /// The name of the field whose number is too large.
         field: &'static str,
     },
     /// The mode of a range is unknown.
-    #[error("decode a negentropy message: {mode} is not a mode")]
+    #[error("failed to decode negentropy message: unknown mode {mode}")]
     UnknownMode {
-        /// The value that names no mode.
+        /// The unrecognized value.
         mode: u64,
     },
-    /// There are too many ids.
-    #[error("decode a negentropy message: more than {IDS_MAX} ids")]
+    /// There are too many IDs.
+    #[error("failed to decode negentropy message: more than {IDS_MAX} IDs")]
     TooManyIds,
 }
 
@@ -78,7 +78,7 @@ impl From<Missing> for NegentropyError {
     }
 }
 
-/// Returns every id that a message lists; its skipped and fingerprinted ranges count as empty.
+/// Returns every ID that a message lists. Skipped and fingerprinted ranges count as empty.
 ///
 /// # Errors
 /// The message is not negentropy version 1.
@@ -113,7 +113,7 @@ pub fn listed_ids(message: &[u8]) -> Result<Vec<ItemId>, NegentropyError> {
     Ok(ids)
 }
 
-/// Returns the message that lists these ids, in this order, in one range up to infinity.
+/// Returns the message that lists these IDs, in this order, in one range up to infinity.
 #[must_use]
 pub fn id_list(ids: &[ItemId]) -> Bytes {
     let mut message = vec![PROTOCOL_VERSION, 0, 0, MODE_ID_LIST];
@@ -122,7 +122,7 @@ pub fn id_list(ids: &[ItemId]) -> Bytes {
     message.into()
 }
 
-/// Returns the frame that asks a node for everything it has.
+/// Returns the frame that requests all of a device's documents.
 #[must_use]
 pub fn empty_init() -> Frame {
     Frame {
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_of_every_length_survive_the_wire() {
+    fn lists_of_every_length_round_trip() {
         for count in [0_u32, 1, 127, 128, 129, 20_000] {
             let ids: Vec<ItemId> = (0..count).map(|number| item_id(&number.to_string())).collect();
             assert_eq!(listed_ids(&id_list(&ids)), Ok(ids));
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn every_mode_is_read_and_nonsense_is_refused() {
+    fn every_mode_is_decoded_and_malformed_input_is_rejected() {
         let mut skipped_then_fingerprint = vec![0x61, 5, 1, 0xaa, 0, 0, 0, 1];
         skipped_then_fingerprint.extend([0; FINGERPRINT_BYTES]);
         assert_eq!(listed_ids(&skipped_then_fingerprint), Ok(vec![]));

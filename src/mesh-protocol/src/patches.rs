@@ -1,4 +1,4 @@
-//! What changed in a document, as JSON.
+//! Encodes the changes to a document as JSON patches.
 //!
 //! ```json
 //! [
@@ -13,8 +13,8 @@
 //! ]
 //! ```
 //!
-//! A document whose JSON stands as bytes in one field, as peat-protocol's document API writes it, is shown as that JSON:
-//! one patch with an empty path, and the field's name.
+//! peat-protocol's document API stores a document's JSON as bytes in one field. Such a document is unwrapped
+//! into a single patch with an empty path and the field's name:
 //!
 //! ```json
 //! [{"action": "put", "path": [], "value": {"a": 1}, "stored_in": "data"}]
@@ -36,7 +36,8 @@ use serde_json::{Value, json};
 use crate::conflicts::{Loser, losers};
 use crate::json::{self, WRAPPING_KEY, scalar};
 
-/// Returns patches as a JSON array, in the same order. Only its text is in memory as a whole.
+/// Returns patches as a JSON array, in the same order. Patches are serialized one at a time, so only the
+/// output text is held in memory.
 #[must_use]
 pub fn to_json(patches: &[Patch]) -> String {
     array(patches.iter().map(|patch| patch_to_json(patch).to_string()))
@@ -197,7 +198,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns the patches of what `change` does to `doc`.
+    /// Applies `change` to `doc` and returns the resulting patches.
     fn patches(doc: &mut AutoCommit, change: impl FnOnce(&mut AutoCommit)) -> Value {
         let before = doc.get_heads();
         change(doc);

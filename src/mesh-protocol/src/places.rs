@@ -1,4 +1,4 @@
-//! Limits on handshakes under way: strangers of one address must not keep everybody else out.
+//! Limits in-flight handshakes, so that unauthenticated peers at one address can't lock out all others.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -6,13 +6,13 @@ use std::net::{IpAddr, Ipv6Addr};
 use iroh::endpoint::{Incoming, IncomingAddr};
 use tokio::task::Id;
 
-/// How many peers may be in their handshake at once; further ones wait until one is done.
+/// Maximum number of concurrent handshakes. Further peers wait until one completes.
 pub const HANDSHAKES_MAX: usize = 64;
-/// Most concurrent handshakes from one address, or from one IPv6 /64. A further peer waits some
-/// seconds for a place, and otherwise has to dial again.
+/// Maximum number of concurrent handshakes from one address or one IPv6 /64. A further peer waits a few
+/// seconds for a slot, and then has to dial again.
 pub const HANDSHAKES_PER_ADDRESS_MAX: usize = 16;
 
-/// The handshakes under way, each with the address of its peer.
+/// The in-flight handshakes, each with the address of its peer.
 #[derive(Debug, Default)]
 pub(crate) struct Places {
     taken: HashMap<Id, IpAddr>,
@@ -23,8 +23,8 @@ impl Places {
         self.taken.len() < HANDSHAKES_MAX
     }
 
-    /// Returns a peer that may begin its handshake, with the peer's address. Any other peer is
-    /// ignored or asked to validate its address, and retries by itself for a while.
+    /// Returns the connection and its address if the peer may start its handshake. Otherwise the peer is
+    /// ignored or required to validate its address, and retries on its own for a while.
     pub(crate) fn let_in(&self, incoming: Incoming) -> Option<(Incoming, IpAddr)> {
         let address = match incoming.remote_addr() {
             IncomingAddr::Ip(address) => network(address.ip()),
@@ -32,11 +32,11 @@ impl Places {
             _ => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
         };
         let alike = self.taken.values().filter(|taken| **taken == address).count();
-        // With half of the places taken, a peer must first validate its address.
+        // Once half of the slots are in use, a peer must first validate its address.
         let is_crowded =
             self.taken.len() >= HANDSHAKES_MAX / 2 || alike >= HANDSHAKES_PER_ADDRESS_MAX / 2;
         if is_crowded && !incoming.remote_addr_validated() {
-            // A retry fails only where the address is already validated.
+            // A retry fails only if the address is already validated.
             drop(incoming.retry());
             return None;
         }
@@ -56,7 +56,7 @@ impl Places {
     }
 }
 
-/// Returns what counts as one address: the holder of an IPv6 address has its whole /64.
+/// Returns the address that limits apply to. For IPv6 this is the /64, because one host controls all of it.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => {

@@ -1,9 +1,9 @@
-//! How a mesh admits devices.
+//! A mesh's admission policy.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// How a mesh admits devices. The byte is what genesis and credentials carry.
+/// How a mesh admits devices. The discriminant is the byte in the encoded genesis and credentials.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 #[repr(u8)]
 pub enum Policy {
@@ -23,7 +23,7 @@ impl Policy {
         self as u8
     }
 
-    /// Returns the policy with this byte on the wire, or none if there is none.
+    /// Returns the policy for a wire byte, or `None` if it is unknown.
     #[must_use]
     pub fn from_byte(byte: u8) -> Option<Self> {
         match byte {
@@ -45,15 +45,15 @@ impl fmt::Display for Policy {
     }
 }
 
-/// The text names no policy.
+/// The text is not a policy name.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
-#[error("read a mesh policy: {0:?} is none of open, controlled, strict")]
+#[error("invalid mesh policy {0:?}: expected open, controlled or strict")]
 pub struct UnknownPolicy(pub String);
 
 impl FromStr for Policy {
     type Err = UnknownPolicy;
 
-    /// Reads a name; case and surrounding space do not matter.
+    /// Parses a policy name, ignoring case and surrounding whitespace.
     fn from_str(text: &str) -> Result<Self, UnknownPolicy> {
         match text.trim().to_ascii_lowercase().as_str() {
             "open" => Ok(Self::Open),
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_whatever_their_case_and_written_in_title_case() {
+    fn names_parse_case_insensitively_and_display_in_title_case() {
         for policy in [Policy::Open, Policy::Controlled, Policy::Strict] {
             assert_eq!(Policy::from_byte(policy.byte()), Some(policy));
             assert_eq!(format!("  {} ", policy.to_string().to_uppercase()).parse(), Ok(policy));

@@ -1,6 +1,6 @@
-//! Reads fixed layouts from a slice: every step is checked, none panics.
+//! Reads fixed layouts from a slice. Every read is bounds-checked and never panics.
 
-/// The input ended inside the named field.
+/// The input was truncated in the named field.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Missing(pub(crate) &'static str);
 
@@ -15,7 +15,7 @@ impl<'a> Reader<'a> {
         Self { rest: input, read_bytes: 0 }
     }
 
-    /// How many bytes have been taken.
+    /// Returns the number of bytes read so far.
     pub(crate) fn position(&self) -> usize {
         self.read_bytes
     }

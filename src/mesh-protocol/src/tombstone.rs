@@ -1,4 +1,4 @@
-//! Deletions that nodes hand on.
+//! Tombstones: deletions that devices propagate.
 //!
 //! ```text
 //!   u16 BE + collection │ u16 BE + document id │ u64 BE deleted (ms) │ u64 BE lamport │
@@ -14,21 +14,21 @@ use crate::reader::{Missing, Reader};
 
 /// Key of frames with several tombstones.
 pub const TOMBSTONE_BATCH_KEY: &str = "tombstones:batch";
-/// Most tombstones of a batch; a batch that announces more is refused.
+/// Maximum number of tombstones in a batch. A batch that declares more is rejected.
 pub const TOMBSTONES_MAX: usize = 1 << 18;
 
-/// Which way a deletion spreads in a hierarchy.
+/// The direction in which a deletion propagates in a hierarchy.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 #[repr(u8)]
 pub enum Direction {
     /// Both up and down the hierarchy.
     #[default]
     Bidirectional = 0,
-    /// Towards headquarters only.
+    /// Toward headquarters only.
     UpOnly = 1,
-    /// Towards the field only.
+    /// Toward the field only.
     DownOnly = 2,
-    /// Everywhere, whatever the hierarchy.
+    /// Everywhere, regardless of the hierarchy.
     SystemWide = 3,
 }
 
@@ -44,64 +44,64 @@ impl Direction {
     }
 }
 
-/// A document was deleted.
+/// A record that a document was deleted.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Tombstone {
     /// The document's collection.
     pub collection: String,
-    /// The document's id within its collection; may contain `:`.
+    /// The document's ID within its collection; may contain `:`.
     pub document_id: String,
-    /// The time of the deletion, in milliseconds since 1970, by the deleting node's clock.
+    /// The time of the deletion in Unix ms, by the deleting device's clock.
     pub deleted_at_ms: u64,
-    /// The deleting node's logical time.
+    /// The deleting device's logical time.
     pub lamport: u64,
-    /// The name of the deleting node.
+    /// The name of the deleting device.
     pub deleted_by: String,
-    /// The reason that the deleting node gave, if any.
+    /// The reason that the deleting device gave, if any.
     pub reason: Option<String>,
-    /// Which way the deletion spreads in the hierarchy.
+    /// The direction in which the deletion propagates in the hierarchy.
     pub direction: Direction,
 }
 
-/// Tombstones could not be written or read.
+/// Tombstones could not be encoded or decoded.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum TombstoneError {
-    /// The input ends inside a field.
-    #[error("decode a tombstone: it ends inside its {field}")]
+    /// The input is truncated.
+    #[error("failed to decode tombstone: truncated {field}")]
     Truncated {
-        /// The name of the field that was cut short.
+        /// The name of the truncated field.
         field: &'static str,
     },
-    /// A text is not UTF-8.
-    #[error("decode a tombstone: its {field} is not UTF-8")]
+    /// A text field is not UTF-8.
+    #[error("failed to decode tombstone: the {field} is not UTF-8")]
     NotUtf8 {
         /// The name of the field with the invalid text.
         field: &'static str,
     },
     /// The direction is unknown.
-    #[error("decode a tombstone: {byte} is not a direction")]
+    #[error("failed to decode tombstone: unknown direction {byte}")]
     UnknownDirection {
-        /// The value that names no direction.
+        /// The unrecognized value.
         byte: u8,
     },
-    /// A text does not fit its length field.
-    #[error("encode a tombstone: its {field} has {bytes} bytes, at most 65535 fit")]
+    /// A text field is too long for its length prefix.
+    #[error("failed to encode tombstone: the {field} has {bytes} bytes; the limit is 65535")]
     TooLong {
         /// The name of the field that is too long.
         field: &'static str,
-        /// The length of the refused field.
+        /// The length of the rejected field.
         bytes: usize,
     },
-    /// There are too many.
-    #[error("tombstone batch: {count} tombstones are over the limit of {TOMBSTONES_MAX}")]
+    /// The batch has too many tombstones.
+    #[error("invalid tombstone batch: {count} tombstones exceed the limit of {TOMBSTONES_MAX}")]
     TooMany {
-        /// The number of tombstones that the batch has or announces.
+        /// The actual or declared number of tombstones.
         count: usize,
     },
-    /// Something follows the last one.
-    #[error("decode a tombstone batch: {bytes} bytes follow its last tombstone")]
+    /// There are trailing bytes after the last tombstone.
+    #[error("failed to decode tombstone batch: {bytes} trailing bytes after the last tombstone")]
     Trailing {
-        /// The number of surplus bytes.
+        /// The number of trailing bytes.
         bytes: usize,
     },
 }
@@ -140,7 +140,7 @@ impl Tombstone {
     /// Returns the payload.
     ///
     /// # Errors
-    /// A text has more than 65535 bytes.
+    /// A text field is longer than 65535 bytes.
     pub fn encode(&self) -> Result<Bytes, TombstoneError> {
         let mut encoded = BytesMut::new();
         put_text(&mut encoded, "collection", &self.collection)?;
@@ -165,10 +165,10 @@ impl Tombstone {
         })
     }
 
-    /// Reads the payload of a frame with several.
+    /// Decodes the payload of a tombstone batch frame.
     ///
     /// # Errors
-    /// The payload is not a batch of tombstones: none of them counts.
+    /// The payload is not a valid batch. None of its tombstones is returned.
     pub fn decode_batch(payload: &[u8]) -> Result<Vec<Self>, TombstoneError> {
         let mut reader = Reader::new(payload);
         let count = usize::try_from(reader.u32_be("count")?).unwrap_or(usize::MAX);
@@ -187,10 +187,10 @@ impl Tombstone {
         }
     }
 
-    /// Returns the payload of a frame with several.
+    /// Encodes the payload of a tombstone batch frame.
     ///
     /// # Errors
-    /// There are too many, or one cannot be encoded.
+    /// There are too many tombstones, or one cannot be encoded.
     pub fn encode_batch(tombstones: &[Self]) -> Result<Bytes, TombstoneError> {
         let count = tombstones.len();
         if count > TOMBSTONES_MAX {

@@ -1,6 +1,6 @@
-//! A node with only loopback logs no warnings, because it looks for no relays, names or routers.
+//! A device with only loopback logs no warnings, because it doesn't look for relays, DNS names or routers.
 //!
-//! A binary of its own, because it reads the log of its whole process.
+//! This is a separate binary, because it reads the log of its whole process.
 #![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 #[expect(unreachable_pub, reason = "the file is shared with the other tests")]
@@ -15,7 +15,7 @@ use tracing_subscriber::EnvFilter;
 use wait::until;
 use zeroize::Zeroizing;
 
-/// Keeps what is logged.
+/// Captures log output.
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<Vec<u8>>>);
 
@@ -31,7 +31,7 @@ impl Write for Log {
 }
 
 #[tokio::test]
-async fn nodes_without_a_network_warn_about_nothing() {
+async fn devices_without_a_network_log_no_warnings() {
     let log = Log::default();
     let writer = log.clone();
     tracing_subscriber::fmt()

@@ -1,11 +1,11 @@
-//! A member's own certificate, which it writes into the mesh itself ([`crate::announcement`]).
+//! Publishes a member's own certificate to the mesh ([`crate::announcement`]).
 
 use super::document::DocumentError;
 use super::{Change, NodeHandle};
 use crate::announcement;
 use crate::certificate::MeshCertificate;
 
-/// Writes a certificate into the mesh, unless it is there already.
+/// Writes a certificate to the mesh, unless it already exists.
 ///
 /// # Errors
 /// A tombstone has deleted the certificate.
@@ -16,7 +16,7 @@ pub fn publish(
 ) -> Result<(), DocumentError> {
     let key = announcement::key(certificate);
     let fields = announcement::fields(certificate, written_at_ms);
-    // Writing the same again would be a change that every member has to sync.
+    // Rewriting the same content would create a change that every member has to sync.
     if node.document(&key).is_some_and(|known| known.json["cert_data"] == fields[0].1) {
         return Ok(());
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-/// Collections of which published nodes send only the latest state, as snapshots.
+/// Collections for which released peat-mesh versions send only the latest state, as snapshots.
 const LATEST_ONLY: [&str; 12] = [
     "beacons",
     "platforms",
@@ -18,16 +18,16 @@ const LATEST_ONLY: [&str; 12] = [
     "federation-summaries",
 ];
 
-/// How a collection's documents travel.
+/// How a collection's documents are synced.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum SyncMode {
-    /// As whole snapshots, which nobody answers.
+    /// As whole snapshots, which get no reply.
     LatestOnly,
-    /// By sync messages, which the receiver must answer to get anything.
+    /// With sync messages, to which the receiver must reply to get any changes.
     FullHistory,
 }
 
-/// Which collections are synced how. All that are not named have full history.
+/// The sync mode of each collection. Unlisted collections sync their full history.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Collections {
     latest_only: BTreeSet<String>,
@@ -46,7 +46,7 @@ impl Collections {
         Self { latest_only: collections.into_iter().map(Into::into).collect() }
     }
 
-    /// Returns how a document travels.
+    /// Returns a document's sync mode.
     #[must_use]
     pub fn mode(&self, document_key: &str) -> SyncMode {
         let collection = split_key(document_key).map_or(document_key, |(collection, _)| collection);
@@ -58,7 +58,7 @@ impl Collections {
     }
 }
 
-/// Splits a document's key into its collection and id, at the first `:`.
+/// Splits a document's key into its collection and ID, at the first `:`.
 #[must_use]
 pub fn split_key(document_key: &str) -> Option<(&str, &str)> {
     document_key.split_once(':')

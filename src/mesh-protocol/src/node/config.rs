@@ -1,4 +1,4 @@
-//! What a node is told at its start.
+//! Configuration of a simulated device.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -14,19 +14,19 @@ use super::workload::Workload;
 use crate::bundle::CertificateBundle;
 use crate::endpoint::PeerAddress;
 
-/// How fast a node syncs.
+/// How fast a device syncs.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub enum Pacing {
-    /// As published nodes: 100 tokens per peer, 10 more every 100 ms, 100 ms between two syncs of
-    /// one document, a full pass every 5 s; syncs beyond these limits are dropped.
+    /// Like released peat-mesh versions: 100 tokens per peer, refilled by 10 every 100 ms; 100 ms between two
+    /// syncs of one document; and a full pass every 5 s. Syncs beyond these limits are dropped.
     #[default]
     Stock,
-    /// No limiter; a full pass every second.
+    /// No rate limit, and a full pass every second.
     Unlimited,
 }
 
 impl Pacing {
-    /// Returns how often everything is offered again.
+    /// Returns the interval at which all documents are offered again.
     pub(super) fn poll_interval(self) -> Duration {
         match self {
             Self::Stock => Duration::from_secs(5),
@@ -35,10 +35,10 @@ impl Pacing {
     }
 }
 
-/// What a write does to a document's history.
+/// How a write affects a document's history.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub enum History {
-    /// Whatever the node's [`Habits`] imply.
+    /// Determined by the device's [`Habits`].
     #[default]
     Default,
     /// Every write starts an unrelated history, as in peat-protocol's typed collections.
@@ -48,46 +48,47 @@ pub enum History {
     OneChange,
 }
 
-/// What a node is told at its start.
+/// The startup configuration of a simulated device.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// The name by which peers know the node.
+    /// The name by which peers know the device.
     pub node_name: String,
-    /// The key whose public half is the node's endpoint id; by default derived from the secret and
-    /// the name. Peers that demand certificates need the certified key here.
+    /// The key whose public key is the device's endpoint ID. Derived from the secret and the name by default.
+    /// To connect to peers that require certificates, set this to the certified key.
     pub endpoint_key: Option<SecretKey>,
-    /// The formation's id.
+    /// The formation ID.
     pub formation_id: String,
     /// The formation's secret.
     pub formation_secret: Zeroizing<[u8; 32]>,
-    /// UDP address to listen on; port 0 chooses one.
+    /// UDP address to listen on. Port 0 selects a free port.
     pub bind: SocketAddr,
     /// Peers to dial until there is a link to each.
     pub peers: Vec<PeerAddress>,
-    /// The certificates of the peers that may connect; with `None` the node demands no certificate.
+    /// The certificates of the peers that may connect. With `None`, the device doesn't require certificates.
     pub certified: Option<Arc<CertificateBundle>>,
-    /// Which collections are synced how.
+    /// The sync mode of each collection.
     pub collections: Collections,
-    /// Limits on how fast the node starts syncs.
+    /// Limits on how fast the device starts syncs.
     pub pacing: Pacing,
-    /// Whether the node is patient with its peers, or behaves as a published node does.
+    /// Whether the device tolerates peer failures, or imitates a released library version.
     pub habits: Habits,
-    /// What a write does to a document's history.
+    /// How a write affects a document's history.
     pub history: History,
-    /// Whether a write re-creates a document that has a tombstone, instead of failing. The node
+    /// Whether a write re-creates a document that has a tombstone, instead of failing. The device
     /// keeps sending the tombstone.
     pub writes_after_tombstone: bool,
-    /// Whether every frame of a gentle node travels in a batch of its own, as nodes since 0.9.0-rc.25 send them.
+    /// Whether a gentle device wraps each frame in its own batch, as peat-mesh does since 0.9.0-rc.25.
     pub batched: bool,
-    /// Changes that the node generates by itself, if any.
+    /// Changes that the device generates automatically, if any.
     pub workload: Option<Workload>,
-    /// A directory, for this node alone, that keeps documents between runs. With `None` documents
-    /// live in memory only.
+    /// A directory, used only by this device, that persists documents across runs. With `None`, documents are
+    /// kept only in memory.
     pub state_directory: Option<PathBuf>,
 }
 
 impl NodeConfig {
-    /// Returns a configuration with stock pacing, gentle habits, no peers and no workload, on a free loopback port.
+    /// Returns a configuration with stock pacing, the gentle profile, no peers and no workload, on a free
+    /// loopback port.
     #[must_use]
     pub fn new(
         node_name: impl Into<String>,

@@ -1,4 +1,4 @@
-//! Keeps a gentle node's links: dials, accepts, carries frames between links and the replica.
+//! Maintains a gentle device's links: dials, accepts, and moves frames between the links and the replica.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use crate::endpoint::{Acceptor, MeshEndpoint, PeerAddress};
 use crate::formation_key::FormationKey;
 use crate::link::{Link, LinkEvent, LinkSender};
 
-/// How long a peer that could not be reached is left alone: at first, and at most.
+/// Initial and maximum backoff before redialing an unreachable peer.
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(250);
 const REDIAL_DELAY_MAX: Duration = Duration::from_secs(5);
-/// Most links that others may hold to the node; a further one is closed at once.
+/// Maximum number of incoming links. Further ones are closed immediately.
 const ACCEPTED_LINKS_MAX: usize = 256;
 
 /// Dials and accepts peers until the future is dropped, which closes every link.
@@ -48,7 +48,7 @@ async fn poll(node: NodeHandle, pacing: Pacing) {
     }
 }
 
-/// Keeps a link to one peer, unless the peer keeps one to us.
+/// Maintains a link to one peer, unless that peer is already connected.
 async fn dial(node: NodeHandle, endpoint: MeshEndpoint, key: FormationKey, peer: PeerAddress) {
     let mut delay = REDIAL_DELAY_MIN;
     loop {
@@ -60,7 +60,7 @@ async fn dial(node: NodeHandle, endpoint: MeshEndpoint, key: FormationKey, peer:
                 }
                 Err(error) => {
                     delay = (delay * 2).min(REDIAL_DELAY_MAX);
-                    tracing::debug!(%error, peer = %peer.id.fmt_short(), "mesh peer not reached");
+                    tracing::debug!(%error, peer = %peer.id.fmt_short(), "failed to connect to peer");
                 }
             }
         }
@@ -78,7 +78,7 @@ async fn accept(node: NodeHandle, mut acceptor: Acceptor) {
                     links.spawn(carry(node.clone(), link));
                 }
                 Some(Ok(link)) => link.close(0, "too many links"),
-                Some(Err(error)) => tracing::debug!(%error, "mesh peer not accepted"),
+                Some(Err(error)) => tracing::debug!(%error, "failed to accept peer"),
             },
             Some(_) = links.join_next() => {}
         }
@@ -97,12 +97,12 @@ impl Drop for OpenSession {
     }
 }
 
-/// Carries frames until the link ends.
+/// Sends and receives frames until the link closes.
 async fn carry(node: NodeHandle, mut link: Link) {
     let (id, wake) = node.lock().open_session(link.peer_id());
     let session = OpenSession { node: node.clone(), id };
     let sender = link.sender();
-    // Apart, so that receiving never waits for sending: two nodes that did would stop each other.
+    // These run concurrently, because two devices that blocked receiving on sending would deadlock.
     tokio::select! {
         () = receive_all(&node, id, &mut link) => {}
         () = send_all(&node, id, &wake, &sender) => {}
@@ -120,7 +120,7 @@ async fn receive_all(node: &NodeHandle, id: SessionId, link: &mut Link) {
             }
             LinkEvent::Malformed(error) => {
                 node.lock().counts.malformed += 1;
-                tracing::warn!(%error, "a mesh peer sent what is not a frame");
+                tracing::warn!(%error, "received a malformed frame from a peer");
             }
         }
     }
@@ -134,7 +134,7 @@ async fn send_all(node: &NodeHandle, id: SessionId, wake: &Notify, sender: &Link
             Some(frame) => {
                 let bytes = frame_bytes(&frame);
                 if let Err(error) = sender.send(frame).await {
-                    tracing::debug!(%error, "mesh link ends");
+                    tracing::debug!(%error, "failed to send frame; closing link");
                     return;
                 }
                 node.lock().count_sent(bytes);

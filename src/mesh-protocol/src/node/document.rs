@@ -1,4 +1,4 @@
-//! JSON into Automerge, as published nodes do it.
+//! Writes JSON into Automerge documents the way released peat-mesh versions do.
 
 use std::num::NonZeroU64;
 
@@ -16,25 +16,25 @@ use crate::json;
 #[derive(Debug, thiserror::Error)]
 pub enum DocumentError {
     /// The key has no collection.
-    #[error("write document {key:?}: its key is not <collection>:<id>")]
+    #[error("failed to write document {key:?}: the key must have the form <collection>:<id>")]
     InvalidKey {
         /// The key that lacks the form `collection:id`.
         key: String,
     },
-    /// The document has a tombstone; peers would refuse it.
-    #[error("write document {key}: it was deleted; use another id")]
+    /// The document has a tombstone, so peers would reject it.
+    #[error("failed to write document {key}: it was deleted; use a different ID")]
     Deleted {
         /// The key of the deleted document.
         key: String,
     },
     /// There is nothing to delete.
-    #[error("delete document {key}: it does not exist")]
+    #[error("failed to delete document {key}: it does not exist")]
     Missing {
         /// The key under which no document was found.
         key: String,
     },
-    /// Automerge refused an operation on the document.
-    #[error("write document {key}: Automerge refused")]
+    /// Automerge rejected an operation on the document.
+    #[error("failed to write document {key}: Automerge rejected the operation")]
     Automerge {
         /// The key of the document that was being written.
         key: String,
@@ -44,10 +44,10 @@ pub enum DocumentError {
     },
 }
 
-/// The form in which a node rewrites a document.
+/// The form in which a device rewrites a document.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Form {
-    /// One change more.
+    /// A change that is appended to the history.
     Growing,
     /// A single change without a history.
     Rebased,
@@ -60,7 +60,7 @@ impl Form {
     /// Returns the document with these fields.
     ///
     /// # Errors
-    /// Automerge refuses a value, which no JSON value should cause.
+    /// Automerge rejects a value, which no JSON value should cause.
     pub fn written(
         self,
         document: &mut AutoCommit,
@@ -85,7 +85,7 @@ impl Form {
         }
     }
 
-    /// Returns the document with these root keys besides its own.
+    /// Returns the document with these root keys added.
     ///
     /// # Errors
     /// As [`Form::written`].
@@ -110,11 +110,11 @@ impl Form {
     }
 }
 
-/// Takes a snapshot that a peer sent. Histories with a common change are merged. Otherwise the
-/// later history replaces the earlier, because a merge would keep the fields of both.
+/// Applies a snapshot from a peer. Histories with a common change are merged. Otherwise the later history
+/// replaces the earlier, because a merge would keep the fields of both.
 ///
 /// # Errors
-/// Automerge refuses the snapshot; the document is as it was.
+/// Automerge rejects the snapshot. The document is unchanged.
 pub fn take_snapshot(
     document: &mut AutoCommit,
     mut snapshot: AutoCommit,
@@ -129,7 +129,7 @@ pub fn take_snapshot(
     Ok(())
 }
 
-/// Returns by what the later one of two histories is known: its last change began at a higher operation.
+/// Returns a sort key for histories. The later history's last change starts at a higher operation counter.
 fn newest(document: &mut AutoCommit) -> Option<(NonZeroU64, ChangeHash)> {
     let heads = document.get_heads();
     let changes = heads.iter().filter_map(|head| document.get_change_by_hash(head));
@@ -177,7 +177,7 @@ fn renumbered(old: &mut AutoCommit, mut begun: AutoCommit) -> Result<AutoCommit,
             if let ObjectId::Id(id) = &mut operation.obj {
                 *id = id.increment_by(passed);
             }
-            // What has no number, as a field's name, stays.
+            // Keys without a counter, such as field names, are unchanged.
             if let Some(key) = Key::increment_by(&operation.key, passed) {
                 operation.key = key;
             }
@@ -189,11 +189,11 @@ fn renumbered(old: &mut AutoCommit, mut begun: AutoCommit) -> Result<AutoCommit,
     Ok(new)
 }
 
-/// Returns the document with these fields as its root. Like published nodes it forks, so that each
-/// update has a new random actor, sets every field, and leaves commit time and message empty.
+/// Returns the document with these fields as its root. Like released peat-mesh versions, it forks so that each
+/// update has a new random actor, sets every field, and leaves the commit time and message empty.
 ///
 /// # Errors
-/// Automerge refuses a value, which no JSON value should cause.
+/// Automerge rejects a value, which no JSON value should cause.
 pub fn with_fields(
     document: &mut AutoCommit,
     fields: &Map<String, Value>,
@@ -250,7 +250,7 @@ fn append_all(
     Ok(())
 }
 
-/// Numbers above the largest signed one become floats and lose precision, as on published nodes.
+/// Integers above `i64::MAX` become floats and lose precision, as in released peat-mesh versions.
 fn scalar(value: &Value) -> ScalarValue {
     match value {
         Value::Bool(boolean) => ScalarValue::Boolean(*boolean),

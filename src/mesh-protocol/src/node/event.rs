@@ -1,22 +1,22 @@
-//! The events by which a replica wakes the tasks of a published node.
+//! Events with which a replica wakes the tasks that imitate a released library version.
 
 use crate::tombstone::Tombstone;
 
-/// How many events a slow task may miss; then it misses the oldest.
+/// Maximum number of events that a slow task may lag behind. Beyond it, the task misses the oldest.
 pub(super) const EVENTS_MAX: usize = 8192;
 
-/// What happened to a node's documents.
+/// A change to a device's documents.
 #[derive(Clone, Debug)]
 pub(super) enum Event {
     /// A document was stored.
     Stored {
         /// The document's key.
         key: String,
-        /// Whether the node wrote the document, and not a peer.
+        /// Whether the device wrote the document itself, rather than receiving it from a peer.
         is_own: bool,
     },
-    /// The node deleted a document.
+    /// The device deleted a document.
     Deleted(Tombstone),
-    /// Every peer is to be asked for everything.
+    /// A full sync must be requested from every peer.
     Asked,
 }

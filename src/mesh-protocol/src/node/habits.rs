@@ -1,18 +1,18 @@
-//! How a node treats its peers: with patience, or as published nodes do.
+//! Behavior profiles of a simulated device: gentle (tolerant of peers), or imitating a released library.
 //!
 //! | | gentle | peat-mesh 0.6 | peat-protocol |
 //! |---|---|---|---|
-//! | streams of a peer at a time | 128 | 100 | 100 |
-//! | while it can't answer | reads on | keeps the stream open | keeps the stream open |
+//! | concurrent streams per peer | 128 | 100 | 100 |
+//! | while it can't reply | keeps reading | keeps the stream open | keeps the stream open |
 //! | sends | a stream for each frame | a stream for each document | batches, all on one stream |
-//! | offers everything | when a peer connects, every 5 s | every 5 s | when a peer connects |
-//! | a change of its own | is pushed | waits for the next 5 s | is pushed, 50 ms later again |
-//! | a change that a peer sent | is pushed to the others | waits for the next 5 s | is pushed to all |
-//! | a peer that five syncs in a row failed with | makes no difference | is offered nothing any more | only gets changes |
-//! | a second connection to a peer | is used, too | takes the place of the first | one is closed |
-//! | a peer is lost after | 30 s | 30 s | 5 s |
+//! | offers all documents | when a peer connects, every 5 s | every 5 s | when a peer connects |
+//! | a local change | is pushed | waits for the next 5 s poll | is pushed, and again 50 ms later |
+//! | a change from a peer | is pushed to the others | waits for the next 5 s poll | is pushed to all |
+//! | a peer after five consecutive failed syncs | is unaffected | gets no more offers | gets only changes |
+//! | a second connection to a peer | is also used | replaces the first | one is closed |
+//! | idle timeout | 30 s | 30 s | 5 s |
 //! | history of latest-only documents | one change | grows | grows |
-//! | a snapshot of a deleted document | is refused | revives it | revives it |
+//! | a snapshot of a deleted document | is rejected | restores it | restores it |
 
 use std::time::Duration;
 
@@ -22,46 +22,45 @@ use super::document::Form;
 use super::published::breaker::FAILURES_MAX;
 use crate::dialect::Dialect;
 
-/// How many streams of a connection published nodes take at a time.
+/// The number of concurrent streams per connection that released library versions accept.
 pub const PUBLISHED_STREAMS_MAX: u32 = 100;
-/// How long nodes of peat-mesh 0.6 believe in a connection from which nothing comes.
+/// The connection idle timeout of peat-mesh 0.6.
 const PEAT_MESH_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const PEAT_MESH_KEEP_ALIVE: Duration = Duration::from_secs(5);
-/// How long a device with peat-protocol keeps a silent connection.
+/// The connection idle timeout of peat-protocol.
 const PEAT_PROTOCOL_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 const PEAT_PROTOCOL_KEEP_ALIVE: Duration = Duration::from_secs(1);
-/// How old a device lets a connection grow.
+/// The maximum connection age of peat-protocol.
 const PEAT_PROTOCOL_CONNECTION_AGE_MAX: Duration = Duration::from_secs(60);
 
-/// How a node treats its peers. The table above compares them.
+/// A device's behavior profile. The table in the module documentation compares them.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub enum Habits {
-    /// The node keeps reading however much it has to send, and forgives every failure.
+    /// The device keeps reading regardless of how much it has to send, and tolerates every failure.
     #[default]
     Gentle,
-    /// As nodes of peat-mesh 0.6.
+    /// Imitates peat-mesh 0.6.
     PeatMesh(PeatMesh),
-    /// As devices with peat-protocol 0.9.0-rc.1, ATAK plugins for example.
+    /// Imitates peat-protocol 0.9.0-rc.1, which ATAK plugins use, for example.
     PeatProtocol(PeatProtocol),
 }
 
-/// What may differ between nodes of peat-mesh 0.6.
+/// Options for imitating peat-mesh 0.6.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct PeatMesh {
-    /// The handshake of both dialled and accepted connections. With [`Dialect::Unversioned`]
-    /// dialling can't succeed: the node waits for a challenge on a stream that the other side
-    /// doesn't know of.
+    /// The handshake of both dialed and accepted connections. With [`Dialect::Unversioned`], dialing can't
+    /// succeed: the device waits for a challenge on a stream that the other side can't see.
     pub dialect: Dialect,
-    /// Whether the node pushes its own changes, and everything to a new peer, as applications on
-    /// the library do. The stock node leaves both to its next poll.
+    /// Whether the device pushes its own changes, and all documents to a new peer, as applications built on the
+    /// library do. The stock node leaves both to its next poll.
     pub pushes: bool,
-    /// Whether the node offers everything every 5 s, as the stock node does.
+    /// Whether the device offers all documents every 5 s, as the stock node does.
     pub polls: bool,
-    /// After how many failures in a row the node gives a peer up: its `CIRCUIT_FAILURE_THRESHOLD`.
+    /// The number of consecutive failures that opens a peer's circuit breaker: `CIRCUIT_FAILURE_THRESHOLD`.
     pub failures_max: u32,
-    /// How many streams of a connection the node takes at a time.
+    /// The number of concurrent streams per connection that the device accepts.
     pub streams_max: u32,
-    /// How long the node keeps a connection from which nothing comes.
+    /// The connection idle timeout.
     pub idle_timeout: Duration,
 }
 
@@ -78,14 +77,14 @@ impl Default for PeatMesh {
     }
 }
 
-/// What may differ between devices with peat-protocol.
+/// Options for imitating peat-protocol.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct PeatProtocol {
-    /// Whether the device writes documents as its document API does: all fields as JSON in one
-    /// value, `data`, of bytes.
+    /// Whether the device writes documents like the document API: all fields as JSON in one bytes value,
+    /// `data`.
     pub wraps_documents: bool,
-    /// Whether changes also go out in batches, 50 ms later. Without batches, a change within 2 s after the last push of its
-    /// document stays with the device.
+    /// Whether changes are also sent in batches, 50 ms later. Without batches, a change within 2 s after the
+    /// last push of its document isn't sent.
     pub batches_changes: bool,
     /// Whether the device sends documents on a new connection before it authenticates, as happens
     /// to devices whose documents change in that moment.
@@ -106,8 +105,8 @@ impl Default for PeatProtocol {
 }
 
 impl Habits {
-    /// Returns the form in which the node rewrites a document. Gentle nodes keep one change of a
-    /// latest-only document, as published nodes do since 0.9.0-rc.50.
+    /// Returns the form in which the device rewrites a document. Gentle devices keep a single change of a
+    /// latest-only document, as peat-mesh does since 0.9.0-rc.50.
     pub(super) fn form(self, is_latest_only: bool) -> Form {
         match self {
             Self::Gentle if is_latest_only => Form::Rebased,
@@ -116,7 +115,7 @@ impl Habits {
         }
     }
 
-    /// Returns after how many failures in a row the node gives a peer up.
+    /// Returns the number of consecutive failures that opens a peer's circuit breaker.
     pub(super) fn failures_max(self) -> u32 {
         match self {
             Self::PeatMesh(PeatMesh { failures_max, .. }) => failures_max,
@@ -124,19 +123,19 @@ impl Habits {
         }
     }
 
-    /// Returns the limits of the node's connections, where they aren't the gateway's own.
+    /// Returns the device's transport limits, or `None` to use the gateway's.
     pub(super) fn transport(self) -> Option<QuicTransportConfig> {
         let (streams_max, idle_timeout, keep_alive) = match self {
             Self::Gentle => return None,
             Self::PeatMesh(PeatMesh { streams_max, idle_timeout, .. }) => {
-                // Tests shorten the timeout, and connections that are alive are to outlast it.
+                // Tests shorten the timeout, and live connections must outlast it.
                 (streams_max, idle_timeout, PEAT_MESH_KEEP_ALIVE.min(idle_timeout / 3))
             }
             Self::PeatProtocol(_) => {
                 (PUBLISHED_STREAMS_MAX, PEAT_PROTOCOL_IDLE_TIMEOUT, PEAT_PROTOCOL_KEEP_ALIVE)
             }
         };
-        // A timeout that QUIC can't express is as good as none.
+        // A timeout that QUIC can't represent is treated as no timeout.
         let idle_timeout = idle_timeout.try_into().ok();
         let transport = QuicTransportConfig::builder()
             .max_concurrent_bidi_streams(streams_max.into())

@@ -1,4 +1,4 @@
-//! What others may do with a node's documents, and see of the node.
+//! The API for reading and writing a simulated device's documents, and for inspecting its status.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,10 +11,10 @@ use super::document::DocumentError;
 use super::replica::Replica;
 use crate::tombstone::Tombstone;
 
-/// What a node writes.
+/// A write to a device's documents.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Change {
-    /// Makes the document's root these fields: sets each, and deletes root keys that are missing.
+    /// Replaces the document's root with these fields: sets each, and deletes all other root keys.
     Put {
         /// The document, `<collection>:<id>`.
         key: String,
@@ -28,29 +28,29 @@ pub enum Change {
         /// The document's new content.
         text: String,
     },
-    /// Removes the document from this node without a tombstone, as peat-node does. The next write
+    /// Removes the document from this device without a tombstone, as peat-node does. The next write
     /// starts a new history.
     DeleteLocally {
         /// The key of the document to remove.
         key: String,
     },
-    /// Deletes softly: an update with `_deleted`, `_deleted_at` and `_deleted_reason`.
+    /// Soft-deletes the document: an update that sets `_deleted`, `_deleted_at` and `_deleted_reason`.
     SoftDelete {
         /// The key of the document to mark as deleted.
         key: String,
         /// The text that every peer sees in `_deleted_reason`.
         reason: String,
     },
-    /// Deletes with a tombstone, which spreads.
+    /// Deletes the document with a tombstone, which propagates to peers.
     Delete {
         /// The key of the document to delete.
         key: String,
-        /// A reason that travels with the tombstone.
+        /// A reason that is sent with the tombstone.
         reason: Option<String>,
     },
 }
 
-/// A document as a node has it.
+/// A device's current state of a document.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DocumentState {
     /// The document's Automerge heads, sorted.
@@ -59,33 +59,33 @@ pub struct DocumentState {
     pub json: Value,
 }
 
-/// What a node has done since it started.
+/// A device's counters since it started.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Status {
-    /// Documents that the node holds.
+    /// Documents that the device holds.
     pub documents: usize,
-    /// Tombstones that the node knows.
+    /// Tombstones that the device holds.
     pub tombstones: usize,
-    /// Open links; a node with published habits counts only the links that it sends on.
+    /// Open links. A device that imitates a released library counts only the links that it sends on.
     pub links: usize,
-    /// Peers that a published node offers nothing any more, since it failed too often.
+    /// Peers that get no more offers because their circuit breaker is open.
     pub blocked_peers: usize,
-    /// Changes that the node wrote itself.
+    /// Changes that the device wrote itself.
     pub written: u64,
-    /// Documents stored because a peer sent something. Published nodes store one for each sync
-    /// message and snapshot, also where nothing is new.
+    /// Documents stored because a peer sent something. Released library versions store one for each sync
+    /// message and snapshot, even if nothing is new.
     pub stored: u64,
-    /// Frames that the node sent.
+    /// Frames sent.
     pub pushed: u64,
-    /// The bytes of all frames that the node sent.
+    /// Total size of the frames sent, in bytes.
     pub bytes_sent: u64,
-    /// Bytes of the frames that the node received.
+    /// Total size of the frames received, in bytes.
     pub bytes_received: u64,
     /// Changes of documents with full history that at least one peer has confirmed.
     pub acknowledged: u64,
-    /// Syncs that its limiter or a full queue dropped.
+    /// Syncs dropped by the rate limiter or because a queue was full.
     pub dropped: u64,
-    /// Frames and payloads that the node could not read.
+    /// Frames and payloads that the device could not decode.
     pub malformed: u64,
 }
 
@@ -111,7 +111,8 @@ impl std::fmt::Display for Status {
     }
 }
 
-/// Reads and writes a node's documents. Cheap to clone; outlives the node, then without links.
+/// Reads and writes a device's documents. Cheap to clone. Remains usable, without links, after the device
+/// stops.
 #[derive(Clone, Debug)]
 pub struct NodeHandle {
     replica: Arc<Mutex<Replica>>,
@@ -123,14 +124,14 @@ impl NodeHandle {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Replica> {
-        // A panic is reported by the task that panicked; the other tasks may go on.
+        // A panic is reported by the task that panicked; the other tasks can continue.
         self.replica.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Writes a change and pushes it to every peer. Returns the document's new heads.
     ///
     /// # Errors
-    /// The document was deleted with a tombstone, does not exist, or has no valid key.
+    /// The document was deleted with a tombstone, does not exist, or has an invalid key.
     pub fn write(&self, change: &Change) -> Result<Vec<ChangeHash>, DocumentError> {
         self.lock().write(change)
     }
@@ -147,7 +148,7 @@ impl NodeHandle {
         self.lock().document(key)
     }
 
-    /// Returns the hashes of all changes of a document, in causal order; none if it does not exist.
+    /// Returns the hashes of all changes of a document in causal order, or an empty list if it does not exist.
     #[must_use]
     pub fn all_change_hashes(&self, key: &str) -> Vec<ChangeHash> {
         self.lock().all_change_hashes(key)
@@ -160,25 +161,25 @@ impl NodeHandle {
         self.lock().acknowledged(peer)
     }
 
-    /// Returns every tombstone that the node knows, by document.
+    /// Returns every tombstone that the device holds, ordered by document.
     #[must_use]
     pub fn tombstones(&self) -> Vec<Tombstone> {
         self.lock().tombstones()
     }
 
-    /// Returns the peers to which there is a link.
+    /// Returns the connected peers.
     #[must_use]
     pub fn connected_peers(&self) -> Vec<EndpointId> {
         self.lock().connected_peers()
     }
 
-    /// Returns the node's counters since its start.
+    /// Returns the device's counters since it started.
     #[must_use]
     pub fn status(&self) -> Status {
         self.lock().status()
     }
 
-    /// Asks every connected peer for everything it has, as an observer would.
+    /// Requests a full sync from every connected peer, as an observer would.
     pub fn ask_for_everything(&self) {
         self.lock().ask_for_everything();
     }

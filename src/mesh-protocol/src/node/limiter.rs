@@ -1,4 +1,4 @@
-//! The rate limit of syncs that a node initiates, per peer.
+//! Rate-limits the syncs that a device initiates, per peer.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -7,12 +7,12 @@ use tokio::time::Instant;
 
 use super::Pacing;
 
-/// Most syncs at once; further ones are dropped.
+/// Maximum burst of syncs. Further ones are dropped.
 const TOKENS_MAX: u32 = 100;
-/// Tokens that come back each period.
+/// Tokens added per refill period.
 const REFILL_TOKENS: u32 = 10;
 const REFILL_PERIOD: Duration = Duration::from_millis(100);
-/// Least time between two syncs of one document; a sync in between is dropped.
+/// Minimum interval between two syncs of one document. A sync within it is dropped.
 const DOCUMENT_COOLDOWN: Duration = Duration::from_millis(100);
 
 /// A token bucket, and a cooldown per document.
@@ -30,7 +30,7 @@ impl Limiter {
         Self { pacing, tokens: TOKENS_MAX, refilled_at, last_sync: HashMap::new() }
     }
 
-    /// Whether a document may be synced now; if so, that is counted.
+    /// Returns whether a document may be synced now, and consumes a token if so.
     pub(super) fn admit(&mut self, document_key: &str) -> bool {
         if self.pacing == Pacing::Unlimited {
             return true;
@@ -56,7 +56,7 @@ impl Limiter {
             self.tokens = (self.tokens + periods * REFILL_TOKENS).min(TOKENS_MAX);
             self.refilled_at += REFILL_PERIOD * periods;
             if self.tokens == TOKENS_MAX {
-                // A full bucket forgets the past, or a long pause would refill it twice.
+                // A full bucket resets the refill time, or a long pause would refill it twice.
                 self.refilled_at = now;
             }
         }
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_hundred_pass_at_once_then_ten_every_hundred_milliseconds() {
+    async fn allows_a_burst_of_a_hundred_then_ten_every_hundred_milliseconds() {
         let mut limiter = Limiter::new(Pacing::Stock);
         let mut admitted = |from: u32| {
             (from..from + 200).filter(|number| limiter.admit(&format!("docs:{number}"))).count()

@@ -1,17 +1,16 @@
-//! A mesh node: the counterpart that the gateway observes, for tests and for `peat-gateway mesh-node`.
+//! A simulated device for the gateway to observe, used by tests and by `peat-gateway mesh-node`.
 //!
 //! ```text
 //!   Workload / NodeHandle::write ──► Replica: documents, tombstones, a session per link
-//!                                       │ outbox: what to initiate, what to answer
+//!                                       │ outbox: syncs to initiate, replies to send
 //!   dial, accept ──► Link ──────────────┤
 //!        ▲ receive ─────────────────────┘ ──► send, one frame per stream
 //! ```
 //!
-//! The node runs the stock Automerge sync with the pacing of published nodes: initiated syncs go
-//! through a token bucket and the excess is dropped, so that the first push stops after 100
-//! documents; only a negentropy request gets everything; a document's sync state is forgotten at
-//! every local change; tombstones are sent in full at every poll. The other quirks of published
-//! nodes are optional [`habits`].
+//! The device runs the stock Automerge sync protocol with the pacing of released peat-mesh versions. Initiated
+//! syncs go through a token bucket and the excess is dropped, so the first push stops after 100 documents, and
+//! only a negentropy request returns all of them. A document's sync state is reset on every local change. All
+//! tombstones are sent on every poll. Other quirks of released versions are optional; see [`habits`].
 
 pub mod certificates;
 pub mod collections;
@@ -51,39 +50,39 @@ pub use handle::{Change, DocumentState, NodeHandle, Status};
 use replica::Replica;
 use saved::Saver;
 
-/// How long a node that comes back tries to get its UDP port again.
+/// Retry limit and delay for rebinding the UDP port when a device comes back online.
 const REBIND_ATTEMPTS_MAX: u32 = 50;
 const REBIND_DELAY: Duration = Duration::from_millis(100);
 
-/// A node could not start.
+/// A device failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// No formation key can be made of the configured formation id.
+    /// No formation key can be derived for the configured formation ID.
     #[error(transparent)]
     Key(#[from] FormationKeyError),
-    /// The node's endpoint could not be opened.
+    /// The device's endpoint could not be bound.
     #[error(transparent)]
     Bind(#[from] BindError),
-    /// The node's saved documents cannot be read.
-    #[error("start the mesh node: its saved state in {directory} cannot be read")]
+    /// The device's saved documents cannot be read.
+    #[error("failed to start device: its saved state in {directory} cannot be read")]
     Saved {
-        /// The node's state directory.
+        /// The device's state directory.
         directory: PathBuf,
-        /// The error that reading the directory gave.
+        /// The error from reading the directory.
         #[source]
         source: io::Error,
     },
 }
 
-/// A running node. Dropping the value ends the node at once, without waiting for peers, and loses
-/// unsaved changes.
+/// A running device. Dropping the value stops it immediately, without waiting for peers, and loses unsaved
+/// changes.
 #[derive(Debug)]
 pub struct MeshNode {
     handle: NodeHandle,
     config: Arc<NodeConfig>,
     key: FormationKey,
     secret: SecretKey,
-    /// Where the node listens, or listened when it was last online.
+    /// The address on which the device listens, or last listened.
     address: SocketAddr,
     online: Option<Online>,
     writing: Option<JoinHandle<()>>,
@@ -92,7 +91,7 @@ pub struct MeshNode {
     saver: Option<Saver>,
 }
 
-/// What exists while a node is online.
+/// The resources that a device holds while it is online.
 #[derive(Debug)]
 struct Online {
     endpoint: MeshEndpoint,
@@ -100,7 +99,7 @@ struct Online {
     task: JoinHandle<()>,
 }
 
-/// A node can do whatever its handle can.
+/// Exposes the handle's methods on the device.
 impl Deref for MeshNode {
     type Target = NodeHandle;
 
@@ -110,7 +109,7 @@ impl Deref for MeshNode {
 }
 
 impl MeshNode {
-    /// Starts a node, online.
+    /// Starts a device and brings it online.
     ///
     /// # Errors
     /// See [`NodeError`].
@@ -162,29 +161,28 @@ impl MeshNode {
         })
     }
 
-    /// Returns a handle that others may keep.
+    /// Returns a shareable handle to the device.
     #[must_use]
     pub fn handle(&self) -> NodeHandle {
         self.handle.clone()
     }
 
-    /// Returns the node's endpoint id.
+    /// Returns the device's endpoint ID.
     #[must_use]
     pub fn id(&self) -> EndpointId {
         self.secret.public()
     }
 
-    /// Returns where peers on this machine reach the node; the same after it was offline.
+    /// Returns the address at which local peers reach the device. It is stable across offline periods.
     #[must_use]
     pub fn address(&self) -> PeerAddress {
         PeerAddress { id: self.id(), sockets: vec![self.address] }
     }
 
-    /// Takes the node off the network or brings it back, on the same port. The node keeps writing
-    /// meanwhile.
+    /// Takes the device offline, or brings it back online on the same port. It keeps writing while offline.
     ///
     /// # Errors
-    /// The node's port was taken meanwhile, so the node stays offline.
+    /// The device's port was taken while it was offline, so it stays offline.
     pub async fn set_online(&mut self, online: bool) -> Result<(), NodeError> {
         match (online, self.online.is_some()) {
             (true, false) => self.go_online().await,
@@ -196,7 +194,7 @@ impl MeshNode {
         }
     }
 
-    /// Ends the workload, if there is one; the node goes on.
+    /// Stops the workload, if any. The device keeps running.
     pub async fn stop_writing(&mut self) {
         if let Some(writing) = self.writing.take() {
             writing.abort();
@@ -205,13 +203,13 @@ impl MeshNode {
         }
     }
 
-    /// Ends the node: closes its links and saves its documents.
+    /// Stops the device, closing its links and saving its documents.
     pub async fn stop(mut self) {
         self.go_offline().await;
         self.stop_writing().await;
         self.shutdown.cancel();
         if let Some(saving) = self.saving.take() {
-            // The task ends by itself; a panic has been printed where it happened.
+            // The task exits on its own; a panic has been printed where it happened.
             drop(saving.await);
         }
         if let Some(saver) = self.saver.take() {
@@ -237,7 +235,7 @@ impl MeshNode {
         Ok(())
     }
 
-    /// Opens the endpoint; again on the same port if that is not yet free after being offline.
+    /// Binds the endpoint. After an offline period, retries until the previous port is free.
     async fn bind(&self) -> Result<MeshEndpoint, NodeError> {
         let is_chosen_by_us = self.address != self.config.bind;
         let mut attempt = 1;
@@ -261,7 +259,7 @@ impl MeshNode {
     async fn go_offline(&mut self) {
         let Some(Online { endpoint, shutdown, task }) = self.online.take() else { return };
         shutdown.cancel();
-        // The task is cancelled; a panic has been printed where it happened.
+        // The task is canceled; a panic has been printed where it happened.
         drop(task.await);
         endpoint.close().await;
     }
@@ -273,7 +271,7 @@ impl Drop for MeshNode {
     }
 }
 
-/// Syncs with peers, as the node's habits are, until it is dropped.
+/// Syncs with peers according to the device's behavior profile, until dropped.
 async fn keep_links(
     node: NodeHandle,
     endpoint: MeshEndpoint,

@@ -1,4 +1,4 @@
-//! Handles received frames, and makes frames from the node's documents.
+//! Handles received frames, and builds frames from the device's documents.
 
 use std::error::Error;
 
@@ -18,16 +18,16 @@ use crate::frame::{FRAME_BYTES_MAX, Frame, FrameKind};
 use crate::negentropy::{self, NEGENTROPY_KEY};
 use crate::tombstone::Tombstone;
 
-/// Bytes of a batch that are not entries, rounded up.
+/// A batch's overhead in bytes, rounded up.
 const BATCH_FIXED_BYTES: usize = 64;
 
 impl Replica {
-    /// Takes a frame of a peer.
+    /// Handles a frame from a peer.
     pub(super) fn receive(&mut self, from: SessionId, frame: Frame) {
         if frame.kind == FrameKind::SyncBatch {
             match SyncBatch::decode(&frame.payload) {
                 Ok(batch) => batch.entries.into_iter().for_each(|entry| {
-                    // Published nodes skip what does not belong into a batch.
+                    // Released peat-mesh versions skip entries that don't belong in a batch.
                     if matches!(
                         entry.kind,
                         FrameKind::DeltaSync | FrameKind::StateSnapshot | FrameKind::Tombstone
@@ -56,7 +56,7 @@ impl Replica {
                 Err(error) => self.malformed(&frame.key, &error),
             },
             FrameKind::TombstoneBatch => match Tombstone::decode_batch(&frame.payload) {
-                // Batches are not handed on: every node sends its own.
+                // Batches are not relayed, because every device sends its own.
                 Ok(tombstones) => tombstones.into_iter().for_each(|tombstone| {
                     self.bury(tombstone);
                 }),
@@ -126,8 +126,8 @@ impl Replica {
         }
     }
 
-    /// Sends every document in as few batches as hold them, past the limiter. As on published nodes
-    /// the sync states of all peers start over.
+    /// Sends every document in as few batches as possible, bypassing the rate limiter. As in released peat-mesh
+    /// versions, this resets the sync states of all peers.
     fn answer_with_everything(&mut self, to: SessionId) {
         for session in self.sessions.values_mut() {
             session.states.clear();
@@ -170,7 +170,7 @@ impl Replica {
         }
     }
 
-    /// Returns the next frame for a peer; none if there is nothing to say now.
+    /// Returns the next frame for a peer, or `None` if there is nothing to send.
     pub(super) fn next_frame(&mut self, id: SessionId) -> Option<Frame> {
         loop {
             let session = self.sessions.get_mut(&id)?;
@@ -201,7 +201,7 @@ impl Replica {
         frame
     }
 
-    /// Puts a document's frame into a batch of its own, if the node does so.
+    /// Wraps a document's frame in its own batch, if configured.
     fn wrap(&self, frame: Frame) -> Frame {
         let is_wrapped =
             self.batched && matches!(frame.kind, FrameKind::DeltaSync | FrameKind::StateSnapshot);
@@ -213,11 +213,11 @@ impl Replica {
 
     pub(super) fn malformed(&mut self, key: &str, error: &(dyn Error + 'static)) {
         self.counts.malformed += 1;
-        tracing::warn!(key, error, "a peer sent what cannot be read");
+        tracing::warn!(key, error, "failed to decode data from a peer");
     }
 }
 
-/// Returns the next thing to say about a document; none if the peer knows everything.
+/// Returns the next frame about a document, or `None` if the peer is up to date.
 pub(super) fn initial_frame(
     key: &str,
     document: &mut AutoCommit,

@@ -1,4 +1,4 @@
-//! A node's documents and tombstones, and what its links still have to say. No IO, no waiting.
+//! A device's documents and tombstones, and the pending sends of its links. No IO or blocking.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use crate::json;
 use crate::negentropy;
 use crate::tombstone::{Direction, TOMBSTONE_BATCH_KEY, Tombstone};
 
-/// Names a link.
+/// Identifies a link.
 pub(super) type SessionId = u64;
 
-/// Everything a node knows.
+/// A device's complete state.
 #[derive(Debug)]
 pub(super) struct Replica {
     pub(super) node_name: String,
@@ -33,11 +33,11 @@ pub(super) struct Replica {
     pub(super) batched: bool,
     pub(super) documents: BTreeMap<String, AutoCommit>,
     pub(super) tombstones: BTreeMap<String, Tombstone>,
-    /// The links of a gentle node.
+    /// The links of a gentle device.
     pub(super) sessions: BTreeMap<SessionId, Session>,
-    /// The peers of a published one.
+    /// The peers of a device that imitates a released library.
     pub(super) peers: Peers,
-    /// Tells published nodes what happens to the documents.
+    /// Notifies the tasks of an imitated library about document changes.
     pub(super) events: broadcast::Sender<Event>,
     acknowledged: HashMap<EndpointId, BTreeMap<String, HashSet<ChangeHash>>>,
     /// Keys of documents and tombstones that changed since they were last saved.
@@ -69,13 +69,13 @@ impl Replica {
         }
     }
 
-    /// Notes that a document was stored.
+    /// Records that a document was stored.
     pub(super) fn stored(&mut self, key: &str, is_own: bool) {
         self.unsaved.insert(key.to_owned());
         self.tell(Event::Stored { key: key.to_owned(), is_own });
     }
 
-    /// Sends an event to the node's tasks. In gentle nodes no task listens.
+    /// Sends an event to the device's tasks. Gentle devices have no subscribers.
     pub(super) fn tell(&self, event: Event) {
         drop(self.events.send(event));
     }
@@ -89,13 +89,13 @@ impl Replica {
         self.counts.bytes_received += bytes as u64;
     }
 
-    /// Whether a tombstone keeps the node from syncing a document.
+    /// Whether a tombstone prevents the device from syncing a document.
     pub(super) fn is_deleted(&self, key: &str) -> bool {
         let is_recreated = self.writes_after_tombstone && self.documents.contains_key(key);
         self.tombstones.contains_key(key) && !is_recreated
     }
 
-    /// Stores a tombstone and deletes its document; false if it was known.
+    /// Stores a tombstone and deletes its document. Returns `false` if the document already had a tombstone.
     pub(super) fn bury(&mut self, tombstone: Tombstone) -> bool {
         let key = tombstone.document_key();
         if self.tombstones.contains_key(&key) {
@@ -110,8 +110,8 @@ impl Replica {
         true
     }
 
-    /// Queues a changed document for every peer but the one it came from. As on published nodes the
-    /// sync state is forgotten, and the next exchange starts over with heads.
+    /// Queues a changed document for every peer except its sender. As in released peat-mesh versions, the sync
+    /// state is reset, and the next exchange starts over with heads.
     pub(super) fn spread(&mut self, key: &str, from: Option<SessionId>) {
         for (id, session) in &mut self.sessions {
             if Some(*id) == from {
@@ -124,8 +124,7 @@ impl Replica {
         }
     }
 
-    /// Queues a tombstone for every peer but its sender. A tombstone that spreads one way only
-    /// waits for the next poll.
+    /// Queues a tombstone for every peer except its sender. A directional tombstone waits for the next poll.
     pub(super) fn spread_tombstone(&mut self, tombstone: &Tombstone, from: Option<SessionId>) {
         if matches!(tombstone.direction, Direction::UpOnly | Direction::DownOnly) {
             return;
@@ -141,7 +140,7 @@ impl Replica {
         }
     }
 
-    /// Begins a link: everything is pushed, as far as the limiter lets it pass.
+    /// Opens a link and pushes all documents, subject to the rate limit.
     pub(super) fn open_session(&mut self, peer: EndpointId) -> (SessionId, Arc<Notify>) {
         let id = self.next_session;
         self.next_session += 1;
@@ -152,7 +151,7 @@ impl Replica {
         (id, wake)
     }
 
-    /// Ends a link; its sync states are gone with it.
+    /// Closes a link and drops its sync states.
     pub(super) fn close_session(&mut self, id: SessionId) {
         self.sessions.remove(&id);
     }
@@ -168,7 +167,7 @@ impl Replica {
     fn push_everything(&mut self, id: SessionId) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         for (key, document) in &mut self.documents {
-            // An exchange that got stuck, because an answer was lost, starts over with heads.
+            // An exchange that is stuck because a reply was lost starts over with heads.
             let is_stuck =
                 session.states.get(key).is_some_and(|state| !document.has_our_changes(state));
             if is_stuck && self.collections.mode(key) == SyncMode::FullHistory {
@@ -196,7 +195,7 @@ impl Replica {
         Some(Frame { key, kind: FrameKind::TombstoneBatch, payload })
     }
 
-    /// Has an empty negentropy init sent to every peer.
+    /// Queues an empty negentropy init for every peer.
     pub(super) fn ask_for_everything(&mut self) {
         self.tell(Event::Asked);
         for session in self.sessions.values_mut() {
@@ -206,7 +205,7 @@ impl Replica {
         }
     }
 
-    /// Notes that a peer has these heads, and so everything before them.
+    /// Records that a peer has these heads, and therefore all their ancestors.
     pub(super) fn acknowledge(&mut self, peer: EndpointId, key: &str, heads: &[ChangeHash]) {
         let Some(document) = self.documents.get_mut(key) else { return };
         let is_new = |hash: &ChangeHash| {

@@ -1,4 +1,4 @@
-//! A node's documents between runs: a file each.
+//! Persists a device's documents across runs, with one file per document.
 //!
 //! ```text
 //!   <directory>/<SHA-256 of the key>.frame     a frame: state snapshot, or tombstone
@@ -18,18 +18,18 @@ use crate::frame::{Frame, FrameKind};
 use crate::negentropy::item_id;
 use crate::tombstone::Tombstone;
 
-/// How often changed documents are saved; a crash loses what changed since.
+/// How often changed documents are saved. A crash loses the changes since the last save.
 const SAVE_INTERVAL: Duration = Duration::from_millis(200);
 const EXTENSION: &str = "frame";
 
-/// Saves what changed.
+/// Saves changed documents.
 #[derive(Clone, Debug)]
 pub(super) struct Saver {
     directory: PathBuf,
 }
 
 impl Saver {
-    /// Reads what an earlier run saved.
+    /// Loads the state that an earlier run saved.
     pub(super) fn load(directory: PathBuf, replica: &mut Replica) -> io::Result<Self> {
         fs::create_dir_all(&directory)?;
         for entry in fs::read_dir(&directory)? {
@@ -71,13 +71,13 @@ impl Saver {
         match saved.await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                tracing::warn!(%error, directory = %self.directory.display(), "documents not saved");
+                tracing::warn!(%error, directory = %self.directory.display(), "failed to save documents");
             }
-            Err(error) => tracing::warn!(%error, "documents not saved"),
+            Err(error) => tracing::warn!(%error, "failed to save documents"),
         }
     }
 
-    /// Replaces a document's file, or removes it if there is no frame. A crash leaves the old or the new one.
+    /// Atomically replaces a document's file, or removes it if there is no frame.
     fn write(&self, key: &str, frame: Option<&Frame>) -> io::Result<()> {
         let name = hex::encode(item_id(key));
         let path = self.directory.join(&name).with_extension(EXTENSION);

@@ -11,16 +11,16 @@ use super::Pacing;
 use super::limiter::Limiter;
 use crate::frame::Frame;
 
-/// How many ready-made frames (tombstones, batches) wait for a peer; further frames are dropped,
-/// and the next poll carries their content.
+/// Maximum number of prebuilt frames (tombstones, batches) queued for a peer. Further frames are dropped, and
+/// the next poll resends their content.
 const FRAMES_MAX: usize = 1000;
 
-/// A pending send. A document is queued by name, and its frame is made at the last moment.
+/// A pending send. A document is queued by key, and its frame is built just before sending.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) enum Outgoing {
     /// Send the document's state or heads.
     Initiate(String),
-    /// Answer the peer's last sync messages of the document.
+    /// Reply to the peer's latest sync messages about the document.
     Answer(String),
 }
 
@@ -31,7 +31,7 @@ pub(super) struct Session {
     pub(super) states: HashMap<String, State>,
     pub(super) wake: Arc<Notify>,
     limiter: Limiter,
-    /// Each at most once, so never more than two per document.
+    /// Deduplicated, so there are at most two entries per document.
     outgoing: VecDeque<Outgoing>,
     queued: HashSet<Outgoing>,
     frames: VecDeque<Frame>,
@@ -56,7 +56,7 @@ impl Session {
         }
     }
 
-    /// Queues a sync that we begin; false if the limiter drops it.
+    /// Queues a locally initiated sync. Returns `false` if the rate limiter drops it.
     pub(super) fn initiate(&mut self, key: &str) -> bool {
         let admitted = self.limiter.admit(key);
         if admitted {
@@ -65,12 +65,12 @@ impl Session {
         admitted
     }
 
-    /// Queues an answer; answers are not limited.
+    /// Queues a reply. Replies are not rate-limited.
     pub(super) fn answer(&mut self, key: &str) {
         self.queue(Outgoing::Answer(key.to_owned()));
     }
 
-    /// Queues a frame; false if there are too many.
+    /// Queues a frame. Returns `false` if the queue is full.
     pub(super) fn push(&mut self, frame: Frame) -> bool {
         if self.frames.len() >= FRAMES_MAX {
             return false;
@@ -80,7 +80,7 @@ impl Session {
         true
     }
 
-    /// Takes what is to be sent next.
+    /// Dequeues the next item to send.
     pub(super) fn next(&mut self) -> Option<Next> {
         if let Some(frame) = self.frames.pop_front() {
             return Some(Next::Frame(frame));

@@ -1,11 +1,11 @@
-//! What a node writes by itself: units that move, sensors, messages, contacts that come and go.
+//! A synthetic workload for a simulated device: moving units, sensors, messages, and short-lived contacts.
 //!
 //! | collection | mode | what happens |
 //! |---|---|---|
 //! | `platforms` | latest only | units move |
 //! | `sensors` | full history | readings change |
-//! | `messages` | full history | new ones; some are deleted softly |
-//! | `tracks` | latest only | contacts appear, move, and end with a tombstone |
+//! | `messages` | full history | messages are created; some are soft-deleted |
+//! | `tracks` | latest only | contacts appear, move, and are deleted with a tombstone |
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -15,29 +15,29 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::{Change, NodeHandle};
 
-/// Most writes a second; a higher rate is lowered to it.
+/// Maximum number of writes per second. A higher rate is clamped.
 pub const WRITES_PER_SECOND_MAX: u32 = 10_000;
-/// How many undeleted messages exist at most; then the oldest is deleted.
+/// Maximum number of undeleted messages. At the limit, the oldest is deleted.
 const MESSAGES_MAX: usize = 32;
-/// How many tracks exist at most; then the oldest ends. Few, since the more there are, the seldomer a
-/// new one appears.
+/// Maximum number of tracks. At the limit, the oldest is deleted. Kept small, because new tracks become rarer
+/// as the count grows.
 const TRACKS_MAX: usize = 8;
 
-/// What a node writes: the same changes for the same seed, node and units.
+/// A device's synthetic writes. Deterministic for a given seed, device and number of units.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Workload {
-    /// Decides everything but the time.
+    /// Determines everything except timing.
     pub seed: u64,
-    /// How many changes the node writes each second.
+    /// The number of changes that the device writes per second.
     pub writes_per_second: u32,
-    /// How many units and sensors there are.
+    /// The number of units, and of sensors.
     pub units: u32,
-    /// Distinguishes the documents of several nodes: part of every id.
+    /// Included in every document ID, to distinguish the documents of different devices.
     pub prefix: String,
 }
 
 impl Workload {
-    /// Returns the changes, without end.
+    /// Returns an infinite iterator of changes.
     #[must_use]
     pub fn changes(&self) -> Changes {
         Changes {
@@ -58,8 +58,8 @@ impl Workload {
         for change in self.changes() {
             ticks.tick().await;
             if let Err(error) = node.write(&change) {
-                // A peer may have deleted what this node was about to change.
-                tracing::debug!(%error, "change not written");
+                // A peer may have deleted the document that this device was about to change.
+                tracing::debug!(%error, "failed to write change");
             }
         }
     }
@@ -178,7 +178,7 @@ fn put(key: String, fields: Value) -> Change {
     Change::Put { key, fields }
 }
 
-/// SplitMix64: small, and the same everywhere.
+/// SplitMix64, a small generator whose output is the same on every platform.
 #[derive(Clone, Debug)]
 struct Random(u64);
 
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_seed_writes_the_same_and_another_does_not() {
+    fn changes_are_determined_by_the_seed() {
         let take = |seed| workload(seed).changes().take(500).collect::<Vec<_>>();
         assert_eq!(take(1), take(1));
         assert_ne!(take(1), take(2));

@@ -1,4 +1,4 @@
-//! What a node writes itself.
+//! A device's local writes.
 
 use automerge::{AutoCommit, AutomergeError, ChangeHash};
 use serde_json::{Map, Value};
@@ -79,7 +79,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Replaces a document with the result of `update`, which gets the document and its id.
+    /// Replaces a document with the result of `update`, which receives the document and its ID.
     fn put(
         &mut self,
         key: &str,

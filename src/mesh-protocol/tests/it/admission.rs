@@ -1,4 +1,4 @@
-//! Enrolment over real QUIC on loopback: every device gets its response, and none holds up another.
+//! Enrollment over real QUIC on loopback: every device gets its response, and none blocks another.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -87,7 +87,7 @@ impl Enroll for Desk {
     }
 }
 
-/// Answers every request with the same recorded response.
+/// Returns the same recorded response to every request.
 #[derive(Debug)]
 struct Recorded(EnrollmentResponse);
 
@@ -101,11 +101,11 @@ impl Enroll for Recorded {
     }
 
     fn refused(&self, why: &EnrollmentError, _from: Option<SocketAddr>) {
-        panic!("a recorded request was refused: {why}");
+        panic!("a recorded request was rejected: {why}");
     }
 }
 
-/// A member that admits devices, with a record of its links to members.
+/// An enrollment server that counts its links to members.
 struct Office {
     address: PeerAddress,
     endpoint: MeshEndpoint,
@@ -201,12 +201,12 @@ async fn read_response(receive: &mut RecvStream) -> EnrollmentResponse {
 fn reason(response: EnrollmentResponse) -> String {
     match response.decision {
         Decision::Denied { reason } => reason,
-        other => panic!("expected a refusal, got {other:?}"),
+        other => panic!("expected a denial, got {other:?}"),
     }
 }
 
 #[tokio::test]
-async fn a_device_without_the_secret_enrols_and_joins_with_what_it_was_given() {
+async fn device_without_the_secret_enrolls_and_joins_with_the_returned_credentials() {
     let office = office(Desk::open()).await;
     let stranger = MeshEndpoint::bind(SecretKey::from_bytes(&[1; 32]), loopback()).await.unwrap();
     let denied = stranger.enroll(&office.address, &request("hello")).await.unwrap();
@@ -231,7 +231,7 @@ async fn a_device_without_the_secret_enrols_and_joins_with_what_it_was_given() {
 }
 
 #[tokio::test]
-async fn a_node_that_demands_certificates_syncs_with_the_certified_key_and_closes_on_any_other() {
+async fn device_that_requires_certificates_syncs_only_with_the_certified_key() {
     let office = office(Desk::open()).await;
     let response = endpoint("any").await.enroll(&office.address, &request("let me in")).await;
     let Decision::Approved { certificate, formation_secret } = response.unwrap().decision else {
@@ -264,7 +264,7 @@ async fn a_node_that_demands_certificates_syncs_with_the_certified_key_and_close
 }
 
 #[tokio::test]
-async fn what_travels_is_what_published_nodes_and_devices_send() {
+async fn wire_format_matches_released_versions() {
     let file = vector_file("enrollment");
     let (device, service) = (endpoint("device").await, raw_endpoint().await);
     let address = PeerAddress { id: service.id(), sockets: service.bound_sockets() };
@@ -297,7 +297,7 @@ async fn what_travels_is_what_published_nodes_and_devices_send() {
 }
 
 #[tokio::test]
-async fn a_device_that_reads_late_still_gets_its_response_and_may_close_at_once() {
+async fn device_that_reads_late_still_gets_its_response_and_may_close_immediately() {
     let office = office(Desk::open()).await;
     let (connection, mut send, mut receive, _endpoint) = raw_device(&office).await;
     send.write_all(&framed(&request("let me in").encode())).await.unwrap();
@@ -311,7 +311,7 @@ async fn a_device_that_reads_late_still_gets_its_response_and_may_close_at_once(
 }
 
 #[tokio::test]
-async fn devices_that_never_ask_never_read_or_never_close_are_ended_and_delay_nobody() {
+async fn stalled_devices_time_out_without_delaying_others() {
     let office = office(Desk::open()).await;
     let (silent, ..) = &raw_device(&office).await;
     let (deaf, mut send, _receive, _endpoint) = raw_device(&office).await;
@@ -326,7 +326,7 @@ async fn devices_that_never_ask_never_read_or_never_close_are_ended_and_delay_no
 }
 
 #[tokio::test]
-async fn what_is_no_valid_request_is_denied_with_the_reason_and_noted_but_not_decided() {
+async fn invalid_request_is_denied_with_a_reason_and_reported_but_not_decided() {
     let desk = Desk::open();
     let office = office(Arc::clone(&desk) as _).await;
     let mut forged = request("let me in").encode();
@@ -351,7 +351,7 @@ async fn what_is_no_valid_request_is_denied_with_the_reason_and_noted_but_not_de
 }
 
 #[tokio::test]
-async fn a_stranger_can_send_only_little_that_nobody_reads() {
+async fn unauthenticated_peer_has_a_small_receive_window() {
     let office = office(Desk::open()).await;
     let (connection, ..) = &raw_device(&office).await;
     let (mut unread, _receive) = connection.open_bi().await.unwrap();
@@ -361,7 +361,7 @@ async fn a_stranger_can_send_only_little_that_nobody_reads() {
 }
 
 #[tokio::test]
-async fn a_member_that_does_not_admit_is_not_reached_for_enrolment() {
+async fn member_without_enrollment_enabled_rejects_enrollment_connections() {
     let member = endpoint("member").await;
     let address = PeerAddress { id: member.id(), sockets: member.local_addrs() };
     let mut acceptor = member.acceptor(formation_key());

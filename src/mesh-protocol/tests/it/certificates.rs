@@ -1,5 +1,5 @@
-//! Certificates, trust bundles and enrolment messages, tested with recordings of published nodes
-//! and with generated values.
+//! Tests certificates, trust bundles and enrollment messages against recordings of released peat-mesh
+//! versions, and with generated values.
 
 use crate::support::vectors::{bytes, hex32, list, number, text, vector_file};
 use ed25519_dalek::SigningKey;
@@ -26,7 +26,7 @@ fn certificate(value: &Value, field: &str) -> MeshCertificate {
 }
 
 #[test]
-fn certificates_are_those_of_published_nodes() {
+fn certificates_match_released_versions() {
     let file = vector_file("certificates");
     let authority = signing_key(&file, "authority_secret");
     let cases = list(&file, "cases");
@@ -78,7 +78,7 @@ fn certificates_are_those_of_published_nodes() {
 }
 
 #[test]
-fn enrolment_requests_are_those_of_published_nodes() {
+fn enrollment_requests_match_released_versions() {
     let file = vector_file("enrollment");
     assert_eq!(text(&file, "alpn").as_bytes(), ENROLL_ALPN);
     for case in list(&file, "requests") {
@@ -101,7 +101,7 @@ fn enrolment_requests_are_those_of_published_nodes() {
 }
 
 #[test]
-fn enrolment_responses_are_those_of_published_nodes() {
+fn enrollment_responses_match_released_versions() {
     let file = vector_file("enrollment");
     for case in list(&file, "responses") {
         let response = EnrollmentResponse::decode(&bytes(case, "encoded")).unwrap();
@@ -130,7 +130,7 @@ fn bundle(file: &Value) -> CertificateBundle {
 }
 
 #[test]
-fn a_chain_is_trusted_from_its_top_and_only_there() {
+fn chain_is_trusted_only_if_added_from_the_root_down() {
     let file = vector_file("certificates");
     let delegator = certificate(&file, "delegator_cert");
     let delegated = certificate(&file, "delegated_cert");
@@ -138,9 +138,9 @@ fn a_chain_is_trusted_from_its_top_and_only_there() {
     let refused = bundle.add(delegated.clone(), NOW_MS).unwrap_err();
     assert_eq!(
         refused.to_string(),
-        "trust the certificate of \"new-node\": its issuer \
-         a09aa5f47a6759802ff955f8dc2d2a14a5c99d23be97f864127ff9383455a4f0 is no authority and has no \
-         valid certificate with the permission to enrol; add the issuer's certificate first"
+        "untrusted certificate for \"new-node\": its issuer \
+         a09aa5f47a6759802ff955f8dc2d2a14a5c99d23be97f864127ff9383455a4f0 is not an authority and has no \
+         valid certificate with the enroll permission; add the issuer's certificate first"
     );
     bundle.add(certificate(&file, "root"), NOW_MS).unwrap();
     bundle.add(delegator.clone(), NOW_MS).unwrap();
@@ -171,7 +171,7 @@ fn claims(subject: &SigningKey, node_id: &str, permissions: Permissions) -> Clai
 }
 
 #[test]
-fn nobody_becomes_an_authority_or_outlives_a_certificate_by_signing_for_itself() {
+fn self_signed_certificate_cannot_grant_authority_or_renew_a_member() {
     let file = vector_file("certificates");
     let mut bundle = bundle(&file);
     let stranger = SigningKey::from_bytes(&[9; 32]);
@@ -188,7 +188,7 @@ fn nobody_becomes_an_authority_or_outlives_a_certificate_by_signing_for_itself()
 }
 
 #[test]
-fn a_forged_certificate_and_one_from_a_device_that_may_not_enrol_are_refused() {
+fn forged_certificate_and_issuer_without_the_enroll_permission_are_rejected() {
     let file = vector_file("certificates");
     let mut bundle = bundle(&file);
     let forged = certificate(&list(&file, "decode_edge_cases")[1], "bytes");
@@ -221,13 +221,13 @@ fn a_name_belongs_to_the_device_that_took_it_last_and_a_renamed_device_loses_its
     };
     assert_eq!(add(&first, "a"), [Some(1), None, None]);
     assert_eq!(add(&second, "a"), [Some(2), None, None]);
-    // The first device's certificate goes; the name that the second took over stays.
+    // The first device's certificate is replaced, but the second keeps the name that it took over.
     assert_eq!(add(&first, "b"), [Some(2), Some(1), None]);
     assert_eq!(add(&first, ""), [Some(2), None, None]);
 }
 
 #[test]
-fn what_the_wire_cannot_carry_is_refused_and_never_wrapped() {
+fn overlong_fields_are_rejected_and_lengths_never_wrap() {
     let key = SigningKey::from_bytes(&[3; 32]);
     let longest = "n".repeat(ID_BYTES_MAX);
     let longer = "n".repeat(ID_BYTES_MAX + 1);
@@ -252,26 +252,26 @@ fn what_the_wire_cannot_carry_is_refused_and_never_wrapped() {
     let error = EnrollmentRequest::decode(&vec![0; MESSAGE_BYTES_MAX + 1]);
     assert_eq!(error, Err(EnrollmentError::TooLong { bytes: MESSAGE_BYTES_MAX + 1 }));
 
-    // A refusal must arrive whatever its reason is.
+    // A denial must arrive regardless of the length of its reason.
     let reason = format!("x{}", "é".repeat(REASON_BYTES_MAX));
     let response = EnrollmentResponse::denied(reason, NOW_MS);
     let Decision::Denied { reason } =
         EnrollmentResponse::decode(&response.encode()).unwrap().decision
     else {
-        panic!("a refusal was read as something else")
+        panic!("a denial was decoded as another decision")
     };
     assert_eq!(reason.len(), REASON_BYTES_MAX - 1);
 }
 
 #[test]
-fn a_request_is_refused_unless_the_key_that_it_names_signed_it() {
+fn request_is_rejected_unless_signed_by_its_subject_key() {
     let file = vector_file("enrollment");
     let case = &list(&file, "requests")[1];
     let mut encoded = bytes(case, "encoded");
     encoded[45] ^= 1;
     let error = EnrollmentRequest::decode(&encoded).unwrap().verify();
     assert_eq!(error, Err(EnrollmentError::BadSignature));
-    // For a key of small order, a signature of zeros would fit.
+    // For a key of small order, a signature of zeros would otherwise verify.
     let mut weak = bytes(case, "encoded");
     weak[..32].fill(0);
     weak[0] = 1;
@@ -283,7 +283,7 @@ fn a_request_is_refused_unless_the_key_that_it_names_signed_it() {
 }
 
 #[test]
-fn approval_without_a_certificate_and_secrets_of_another_length_are_refused() {
+fn approval_without_a_certificate_or_with_a_wrong_secret_length_is_rejected() {
     let mut response = vec![1, 0, 0, 0, 0];
     response.extend([0; 8]);
     assert_eq!(EnrollmentResponse::decode(&response), Err(EnrollmentError::NoCertificate));
@@ -317,7 +317,7 @@ fn tier() -> impl Strategy<Value = Tier> {
 
 proptest! {
     #[test]
-    fn every_certificate_survives_the_wire_and_no_part_of_one_does(
+    fn certificate_round_trips_and_fails_if_truncated(
         subject_key: [u8; 32], issuer: [u8; 32], mesh_id in id(), node_id in id(), tier in tier(),
         permissions: u8, issued_at_ms: u64, expires_at_ms: u64, cut: prop::sample::Index,
     ) {
@@ -335,7 +335,7 @@ proptest! {
     }
 
     #[test]
-    fn every_request_survives_the_wire_and_no_part_of_one_does(
+    fn request_round_trips_and_fails_if_truncated(
         subject: [u8; 32], mesh_id in id(), node_id in id(), requested_tier in tier(),
         token in prop::collection::vec(any::<u8>(), 0..300), timestamp_ms: u64,
         cut: prop::sample::Index,
@@ -354,7 +354,7 @@ proptest! {
 }
 
 #[test]
-fn no_part_of_a_response_is_read_as_one() {
+fn truncated_response_is_rejected() {
     for case in list(&vector_file("enrollment"), "responses") {
         let whole = bytes(case, "encoded");
         for end in 0..whole.len() {

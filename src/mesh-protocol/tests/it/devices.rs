@@ -1,4 +1,4 @@
-//! Nodes that treat their peers as devices with peat-protocol do.
+//! Tests simulated devices that imitate peat-protocol.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ async fn device(peers: &[&Endpoint], habits: PeatProtocol) -> MeshNode {
     MeshNode::start(settings(peers, habits)).await.unwrap()
 }
 
-/// Returns the state of a node that has written a document.
+/// Returns the state directory of a device that has written a document.
 async fn state_with(key: &str) -> TempDir {
     let directory = tempfile::tempdir().unwrap();
     let mut settings = config("device");
@@ -44,7 +44,7 @@ async fn state_with(key: &str) -> TempDir {
     directory
 }
 
-/// Opens an endpoint whose id is lower, or higher, than that of the device.
+/// Opens an endpoint whose ID is lower or higher than the device's.
 async fn endpoint_beside_device(is_lower: bool) -> Endpoint {
     let device = endpoint_id(&SECRET, "device");
     let is_right = |secret: &[u8; 32]| {
@@ -54,7 +54,7 @@ async fn endpoint_beside_device(is_lower: bool) -> Endpoint {
     raw::endpoint(secret, 100).await
 }
 
-/// Authenticates on a connection that was dialled.
+/// Authenticates on a dialed connection.
 async fn authenticate(connection: &Connection) {
     let (mut send, mut receive) = connection.open_bi().await.unwrap();
     handshake::connect(&mut send, &mut receive, &raw::key(), Dialect::Named).await.unwrap();
@@ -68,8 +68,8 @@ async fn close_code(connection: &Connection) -> u64 {
 }
 
 #[tokio::test]
-async fn they_sync_with_gentle_nodes() {
-    // Gentle nodes don't dial devices, whose dialect they don't speak first.
+async fn peat_protocol_device_syncs_with_a_gentle_device() {
+    // The peat-protocol device has to dial, because a gentle device doesn't dial in its dialect.
     let (first, second) = pair(|config| {
         if config.node_name == "node-b" {
             config.habits = Habits::PeatProtocol(PeatProtocol::default());
@@ -93,7 +93,7 @@ async fn they_sync_with_gentle_nodes() {
 }
 
 #[tokio::test]
-async fn a_foreign_handshake_keeps_everybody_else_out() {
+async fn handshake_in_another_dialect_blocks_all_other_peers() {
     let device = device(&[], PeatProtocol::default()).await;
     let stranger = raw::endpoint([1; 32], 100).await;
     let foreign = raw::connect(&stranger, &device.address()).await;
@@ -110,7 +110,7 @@ async fn a_foreign_handshake_keeps_everybody_else_out() {
 }
 
 #[tokio::test]
-async fn of_two_connections_that_of_the_lower_endpoint_id_stays() {
+async fn duplicate_connection_resolves_to_the_one_dialed_by_the_lower_endpoint_id() {
     for is_lower in [true, false] {
         let peer = endpoint_beside_device(is_lower).await;
         let device = device(&[&peer], PeatProtocol::default()).await;
@@ -129,7 +129,7 @@ async fn of_two_connections_that_of_the_lower_endpoint_id_stays() {
 }
 
 #[tokio::test]
-async fn it_dials_again_when_a_connection_ends_and_ends_old_ones_itself() {
+async fn device_redials_after_a_close_and_closes_old_connections() {
     let peer = raw::endpoint([1; 32], 100).await;
     let connection_age_max = Duration::from_secs(2);
     let habits = PeatProtocol { connection_age_max, ..PeatProtocol::default() };
@@ -142,7 +142,7 @@ async fn it_dials_again_when_a_connection_ends_and_ends_old_ones_itself() {
     device.stop().await;
 }
 
-/// Returns how many different messages came about a document: each new state has its own.
+/// Returns the number of distinct messages received about a document. Each new state produces one.
 fn states(inbox: &Inbox, key: &str) -> usize {
     let payloads: std::collections::HashSet<_> =
         inbox.about(key).into_iter().map(|frame| frame.payload).collect();
@@ -181,20 +181,20 @@ async fn a_change_shortly_after_a_push_is_not_pushed_but_goes_out_in_a_batch() {
 }
 
 #[tokio::test]
-async fn what_a_peer_sends_goes_to_all_peers_and_back_to_itself() {
+async fn received_document_is_pushed_to_all_peers_including_the_sender() {
     let peers = [raw::endpoint([1; 32], 1000).await, raw::endpoint([2; 32], 1000).await];
     let device = device(&[&peers[0], &peers[1]], PeatProtocol::default()).await;
     let connections = [raw::accept(&peers[0]).await, raw::accept(&peers[1]).await];
     let inboxes = connections.each_ref().map(Inbox::of);
     until("linking", async || device.connected_peers().len(), |peers| *peers == 2).await;
     raw::send(&connections[0], &message("docs:1", &mut document(1))).await;
-    // One of the two frames is the answer to the sender.
+    // One of the two frames is the reply to the sender.
     inboxes[0].until("docs:1", 2).await;
     inboxes[1].until("docs:1", 1).await;
 }
 
 #[tokio::test]
-async fn it_can_speak_before_it_authenticates() {
+async fn device_can_send_before_it_authenticates() {
     let peer = raw::endpoint([1; 32], 100).await;
     let state = state_with("docs:1").await;
     let habits = PeatProtocol { speaks_early: true, ..PeatProtocol::default() };

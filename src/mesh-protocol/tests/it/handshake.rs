@@ -14,7 +14,7 @@ fn key(formation: &str, secret: u8) -> FormationKey {
     FormationKey::from_secret(formation, &[secret; 32]).unwrap()
 }
 
-/// Runs both sides; each hangs up when it is done.
+/// Runs both sides. Each closes its stream when it is done.
 async fn meet(
     dialect: Dialect,
     connector: FormationKey,
@@ -46,14 +46,14 @@ async fn members_accept_one_another() {
 }
 
 #[tokio::test]
-async fn another_secret_is_rejected_and_both_sides_know() {
+async fn wrong_secret_is_rejected_on_both_sides() {
     let (connected, accepted) = meet(Dialect::Versioned, key("acme", 1), key("acme", 2)).await;
     assert!(matches!(connected, Err(HandshakeError::Rejected)), "{connected:?}");
     assert!(matches!(accepted, Err(HandshakeError::Rejected)), "{accepted:?}");
 }
 
 #[tokio::test]
-async fn another_formation_is_noticed_by_the_connector_which_answers_nothing() {
+async fn connector_detects_a_wrong_formation_and_sends_no_response() {
     let (connected, accepted) = meet(Dialect::Versioned, key("acme", 1), key("bravo", 1)).await;
     let Err(HandshakeError::WrongFormation { ours, theirs }) = connected else {
         panic!("{connected:?}")
@@ -63,10 +63,10 @@ async fn another_formation_is_noticed_by_the_connector_which_answers_nothing() {
 }
 
 #[tokio::test]
-async fn nodes_that_know_no_version_are_answered_before_they_ask() {
+async fn unversioned_peer_gets_the_response_length_before_its_challenge() {
     let (ours, mut theirs) = duplex(4096);
     let acme = key("acme", 1);
-    // As 0.6 accepts: the challenge at once, then the response's length and the response.
+    // Accepts like 0.6: sends the challenge immediately, then reads the response's length and the response.
     let old_node = async {
         let challenge = Challenge { formation_id: "acme".to_owned(), nonce: [3; 32] }.encode();
         theirs.write_all(&message(&challenge)).await.unwrap();
@@ -82,7 +82,7 @@ async fn nodes_that_know_no_version_are_answered_before_they_ask() {
     connected.unwrap();
 }
 
-/// Lets the connector meet a peer that sends these bytes, then stays silent.
+/// Runs the connector against a peer that sends these bytes and then stalls.
 async fn connect_to(bytes: Vec<u8>) -> Result<(), HandshakeError> {
     let (ours, mut theirs) = duplex(4096);
     theirs.write_all(&bytes).await.unwrap();
@@ -92,7 +92,7 @@ async fn connect_to(bytes: Vec<u8>) -> Result<(), HandshakeError> {
     outcome
 }
 
-/// Lets the acceptor meet a peer that sends these bytes, then stays silent.
+/// Runs the acceptor against a peer that sends these bytes and then stalls.
 async fn accept_from(bytes: Vec<u8>) -> Result<Dialect, HandshakeError> {
     let (ours, mut theirs) = duplex(4096);
     theirs.write_all(&bytes).await.unwrap();
@@ -107,7 +107,7 @@ fn message(body: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn malformed_challenges_are_refused_before_they_are_read() {
+async fn malformed_challenges_are_rejected_without_waiting() {
     let challenge = Challenge { formation_id: "acme".to_owned(), nonce: [0; 32] }.encode();
     let mut not_utf8 = challenge.clone();
     not_utf8[2] = 0xff;
@@ -130,7 +130,7 @@ async fn malformed_challenges_are_refused_before_they_are_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn malformed_preambles_and_responses_are_refused() {
+async fn malformed_preambles_and_responses_are_rejected() {
     let cases = [
         ("another version", vec![2, 1], "neither version 1 nor"),
         ("over the limit", [vec![1], 257_u32.to_le_bytes().to_vec()].concat(), "limit of 256"),
@@ -179,7 +179,7 @@ fn assert_timeout(error: &HandshakeError, expected: &str, started: Instant) {
 }
 
 #[tokio::test]
-async fn a_peer_that_hangs_up_is_lost_not_malformed() {
+async fn peer_that_disconnects_is_reported_as_lost_not_malformed() {
     let (ours, mut theirs) = duplex(4096);
     let (mut receive, mut send) = split(ours);
     let hang_up = async {

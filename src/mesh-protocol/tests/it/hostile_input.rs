@@ -1,5 +1,5 @@
-//! Decoders against bytes that nobody should send. Every random test prints its seed; set
-//! `PEAT_TEST_SEED` to repeat one.
+//! Tests decoders against malformed input. Every random test prints its seed; set `PEAT_TEST_SEED` to
+//! reproduce one.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -44,7 +44,7 @@ impl Random {
         (self.next() % bound.max(1) as u64) as usize
     }
 
-    /// Random bytes, or one of the seeds with some bytes changed, cut, doubled or put elsewhere.
+    /// Returns random bytes, or one of the seeds with some bytes changed, removed, duplicated or inserted.
     fn input(&mut self, seeds: &[Vec<u8>]) -> Vec<u8> {
         if seeds.is_empty() || self.below(8) == 0 {
             let length = self.below(200);
@@ -131,14 +131,14 @@ fn certificates_survive_hostile_input() {
 }
 
 #[test]
-fn enrolment_messages_survive_hostile_input() {
+fn enrollment_messages_survive_hostile_input() {
     let file = vector_file("enrollment");
-    fuzz("enrolment request", recorded(&file, "requests", "encoded"), |input| {
+    fuzz("enrollment request", recorded(&file, "requests", "encoded"), |input| {
         if let Ok(request) = EnrollmentRequest::decode(input) {
             assert!(input.starts_with(&request.encode()));
         }
     });
-    fuzz("enrolment response", recorded(&file, "responses", "encoded"), |input| {
+    fuzz("enrollment response", recorded(&file, "responses", "encoded"), |input| {
         if let Ok(response) = EnrollmentResponse::decode(input) {
             assert_eq!(EnrollmentResponse::decode(&response.encode()), Ok(response));
         }
@@ -220,7 +220,7 @@ async fn read(mut input: &[u8], limits: &FrameLimits) -> Result<Option<Frame>, F
 }
 
 #[tokio::test]
-async fn truncated_frames_are_refused_wherever_they_end() {
+async fn truncated_frames_are_rejected_at_every_length() {
     for whole in recorded_frames() {
         for end in 1..whole.len() {
             let error = read(&whole[..end], &FrameLimits::default()).await.unwrap_err();
@@ -233,14 +233,14 @@ async fn truncated_frames_are_refused_wherever_they_end() {
 }
 
 #[tokio::test]
-async fn oversize_frames_are_refused_at_their_header() {
+async fn oversize_frames_are_rejected_at_their_header() {
     let announced = u32::try_from(FRAME_BYTES_MAX).unwrap() + 1;
     let header = [&[0, 1, b'k', 0][..], &announced.to_be_bytes()].concat();
     // The payload never comes: a reader that waited for it would report a truncation.
     let error = read(&header, &FrameLimits::default()).await.unwrap_err();
     assert_eq!(
         error.to_string(),
-        "frame of DeltaSync: 67108865 bytes of payload are over the limit of 67108864"
+        "invalid DeltaSync frame: payload of 67108865 bytes exceeds the limit of 67108864"
     );
     let limits = FrameLimits { payload_bytes_max: 3, ..FrameLimits::default() };
     let frame = Frame {
@@ -253,7 +253,7 @@ async fn oversize_frames_are_refused_at_their_header() {
 }
 
 #[test]
-fn frames_that_the_wire_cannot_carry_are_not_encoded() {
+fn frames_over_the_wire_limits_are_not_encoded() {
     let frame =
         Frame { key: "k".repeat(65_536), kind: FrameKind::DeltaSync, payload: Bytes::new() };
     assert!(matches!(frame.encode(), Err(FrameError::KeyTooLong { bytes: 65_536 })));
@@ -263,7 +263,7 @@ fn frames_that_the_wire_cannot_carry_are_not_encoded() {
 }
 
 #[tokio::test]
-async fn unknown_kinds_keys_that_are_no_text_and_trailing_bytes_are_refused() {
+async fn unknown_kinds_non_utf8_keys_and_trailing_bytes_are_rejected() {
     for kind in [0x03, 0x0b, 0xff] {
         let error = read(&[0, 0, kind, 0, 0, 0, 0], &FrameLimits::default()).await.unwrap_err();
         assert!(matches!(error, FrameError::UnknownKind { byte } if byte == kind), "{error}");
@@ -276,7 +276,7 @@ async fn unknown_kinds_keys_that_are_no_text_and_trailing_bytes_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_frame_may_pause_but_not_stall_and_a_stream_may_be_silent_between_frames() {
+async fn frame_may_pause_but_not_stall_and_a_stream_may_idle_between_frames() {
     let (mut peer, mut ours) = tokio::io::duplex(1024);
     let frame = recorded_frames().remove(0);
     let script = async move {
@@ -299,7 +299,7 @@ async fn a_frame_may_pause_but_not_stall_and_a_stream_may_be_silent_between_fram
 }
 
 #[test]
-fn counts_beyond_their_limits_are_refused_without_reading_on() {
+fn counts_over_the_limit_are_rejected_without_reading_further() {
     let count = u32::try_from(BATCH_ENTRIES_MAX).unwrap() + 1;
     let batch = [&[0; 17][..], &count.to_be_bytes()].concat();
     let error = SyncBatch::decode(&batch.into()).unwrap_err();
@@ -307,7 +307,7 @@ fn counts_beyond_their_limits_are_refused_without_reading_on() {
     let count = u32::try_from(TOMBSTONES_MAX).unwrap() + 1;
     let error = Tombstone::decode_batch(&count.to_be_bytes()).unwrap_err();
     assert_eq!(error, TombstoneError::TooMany { count: TOMBSTONES_MAX + 1 });
-    // Within the limit, but nothing follows: refused at the first entry.
+    // The count is within the limit but no data follows, so decoding fails at the first entry.
     let error = Tombstone::decode_batch(&1000_u32.to_be_bytes()).unwrap_err();
     assert_eq!(error, TombstoneError::Truncated { field: "length" });
 }

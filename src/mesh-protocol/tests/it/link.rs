@@ -56,7 +56,7 @@ fn frame(key: &str, payload: impl Into<Bytes>) -> Frame {
 }
 
 async fn next_event(link: &mut Link) -> LinkEvent {
-    timeout(PATIENCE, link.recv()).await.expect("nothing arrived").expect("the link ended")
+    timeout(PATIENCE, link.recv()).await.expect("nothing arrived").expect("the link closed")
 }
 
 async fn next_frame(link: &mut Link) -> Frame {
@@ -82,7 +82,7 @@ async fn raw_peer(node: &PeerAddress) -> (Connection, Endpoint) {
     (endpoint.connect(address, SYNC_ALPN).await.unwrap(), endpoint)
 }
 
-/// A raw member, past its handshake.
+/// Returns a raw member that has completed its handshake.
 async fn raw_link() -> (Connection, Link, (Endpoint, MeshEndpoint)) {
     let (node, address) = endpoint("node").await;
     let mut acceptor = node.acceptor(key("acme", 1));
@@ -133,7 +133,7 @@ async fn refused(theirs: FormationKey) -> (LinkError, LinkError) {
 }
 
 #[tokio::test]
-async fn a_wrong_secret_is_refused_with_close_code_1() {
+async fn wrong_secret_is_rejected_with_close_code_1() {
     let (dialled, accepted) = refused(key("acme", 2)).await;
     match dialled {
         LinkError::Refused { code, reason } => {
@@ -158,7 +158,7 @@ async fn a_wrong_formation_is_named() {
 }
 
 #[tokio::test]
-async fn peers_that_never_speak_do_not_hold_up_others() {
+async fn silent_peers_do_not_block_others() {
     let (node, address) = endpoint("node").await;
     let mut acceptor = node.acceptor(key("acme", 1));
     let accepting = tokio::spawn(async move { acceptor.accept().await });
@@ -176,10 +176,10 @@ async fn peers_that_never_speak_do_not_hold_up_others() {
 }
 
 #[tokio::test]
-async fn strangers_of_one_address_leave_room_for_members_elsewhere() {
+async fn unauthenticated_peers_at_one_address_leave_slots_for_other_members() {
     let (node, address) = endpoint("node").await;
     let mut acceptor = node.acceptor(key("acme", 1));
-    // Dropping the acceptor would close the strangers' connections.
+    // Dropping the acceptor would close the unauthenticated connections.
     let accepting = tokio::spawn(async move { (acceptor.accept().await, acceptor) });
     let (first, stranger) = raw_peer(&address).await;
     let sockets = address.sockets.iter().copied().map(TransportAddr::Ip);
@@ -206,9 +206,9 @@ async fn strangers_of_one_address_leave_room_for_members_elsewhere() {
 }
 
 #[tokio::test]
-async fn a_peer_that_is_not_there_is_unreachable() {
+async fn absent_peer_is_unreachable() {
     let (gateway, _) = endpoint("gateway").await;
-    // Bound, so that nobody else takes the port, and silent.
+    // The socket never responds. It is bound so that nothing else takes the port.
     let nobody = std::net::UdpSocket::bind(loopback()).unwrap();
     let address = PeerAddress {
         id: endpoint_secret(&SECRET, "nobody").public(),
@@ -242,7 +242,7 @@ async fn many_frames_on_one_stream_all_arrive_in_order_and_heartbeats_are_ignore
         }
         assert_eq!(next_frame(&mut link).await.key, format!("docs:{number}"));
     }
-    // The stream stays open for as long as its sender likes.
+    // The stream stays open until its sender closes it.
     assert!(timeout(Duration::from_millis(200), link.recv()).await.is_err());
 }
 
@@ -260,7 +260,7 @@ async fn frames_on_the_stream_that_we_opened_arrive_too() {
 }
 
 #[tokio::test]
-async fn what_is_not_a_frame_ends_its_stream_only() {
+async fn malformed_frame_closes_only_its_stream() {
     let (connection, mut link, _endpoints) = raw_link().await;
     let (mut good, _good_receive) = connection.open_bi().await.unwrap();
     good.write_all(&frame("docs:1", "before").encode().unwrap()).await.unwrap();
@@ -271,7 +271,7 @@ async fn what_is_not_a_frame_ends_its_stream_only() {
     let event = next_event(&mut link).await;
     let unknown = matches!(event, LinkEvent::Malformed(FrameError::UnknownKind { byte: 0x77 }));
     assert!(unknown, "{event:?}");
-    // The stream is stopped: nobody reads on.
+    // The receiver stops the stream instead of reading further.
     let stopped = timeout(PATIENCE, bad.stopped()).await.unwrap();
     assert!(matches!(stopped, Ok(Some(_))), "{stopped:?}");
 
@@ -314,7 +314,7 @@ async fn large_frames_arrive_whole_among_small_ones() {
 }
 
 #[tokio::test]
-async fn a_receiver_that_waits_stops_its_sender_and_loses_nothing() {
+async fn slow_receiver_applies_backpressure_and_loses_nothing() {
     const FRAMES: usize = 600;
     let (mut gateway, node, _endpoints) = linked().await;
     let sender = node.sender();
@@ -325,7 +325,7 @@ async fn a_receiver_that_waits_stops_its_sender_and_loses_nothing() {
             sent.send_replace(number + 1);
         }
     });
-    // Nothing is received: sending comes to a halt far from the end.
+    // Nothing is received, so the sender blocks long before the last frame.
     timeout(PATIENCE, progress.wait_for(|sent| *sent >= INBOUND_EVENTS_MAX))
         .await
         .unwrap()
@@ -344,7 +344,7 @@ async fn a_receiver_that_waits_stops_its_sender_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn large_frame_that_is_read_late_ends_no_connection() {
+async fn large_frame_that_is_read_late_does_not_close_the_connection() {
     let (connection, mut link, _endpoints) = raw_link().await;
     let mut writing = JoinSet::new();
     for key in ["docs:1", "docs:2"] {
@@ -352,10 +352,10 @@ async fn large_frame_that_is_read_late_ends_no_connection() {
         let encoded = frame(key, vec![7; 6 << 20]).encode().unwrap();
         writing.spawn(async move { send.write_all(&encoded).await });
     }
-    // One frame is read. The second frame waits until the first is taken.
+    // One frame is read. The second frame waits until the first is consumed.
     timeout(PATIENCE, writing.join_next()).await.unwrap().unwrap().unwrap().unwrap();
     let other = timeout(Duration::from_millis(500), writing.join_next()).await;
-    assert!(other.is_err(), "it fits into the window, or the connection has ended: {other:?}");
+    assert!(other.is_err(), "it fits in the window, or the connection closed: {other:?}");
     for _ in 0..2 {
         assert_eq!(next_frame(&mut link).await.payload.len(), 6 << 20);
     }

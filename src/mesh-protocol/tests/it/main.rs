@@ -1,4 +1,5 @@
-//! The mesh protocol against recorded vectors, and mesh nodes over real QUIC. One binary: each further one would compile and link the same code again.
+//! Tests the mesh protocol against recorded vectors, and simulated devices over real QUIC. These tests share
+//! one binary, because each additional one would compile and link the same code again.
 
 #![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 

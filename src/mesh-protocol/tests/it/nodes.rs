@@ -1,4 +1,4 @@
-//! Mesh nodes among themselves, over real QUIC on loopback.
+//! Tests sync between simulated devices, over real QUIC on loopback.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use peat_gateway_mesh::node::{Change, MeshNode, NodeHandle, Pacing};
 use serde_json::json;
 
 #[tokio::test]
-async fn nodes_converge_in_both_modes_and_confirm_every_change() {
+async fn devices_converge_in_both_modes_and_confirm_every_change() {
     for batched in [false, true] {
         let (first, second) = pair(|config| config.batched = batched).await;
         linked(&first, &second).await;
@@ -70,7 +70,7 @@ async fn deletions_spread_as_tombstones_or_as_updates() {
     let delete =
         |key: &str| Change::Delete { key: key.to_owned(), reason: Some("lost".to_owned()) };
     second.write(&delete("tracks:t-1")).unwrap();
-    // One-way tombstones travel with the next poll only.
+    // Directional tombstones are sent only with the next poll.
     second.write(&delete("commands:c-1")).unwrap();
     let soft = Change::SoftDelete { key: "messages:m-1".to_owned(), reason: "read".to_owned() };
     second.write(&soft).unwrap();
@@ -82,7 +82,7 @@ async fn deletions_spread_as_tombstones_or_as_updates() {
     assert_eq!(tombstones.len(), 2);
     assert_eq!(tombstones[1].deleted_by, "node-b");
     assert_eq!(tombstones[1].reason.as_deref(), Some("lost"));
-    // A deleted document does not come back, on either node.
+    // A deleted document can't be re-created on either device.
     let again = Change::Put { key: "tracks:t-1".to_owned(), fields: serde_json::Map::new() };
     for node in [&first, &second] {
         assert!(matches!(node.write(&again), Err(DocumentError::Deleted { .. })));
@@ -108,13 +108,13 @@ async fn only_a_hundred_documents_are_pushed_but_a_negentropy_init_gets_all() {
 }
 
 #[tokio::test]
-async fn a_node_that_was_offline_catches_up_on_the_same_address() {
+async fn device_that_was_offline_catches_up_on_the_same_address() {
     let (mut first, second) = pair(|_| {}).await;
     linked(&first, &second).await;
     let address = first.address();
     first.set_online(false).await.unwrap();
     let look = async || second.connected_peers();
-    until("the link's end", look, Vec::is_empty).await;
+    until("disconnection", look, Vec::is_empty).await;
     for number in 0..20 {
         put(&first, &format!("docs:a-{number}"), json!({"from": "a"}));
         put(&second, &format!("docs:b-{number}"), json!({"from": "b"}));
@@ -126,7 +126,7 @@ async fn a_node_that_was_offline_catches_up_on_the_same_address() {
 }
 
 #[tokio::test]
-async fn a_restarted_node_has_its_documents_and_tombstones() {
+async fn restarted_device_keeps_its_documents_and_tombstones() {
     let directory = tempfile::tempdir().unwrap();
     let mut settings = config("node-a");
     settings.state_directory = Some(directory.path().to_owned());
@@ -166,13 +166,13 @@ async fn workloads_on_both_sides_converge() {
     second.set_online(false).await.unwrap();
     let kept: Vec<NodeHandle> = vec![first.handle(), second.handle()];
     let written: Vec<u64> = kept.iter().map(|node| node.status().written).collect();
-    // The nodes go on writing while they are offline.
+    // The devices keep writing while they are offline.
     let look = async || kept.iter().map(|node| node.status().written).collect::<Vec<_>>();
     until("writing offline", look, |now| now[0] > written[0] && now[1] > written[1]).await;
     first.set_online(true).await.unwrap();
     second.set_online(true).await.unwrap();
     linked(&first, &second).await;
-    until("writing on", look, |now| now.iter().all(|count| *count > 400)).await;
+    until("further writes", look, |now| now.iter().all(|count| *count > 400)).await;
     first.stop_writing().await;
     second.stop_writing().await;
     let documents = converged(&first, &second).await;
@@ -184,7 +184,7 @@ async fn workloads_on_both_sides_converge() {
 }
 
 #[tokio::test]
-async fn json_is_written_as_published_nodes_do_and_invalid_writes_are_refused() {
+async fn json_is_written_like_released_versions_and_invalid_writes_are_rejected() {
     let node = MeshNode::start(config("node-a")).await.unwrap();
     let file = vector_file("sync");
     put(&node, "docs:1", file["json_roundtrip"]["in"].clone());

@@ -1,4 +1,4 @@
-//! Nodes with the habits of peat-mesh 0.6.
+//! Tests simulated devices that imitate peat-mesh 0.6.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// A node of peat-mesh 0.6 to which raw peers needn't authenticate.
+/// Starts a peat-mesh 0.6 device that doesn't require raw peers to authenticate.
 async fn keyless(change: impl FnOnce(&mut PeatMesh)) -> MeshNode {
     let mut habits = PeatMesh { dialect: Dialect::Keyless, ..PeatMesh::default() };
     change(&mut habits);
@@ -32,7 +32,7 @@ fn delete(key: &str) -> Change {
 }
 
 #[tokio::test]
-async fn they_sync_with_one_another_and_with_gentle_nodes() {
+async fn peat_mesh_devices_sync_with_each_other_and_with_gentle_devices() {
     let published = Habits::PeatMesh(PeatMesh::default());
     for habits in [[published; 2], [Habits::Gentle, published], [published, Habits::Gentle]] {
         let (first, second) = pair(|config| {
@@ -76,20 +76,20 @@ fn questions(connection: &Connection, count: usize) -> watch::Receiver<usize> {
 }
 
 #[tokio::test]
-async fn a_peer_that_reads_no_answers_can_ask_no_more_after_a_hundred_questions() {
+async fn peer_that_reads_no_replies_blocks_after_a_hundred_requests() {
     const ANSWERS_MAX: u32 = 10;
     const QUESTIONS: usize = 300;
     let node = keyless(|_| {}).await;
     let peer = raw::endpoint([1; 32], ANSWERS_MAX).await;
     let connection = raw::connect(&peer, &node.address()).await;
     let mut asked = questions(&connection, QUESTIONS);
-    until("asking", async || *asked.borrow() as u32, |sent| *sent >= PUBLISHED_STREAMS_MAX).await;
+    until("sending", async || *asked.borrow() as u32, |sent| *sent >= PUBLISHED_STREAMS_MAX).await;
     while timeout(Duration::from_secs(2), asked.changed()).await.is_ok() {}
-    // The node also begins streams of its own, which take the place of answers.
+    // The device also opens streams of its own, which use up slots for replies.
     let most = PUBLISHED_STREAMS_MAX + ANSWERS_MAX;
     let stopped_at = *asked.borrow() as u32;
-    assert!((PUBLISHED_STREAMS_MAX..=most).contains(&stopped_at), "{stopped_at} questions");
-    // Reading the answers unblocks the remaining questions.
+    assert!((PUBLISHED_STREAMS_MAX..=most).contains(&stopped_at), "{stopped_at} requests");
+    // Reading the replies unblocks the remaining requests.
     let inbox = Inbox::of(&connection);
     let last = format!("docs:{}", QUESTIONS - 1);
     inbox.until(&last, 1).await;
@@ -123,12 +123,12 @@ async fn every_snapshot_is_stored_again_and_bytes_are_counted() {
     }
     let status = until("storing", async || node.status(), |status| status.stored == 3).await;
     assert_eq!(status.bytes_received, 3 * frame.encode().unwrap().len() as u64);
-    // The node sends the document itself at its next poll.
+    // The device sends the document itself at its next poll.
     until("a poll", async || node.status(), |status| status.bytes_sent > 0).await;
 }
 
 #[tokio::test]
-async fn a_request_for_everything_is_answered_with_one_batch() {
+async fn full_sync_request_returns_one_batch() {
     let node = keyless(|_| {}).await;
     for number in 0..300 {
         let collection = if number % 2 == 0 { "beacons" } else { "docs" };
@@ -138,7 +138,7 @@ async fn a_request_for_everything_is_answered_with_one_batch() {
     let connection = raw::connect(&peer, &node.address()).await;
     let inbox = Inbox::of(&connection);
     raw::send(&connection, &negentropy::empty_init()).await;
-    let batches = until("an answer", async || inbox.batches(), |batches| !batches.is_empty()).await;
+    let batches = until("a response", async || inbox.batches(), |batches| !batches.is_empty()).await;
     assert_eq!(batches, [300]);
 }
 
@@ -161,7 +161,7 @@ async fn snapshots_revive_deleted_documents_and_sync_messages_do_not() {
 }
 
 #[tokio::test]
-async fn a_peer_that_answers_nothing_is_offered_nothing_any_more() {
+async fn peer_that_never_replies_gets_no_more_offers() {
     let node = keyless(|_| {}).await;
     for number in 0..5 {
         put(&node, &format!("docs:{number}"), json!({"number": number}));
@@ -172,17 +172,17 @@ async fn a_peer_that_answers_nothing_is_offered_nothing_any_more() {
     until("failures", async || node.status(), |status| status.blocked_peers == 1).await;
     put(&node, "beacons:late", json!({"number": 5}));
     let dropped = node.status().dropped;
-    // Each poll leaves out six documents.
+    // Each poll drops six documents.
     until("two polls", async || node.status(), |status| status.dropped >= dropped + 12).await;
     assert!(inbox.about("beacons:late").is_empty());
-    // The node still answers, but not to requests for everything.
+    // The device still replies to sync messages, but not to full sync requests.
     raw::send(&connection, &negentropy::empty_init()).await;
     raw::send(&connection, &message("beacons:late", &mut document(1))).await;
     inbox.until("beacons:late", 1).await;
     assert!(inbox.batches().is_empty());
 }
 
-/// Connects from a runtime that is then killed, so the node sees no close.
+/// Connects from a runtime that is then killed, so the device sees no close.
 async fn connect_and_die(secret: [u8; 32], node: PeerAddress) -> (Connection, Endpoint) {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     let connecting = runtime.spawn(async move {
@@ -195,7 +195,7 @@ async fn connect_and_die(secret: [u8; 32], node: PeerAddress) -> (Connection, En
 }
 
 #[tokio::test]
-async fn when_a_dead_connection_is_noticed_the_peer_is_forgotten_with_its_new_one() {
+async fn timeout_of_a_dead_connection_also_drops_the_peers_new_connection() {
     let node = keyless(|habits| habits.idle_timeout = Duration::from_secs(3)).await;
     let _dead = connect_and_die([1; 32], node.address()).await;
     let peer = raw::endpoint([1; 32], 100).await;
@@ -204,12 +204,12 @@ async fn when_a_dead_connection_is_noticed_the_peer_is_forgotten_with_its_new_on
     raw::send(&alive, &message("docs:before", &mut document(1))).await;
     inbox.until("docs:before", 1).await;
 
-    until("forgetting", async || node.connected_peers(), Vec::is_empty).await;
+    until("removal of the peer", async || node.connected_peers(), Vec::is_empty).await;
     assert_eq!(alive.close_reason(), None);
-    // The node still reads messages, but drops its answers.
+    // The device still reads messages, but drops its replies.
     let dropped = node.status().dropped;
     raw::send(&alive, &message("docs:between", &mut document(1))).await;
-    until("a dropped answer", async || node.status(), |status| status.dropped > dropped).await;
+    until("a dropped reply", async || node.status(), |status| status.dropped > dropped).await;
     assert!(node.document("docs:between").is_some());
     assert!(inbox.about("docs:between").is_empty());
 
@@ -235,7 +235,7 @@ async fn each_accepts_its_own_dialect_only() {
         let speak = |ours| member.connect(&address, &key, ours);
         speak(theirs).await.unwrap();
         if theirs == Dialect::Unversioned {
-            // The node takes our version for a part of a length.
+            // The device reads the version byte as part of a length.
             let error = speak(Dialect::Versioned).await.unwrap_err();
             let refused = matches!(error, LinkError::Refused { code, .. } if code == u64::from(CLOSE_AUTH_FAILED));
             assert!(refused, "{error:?}");
@@ -244,7 +244,7 @@ async fn each_accepts_its_own_dialect_only() {
 }
 
 #[tokio::test]
-async fn in_the_unversioned_dialect_it_dials_and_says_nothing() {
+async fn unversioned_device_dials_and_sends_nothing() {
     let member = member().await;
     let mut acceptor = member.acceptor(raw::key());
     let mut config = config("node-a");

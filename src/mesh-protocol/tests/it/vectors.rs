@@ -1,4 +1,4 @@
-//! Every recorded vector of the protocol, read whole.
+//! Checks every recorded test vector of the protocol in full.
 
 use crate::support::vectors::{
     array, bytes, hex32, list, number, optional_text, text, vector_file,
@@ -26,7 +26,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use zeroize::Zeroizing;
 
 #[test]
-fn genesis_derives_and_encodes_what_published_nodes_do() {
+fn genesis_derivation_and_encoding_match_released_versions() {
     let file = vector_file("genesis");
     assert!(!text(&file, "library").is_empty());
     let cases = list(&file, "cases");
@@ -62,7 +62,7 @@ fn genesis_derives_and_encodes_what_published_nodes_do() {
 }
 
 #[test]
-fn an_authority_from_elsewhere_is_kept_and_not_derived() {
+fn external_authority_key_is_kept_and_not_derived() {
     let file = vector_file("genesis");
     let case = &file["external_authority"];
     let genesis = Genesis::decode(&bytes(case, "encoded")).unwrap();
@@ -71,7 +71,7 @@ fn an_authority_from_elsewhere_is_kept_and_not_derived() {
 }
 
 #[test]
-fn genesis_decoding_accepts_and_refuses_what_published_nodes_do() {
+fn genesis_decoding_accepts_and_rejects_the_same_input_as_released_versions() {
     for case in list(&vector_file("genesis"), "decode_edge_cases") {
         let decoded = Genesis::decode(&bytes(case, "bytes"));
         assert_eq!(decoded.is_ok(), case["decodes"].as_bool().unwrap(), "{case}: {decoded:?}");
@@ -99,7 +99,7 @@ fn check_root_certificate(genesis: &Genesis, recorded: &[u8]) {
 }
 
 #[test]
-fn device_and_endpoint_identities_are_those_of_published_nodes() {
+fn device_and_endpoint_identities_match_released_versions() {
     let file = vector_file("identity");
     for case in list(&file, "device_keypairs") {
         let key = SigningKey::from_bytes(&hex32(case, "secret"));
@@ -141,7 +141,7 @@ fn formation_key(case: &Value) -> FormationKey {
 }
 
 #[tokio::test]
-async fn formation_keys_answer_and_speak_as_published_nodes_do() {
+async fn formation_key_responses_and_handshakes_match_released_versions() {
     let file = vector_file("formation_auth");
     for case in list(&file, "cases") {
         let key = formation_key(case);
@@ -187,14 +187,14 @@ async fn formation_keys_answer_and_speak_as_published_nodes_do() {
 }
 
 #[tokio::test]
-async fn nodes_before_0_8_1_take_our_first_byte_for_a_length_and_are_lost_cleanly() {
+async fn peers_before_0_8_1_read_the_version_byte_as_a_length_and_fail_cleanly() {
     for case in list(&vector_file("formation_auth"), "cases") {
         let transcript = &case["transcript_mesh_0_5_2_to_0_8_0"];
         let (mut node, ours) = tokio::io::duplex(4096);
         let (mut receive, mut send) = tokio::io::split(ours);
         let script = async move {
             node.write_all(&bytes(transcript, "1_acceptor")).await.unwrap();
-            // These nodes don't know the version byte; apart from that byte, we send the same as
+            // These peers don't expect the version byte. Apart from that byte, this crate sends the same as
             // their connectors.
             let expected = [vec![1], bytes(transcript, "2_initiator")].concat();
             let length = node.read_u32_le().await.unwrap();
@@ -340,7 +340,7 @@ fn check_tombstone(case: &Value) -> Tombstone {
 }
 
 #[tokio::test]
-async fn negentropy_messages_list_the_items_of_published_nodes() {
+async fn negentropy_messages_list_the_same_items_as_released_versions() {
     let file = vector_file("sync");
     let mut ids: Vec<negentropy::ItemId> = Vec::new();
     for item in list(&file["negentropy"], "items") {
@@ -380,7 +380,7 @@ fn documents_have_the_json_that_was_written() {
 }
 
 #[test]
-fn an_answer_built_by_automerge_is_the_recorded_one() {
+fn reply_built_by_automerge_matches_the_recording() {
     // The observer's side of the recorded exchange, with the library's own state machine.
     use automerge::sync::{Message, State, SyncDoc as _};
     let file = vector_file("sync");
@@ -394,7 +394,7 @@ fn an_answer_built_by_automerge_is_the_recorded_one() {
             document.sync().receive_sync_message(&mut state, recorded).unwrap();
         } else {
             let answer = document.sync().generate_sync_message(&mut state).unwrap();
-            // Flags name what a library version can do; the rest is the protocol.
+            // Flags depend on the library version's capabilities, so only the other fields are compared.
             assert_eq!((answer.heads, answer.need), (recorded.heads, recorded.need));
             assert_eq!(answer.have, recorded.have);
             assert!(answer.changes.is_empty());
@@ -408,7 +408,7 @@ fn an_answer_built_by_automerge_is_the_recorded_one() {
 
 #[test]
 fn scalars_that_json_wrote_come_back_as_json() {
-    // Only the conversion to JSON is tested here; the node's tests cover the conversion from JSON.
+    // Only the conversion to JSON is tested here; the device tests cover the conversion from JSON.
     let file = vector_file("sync");
     let expected = &file["json_roundtrip"]["out"];
     let mut document = AutoCommit::new();
@@ -440,7 +440,7 @@ async fn every_captured_frame_decodes_and_encodes_to_the_same_bytes() {
     }
 }
 
-/// A captured handshake has our shapes; its secret is not recorded.
+/// Checks only the structure of a captured handshake, because its secret is not recorded.
 fn check_auth_transcript(transcript: &[Value]) {
     let messages: Vec<Vec<u8>> = transcript.iter().map(|step| bytes(step, "bytes")).collect();
     let [preamble, challenge, response, verdict] = messages.as_slice() else {

@@ -1,4 +1,4 @@
-//! Devices that enrol over the mesh protocol get the same decisions as over HTTP.
+//! Devices that enroll over the mesh protocol get the same decisions as over HTTP.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -107,12 +107,12 @@ impl Gateway {
         self.desk.enroll(request, Some(address(device))).await.decision
     }
 
-    /// Enrols a device over the mesh protocol, and returns the decision.
+    /// Enrolls a device over the mesh protocol, and returns the decision.
     async fn asked(&self, device: u8, token: &str) -> Decision {
         self.decides(device, self.application(device, token)).await
     }
 
-    /// Enrols a device as the HTTP route does, and returns the result.
+    /// Enrolls a device as the HTTP route does, and returns the result.
     async fn asked_over_http(&self, device: u8, token: &str) -> Result<Admission, Error> {
         let (node_id, timestamp_ms) = (format!("unit-{device}"), unix_ms());
         let text = statement(Purpose::Enroll, "acme", "alpha", timestamp_ms, &node_id);
@@ -134,12 +134,12 @@ impl Gateway {
 }
 
 #[tokio::test]
-async fn in_a_strict_formation_a_device_waits_for_an_operator_and_learns_what_was_decided() {
+async fn device_in_a_strict_formation_waits_for_an_operator_and_gets_the_decision() {
     let gateway = Gateway::start(EnrollmentPolicy::Strict, QuotaChanges::default()).await;
     let service = &gateway.service;
     assert_eq!(gateway.asked(1, "").await, Decision::Pending);
     assert_eq!(gateway.asked(2, "").await, Decision::Pending);
-    // Asking over the mesh and over HTTP makes one request.
+    // Enrolling over both the mesh and HTTP creates a single request.
     assert!(matches!(gateway.asked_over_http(1, "").await, Ok(Admission::Waiting(_))));
     let waiting = service.enrollment_requests(&call(), "acme", "alpha", None, 10).await.unwrap();
     assert_eq!(waiting.value.items.len(), 2);
@@ -162,7 +162,7 @@ async fn in_a_strict_formation_a_device_waits_for_an_operator_and_learns_what_wa
 }
 
 #[tokio::test]
-async fn a_used_up_token_and_a_revoked_key_are_refused_in_the_same_words_as_over_http() {
+async fn exhausted_token_and_revoked_key_get_the_same_error_as_over_http() {
     let gateway = Gateway::start(EnrollmentPolicy::Controlled, QuotaChanges::default()).await;
     let token = gateway.token().await;
     let told = gateway.asked(1, &token).await;
@@ -179,7 +179,7 @@ async fn a_used_up_token_and_a_revoked_key_are_refused_in_the_same_words_as_over
 }
 
 #[tokio::test]
-async fn where_a_quota_is_full_a_device_is_told_to_ask_again() {
+async fn device_is_told_to_retry_when_a_quota_is_exhausted() {
     for quotas in [
         QuotaChanges { max_enrollments_per_hour: Some(1), ..QuotaChanges::default() },
         QuotaChanges { max_peers_per_formation: Some(1), ..QuotaChanges::default() },
@@ -194,7 +194,7 @@ async fn where_a_quota_is_full_a_device_is_told_to_ask_again() {
 }
 
 #[tokio::test]
-async fn who_says_what_is_not_true_is_soon_not_heard_and_stands_in_the_audit_log() {
+async fn repeated_invalid_requests_are_rate_limited_and_audited() {
     let gateway = Gateway::start(EnrollmentPolicy::Open, QuotaChanges::default()).await;
     for _ in 0..10 {
         let elsewhere =

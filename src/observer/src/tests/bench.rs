@@ -25,7 +25,7 @@ pub(super) const LINK: LinkId = 1;
 /// How long an expected event may take on a busy machine.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// An observation and its pipeline over a journal in memory.
+/// An observation and its pipeline, backed by an in-memory journal.
 pub(super) struct Bench {
     pub journal: FakeJournal,
     pub observation: Observation<FakeJournal>,
@@ -49,12 +49,12 @@ pub(super) fn key(text: &str) -> DocumentKey {
 }
 
 impl Bench {
-    /// Begins with one link, [`LINK`].
+    /// Starts with one link, [`LINK`].
     pub(super) fn new() -> Self {
         Self::over(FakeJournal::new())
     }
 
-    /// Begins with an existing journal, as a new leader does.
+    /// Starts with an existing journal, as a new leader does.
     pub(super) fn over(journal: FakeJournal) -> Self {
         let metrics = Metrics::register(&Registry::new()).unwrap();
         let org = OrgId::from_trusted("acme");
@@ -88,7 +88,7 @@ impl Bench {
         }
     }
 
-    /// Takes notices until an item is settled; returns the earlier notices.
+    /// Receives notices until an item is settled, and returns the earlier notices.
     pub(super) async fn settled(&mut self) -> Vec<Notice> {
         let mut seen = Vec::new();
         loop {
@@ -111,7 +111,7 @@ impl Bench {
         }
     }
 
-    /// Takes the answers that may be sent, by document.
+    /// Takes the replies that are ready to send, and returns their document keys.
     pub(super) fn answered(&mut self) -> Vec<String> {
         self.observation
             .take_answers()

@@ -1,4 +1,4 @@
-//! Recorded traffic of real nodes, replayed: our answers against those that a stock observer gave.
+//! Replays recorded traffic of real devices, and compares the replies with those of a stock observer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -58,7 +58,7 @@ impl Recorded {
     }
 }
 
-/// What the recorded observer ended with: stock replicas of everything that the node sent.
+/// The recorded observer's final state: stock replicas of everything that the device sent.
 #[derive(Default)]
 struct Stock {
     documents: BTreeMap<String, (Automerge, State)>,
@@ -84,7 +84,7 @@ impl Stock {
                 self.documents.remove(key);
                 self.deleted.insert(key.clone());
             }
-            Sighting::Malformed(reason) => panic!("a recorded frame made no sense: {reason}"),
+            Sighting::Malformed(reason) => panic!("a recorded frame is malformed: {reason}"),
             _ => {}
         }
     }
@@ -110,7 +110,7 @@ fn commit(observation: &mut Observation<FakeJournal>, journal: &FakeJournal, org
 }
 
 #[test]
-fn answers_to_recorded_nodes_name_the_recorded_heads_and_the_documents_become_the_recorded_ones() {
+fn replayed_captures_produce_the_recorded_heads_and_documents() {
     for (name, text) in CAPTURES {
         println!("capture {name}");
         let capture: Capture = serde_json::from_str(text).unwrap();
@@ -144,11 +144,11 @@ fn answers_to_recorded_nodes_name_the_recorded_heads_and_the_documents_become_th
             }
         }
         assert!(observation.take_closing().is_empty());
-        assert!(!theirs.is_empty(), "the capture holds answers");
+        assert!(!theirs.is_empty(), "the capture contains replies");
         for (key, theirs) in &theirs {
             let ours = &ours[key];
-            // A capture may have been cut before its last answer, so we may have more answers.
-            assert!(ours.len() >= theirs.len(), "{key}: an answer is missing");
+            // A capture may end before its last reply, so the observer may produce more replies.
+            assert!(ours.len() >= theirs.len(), "{key}: a reply is missing");
             for (ours, theirs) in ours.iter().zip(theirs) {
                 assert_eq!((&ours.heads, &ours.need), (&theirs.heads, &theirs.need), "{key}");
                 let last_sync =

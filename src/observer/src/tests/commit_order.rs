@@ -1,4 +1,4 @@
-//! Through the real pipeline, a mesh node gets an answer only after its changes are committed.
+//! Tests with the real pipeline that a device gets a reply only after its changes are committed.
 
 use std::time::Instant;
 
@@ -19,7 +19,7 @@ use crate::journal::pipeline::Notice;
 use crate::sighting::Sighting;
 
 #[tokio::test]
-async fn no_answer_is_given_while_the_commit_is_pending() {
+async fn no_reply_is_sent_while_the_commit_is_pending() {
     let mut bench = Bench::new();
     bench.journal.set_mode(Mode::Blocks);
     bench.push("docs:a", &written(3));
@@ -33,7 +33,7 @@ async fn no_answer_is_given_while_the_commit_is_pending() {
 }
 
 #[tokio::test]
-async fn an_answer_waits_for_what_other_links_brought() {
+async fn reply_waits_for_changes_from_other_links_to_commit() {
     let mut bench = Bench::new();
     let mut document = written(2);
     bench.observation.connect(2, device(2));
@@ -53,7 +53,7 @@ async fn an_answer_waits_for_what_other_links_brought() {
 }
 
 #[tokio::test]
-async fn an_unknown_outcome_ends_the_pipeline_without_an_answer() {
+async fn unknown_outcome_stops_the_pipeline_without_a_reply() {
     let mut bench = Bench::new();
     bench.journal.set_mode(Mode::Unknown);
     bench.push("docs:a", &written(1));
@@ -64,7 +64,7 @@ async fn an_unknown_outcome_ends_the_pipeline_without_an_answer() {
 }
 
 #[tokio::test]
-async fn a_full_journal_delays_answers_and_loses_nothing() {
+async fn full_journal_delays_replies_and_loses_nothing() {
     let mut bench = Bench::new();
     bench.journal.set_mode(Mode::Full);
     bench.push("docs:a", &written(4));
@@ -74,7 +74,7 @@ async fn a_full_journal_delays_answers_and_loses_nothing() {
             tokio::task::yield_now().await;
         }
     });
-    waited.await.expect("the pipeline tries again");
+    waited.await.expect("the pipeline retries");
     assert!(bench.answered().is_empty());
     bench.journal.set_mode(Mode::Decides);
     bench.settled().await;
@@ -83,7 +83,7 @@ async fn a_full_journal_delays_answers_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn a_document_over_its_quota_is_left_unanswered_and_others_go_on() {
+async fn document_over_its_quota_is_put_on_hold_and_others_continue() {
     let mut bench = Bench::new();
     bench.journal.set_mode(Mode::OverQuota(key("docs:b")));
     for name in ["docs:a", "docs:b", "docs:c"] {
@@ -101,11 +101,11 @@ async fn a_document_over_its_quota_is_left_unanswered_and_others_go_on() {
     assert_eq!(failures, 1);
     assert_eq!(bench.proposer.metrics.documents_unanswered.get(), 1);
     bench.push("docs:b", &written(1));
-    assert!(!bench.observation.has_items(), "it is left alone for a while");
+    assert!(!bench.observation.has_items(), "the document is on hold");
 }
 
 #[tokio::test]
-async fn a_change_over_one_mebibyte_travels_in_parts() {
+async fn change_over_one_mebibyte_is_staged_in_parts() {
     let mut bench = Bench::new();
     let mut document = Automerge::new();
     document
@@ -120,7 +120,7 @@ async fn a_change_over_one_mebibyte_travels_in_parts() {
 }
 
 #[tokio::test]
-async fn a_change_over_the_limit_leaves_its_document_unanswered() {
+async fn change_over_the_limit_puts_its_document_on_hold() {
     let mut bench = Bench::new();
     let mut document = Automerge::new();
     document
@@ -144,7 +144,7 @@ async fn a_replica_that_diverged_is_rebuilt_and_its_links_close() {
 }
 
 #[tokio::test]
-async fn frames_without_sense_are_counted_and_close_the_link_in_the_end() {
+async fn malformed_frames_are_counted_and_eventually_close_the_link() {
     let mut bench = Bench::new();
     for _ in 0..100 {
         let sighting = Sighting::Sync {
@@ -163,7 +163,7 @@ async fn frames_without_sense_are_counted_and_close_the_link_in_the_end() {
 }
 
 #[tokio::test]
-async fn a_deleted_history_takes_no_late_changes_and_its_tombstone_is_journalled_once() {
+async fn deleted_history_ignores_late_changes_and_its_tombstone_is_journaled_once() {
     let mut bench = Bench::new();
     let tombstone = || Sighting::Tombstone {
         key: "docs:a".into(),

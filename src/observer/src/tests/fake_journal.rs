@@ -1,4 +1,4 @@
-//! A cluster of one in memory: decides as `apply` does, as far as the observer can see it.
+//! An in-memory single-node cluster that mimics the behavior of `apply` that the observer can see.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -169,7 +169,7 @@ impl FakeJournal {
         Outcome::Appended { first, last: stored.events.len() as u64, known }
     }
 
-    /// Hashes that are committed for a document.
+    /// Returns the committed hashes of a document.
     pub(super) fn hashes(&self, app: &AppId, document: &DocumentKey) -> BTreeSet<Hash32> {
         let stored = self.stored.lock().unwrap();
         stored.hashes.get(&(app.clone(), document.clone())).cloned().unwrap_or_default()
@@ -202,7 +202,7 @@ impl Journal for FakeJournal {
 
     async fn propose(&self, command: Command) -> Result<Outcome, ProposeError> {
         let mut mode = self.mode.subscribe();
-        mode.wait_for(|mode| *mode != Mode::Blocks).await.expect("the journal lives");
+        mode.wait_for(|mode| *mode != Mode::Blocks).await.expect("the journal is still alive");
         match *self.mode.borrow() {
             Mode::Unknown => return Err(ProposeError::Unknown("as told".into())),
             Mode::Full => {
@@ -230,7 +230,7 @@ impl Journal for FakeJournal {
                 let document = stored
                     .documents
                     .get_mut(&(compact.app_id, compact.document))
-                    .expect("a document that is compacted is there");
+                    .expect("the compacted document exists");
                 // Changes after `through` stay; here one sequence is one change.
                 let later = (document.document_sequence - compact.through) as usize;
                 let keep = document.changes.len() - later.min(document.changes.len());

@@ -184,7 +184,7 @@ impl Fleet {
         self.exchange(at, responses);
     }
 
-    /// Passes messages between a device and the observer until both are silent.
+    /// Passes messages between a device and the observer until neither has any left.
     fn exchange(&mut self, at: usize, mut to_device: VecDeque<bytes::Bytes>) {
         for _ in 0..MESSAGES_MAX {
             let Device { document: Some(document), link: Some(link), sync } = &mut self.devices[at]
@@ -199,7 +199,7 @@ impl Fleet {
                 to_device.extend(self.deliver(link, sighting));
             }
         }
-        panic!("the device and the observer never stop talking");
+        panic!("the exchange between the device and the observer never ends");
     }
 
     /// Passes a message to the observer, commits its events, and returns its responses.

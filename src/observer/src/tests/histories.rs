@@ -184,7 +184,7 @@ fn document_equals_what_the_devices_agree_on_or_is_diverged() {
             let is_agreed = (1..3).all(|at| fleet.held(at) == fleet.held(0));
             assert!(!is_agreed || fleet.is_diverged() || fleet.shown() == fleet.held(0));
 
-            // The devices meet, and then the mark must clear.
+            // Once the devices have merged, the divergence must clear.
             for _ in 0..2 {
                 (0..3).for_each(|at| fleet.merge(at, (at + 1) % 3));
             }

@@ -1,4 +1,4 @@
-//! An oversized change is ignored on the link that brought it, and delays no other link or document.
+//! An oversized change is ignored on the link that sent it, and delays no other link or document.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::formation::observe;
 use crate::link::connection::Arrival;
 use crate::sighting::Sighting;
 
-/// A document whose second change has more patches than the journal takes: each names a long key.
+/// Builds a document whose second change has patches too large for the journal, because each has a long key.
 fn outgrown() -> (Automerge, Automerge) {
     let mut document = AutoCommit::new();
     let map = document.put_object(ROOT, "k".repeat(2 << 20), ObjType::Map).unwrap();
@@ -27,7 +27,7 @@ fn outgrown() -> (Automerge, Automerge) {
 }
 
 #[tokio::test]
-async fn changes_with_endless_patches_are_left_alone_and_the_document_s_other_nodes_go_on() {
+async fn change_with_oversized_patches_is_rejected_and_other_devices_keep_syncing() {
     let mut bench = Bench::new();
     let (before, after) = outgrown();
     bench.push("docs:a", &after);
@@ -37,9 +37,9 @@ async fn changes_with_endless_patches_are_left_alone_and_the_document_s_other_no
     assert_eq!(bench.journal.hashes(&app(), &key("docs:a")).len(), 1, "the first change is small");
     assert_eq!(bench.proposer.metrics.documents_unanswered.get(), 1);
     bench.push("docs:a", &after);
-    assert!(!bench.observation.has_items(), "the link is left alone for a while");
+    assert!(!bench.observation.has_items(), "the document is on hold for this link");
 
-    // Another node lacks the oversized change, and adds a small change.
+    // Another device lacks the oversized change, and adds a small change.
     bench.observation.connect(2, device(2));
     let mut other = before.with_actor(ActorId::random());
     other.transact::<_, _, automerge::AutomergeError>(|tx| tx.put(ROOT, "n", 1)).unwrap();
@@ -51,7 +51,7 @@ async fn changes_with_endless_patches_are_left_alone_and_the_document_s_other_no
 }
 
 #[tokio::test]
-async fn a_document_that_is_left_alone_can_be_deleted() {
+async fn document_on_hold_can_be_deleted() {
     let mut bench = Bench::new();
     bench.push("docs:a", &outgrown().1);
     let tombstone = Sighting::Tombstone {
@@ -68,7 +68,7 @@ async fn a_document_that_is_left_alone_can_be_deleted() {
 }
 
 #[tokio::test]
-async fn frames_wait_in_order_while_much_is_left_for_the_pipeline() {
+async fn frames_wait_in_order_while_the_pipeline_backlog_is_full() {
     let mut bench = Bench::new();
     let shares = Arc::new(Semaphore::new(100));
     let mut frames = VecDeque::new();
@@ -95,7 +95,7 @@ async fn frames_wait_in_order_while_much_is_left_for_the_pipeline() {
         }
         rounds += 1;
     }
-    assert!(rounds > 1, "all was taken at once");
+    assert!(rounds > 1, "all frames were processed in one round");
     seen.dedup();
     assert_eq!(seen, (0..20).map(|at| format!("docs:{at}")).collect::<Vec<_>>());
 }

@@ -1,4 +1,4 @@
-//! The running observer against patient nodes, over QUIC on loopback.
+//! Tests the running observer against gentle devices, over QUIC on loopback.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -41,7 +41,7 @@ async fn five_hundred_documents_updates_and_deletions_arrive_and_a_failover_repe
     observer.holds(&node_a, "after it was offline").await;
     observer.stop().await;
 
-    // Under a new leader, committed events stay, new changes arrive, and nothing is journalled twice.
+    // Under a new leader, committed events stay, new changes arrive, and nothing is journaled twice.
     let events = journal.stored.lock().unwrap().events.len();
     put(&node_a, "docs:after-failover".into(), 1);
     let observer = Observer::start(journal.clone(), vec![static_peer("node-a", &node_a)]);
@@ -54,7 +54,7 @@ async fn five_hundred_documents_updates_and_deletions_arrive_and_a_failover_repe
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_relayed_between_two_nodes_and_both_are_observed() {
+async fn nothing_is_relayed_between_two_devices_and_both_are_observed() {
     let node_a = node("node-a", |_| {}).await;
     let node_b = node("node-b", |config| config.batched = true).await;
     put(&node_a, "docs:a".into(), 1);
@@ -93,7 +93,7 @@ async fn an_unknown_outcome_closes_the_links_and_everything_arrives_afterwards()
     put(&node_a, "docs:a".into(), 1);
     let began = Instant::now();
     while observer.metrics.restarts.get() < 2 {
-        assert!(began.elapsed() < PATIENCE, "node {}", node_a.status());
+        assert!(began.elapsed() < PATIENCE, "device {}", node_a.status());
         sleep(Duration::from_millis(20)).await;
     }
     let gateway = identity::endpoint_id(&SECRET, "gateway");
@@ -105,26 +105,26 @@ async fn an_unknown_outcome_closes_the_links_and_everything_arrives_afterwards()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_formation_is_found_at_its_port_whenever_it_begins_again() {
+async fn formation_keeps_its_port_across_restarts() {
     let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
     let observer = Observer::start_at(bind, FakeJournal::new(), Vec::new());
     let id = identity::endpoint_id(&SECRET, "gateway");
     let gateway = PeerAddress { id, sockets: vec![bind] };
     let node_a = node("node-a", |config| config.peers = vec![gateway]).await;
     put(&node_a, "docs:a".into(), 1);
-    observer.holds(&node_a, "by a node that dials").await;
+    observer.holds(&node_a, "from a device that dials").await;
     for change in 0..3 {
         let peer = format!("nobody-{change}@127.0.0.1:9");
         observer.formations.send_modify(|all| all[0].static_peers = vec![peer]);
         put(&node_a, format!("docs:b-{change}"), 1);
         observer.holds(&node_a, "after its peers have changed").await;
     }
-    // A node that doesn't answer is being dialled, which keeps the port taken for a while.
+    // An unresponsive device is being dialed, which keeps the port bound for a while.
     observer.journal.set_mode(Mode::Unknown);
     put(&node_a, "docs:c".into(), 1);
     let began = Instant::now();
     while observer.metrics.restarts.get() < 2 {
-        assert!(began.elapsed() < PATIENCE, "node {}", node_a.status());
+        assert!(began.elapsed() < PATIENCE, "device {}", node_a.status());
         sleep(Duration::from_millis(20)).await;
     }
     observer.journal.set_mode(Mode::Decides);

@@ -1,4 +1,4 @@
-//! Revoked nodes lose their links, and the others are told in the mesh's own way.
+//! Revoked devices lose their links, and the others are notified through the mesh's revocation documents.
 
 use std::time::Duration;
 
@@ -9,43 +9,43 @@ use tokio::time::{Instant, sleep};
 use super::fake_journal::{FakeJournal, SECRET};
 use super::observer::{Observer, PATIENCE, node, put, static_peer};
 
-/// How soon a revocation must have ended a link.
+/// Deadline for a revocation to close a link.
 const OUT_WITHIN: Duration = Duration::from_secs(1);
 
 async fn wait(what: &str, condition: impl Fn() -> bool) -> Duration {
     let began = Instant::now();
     while !condition() {
-        assert!(began.elapsed() < PATIENCE, "{what} did not come about");
+        assert!(began.elapsed() < PATIENCE, "timed out waiting for {what}");
         sleep(Duration::from_millis(5)).await;
     }
     began.elapsed()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_revoked_node_is_out_within_a_second_and_the_others_are_told() {
+async fn revoked_device_is_disconnected_within_a_second_and_the_others_are_notified() {
     let lost = node("lost", |_| {}).await;
     put(&lost, "docs:early".into(), 1);
     let journal = FakeJournal::new();
     let observer = Observer::start(journal.clone(), vec![static_peer("lost", &lost)]);
-    wait("a document of the node", || observer.documents().contains_key("docs:early")).await;
+    wait("a document from the device", || observer.documents().contains_key("docs:early")).await;
 
     let key = PublicKey(*identity::endpoint_id(&SECRET, "lost").as_bytes());
     journal.stored.lock().unwrap().revoked.insert(key);
-    let took = wait("the end of the link", || lost.status().links == 0).await;
+    let took = wait("the link to close", || lost.status().links == 0).await;
     assert!(took < OUT_WITHIN, "{took:?}");
     put(&lost, "docs:late".into(), 2);
     observer.stop().await;
 
-    // The next leader also refuses the revoked node, and tells every node that connects.
+    // The next leader also rejects the revoked device, and notifies every device that connects.
     let other = node("other", |_| {}).await;
     put(&other, "docs:other".into(), 3);
     let peers = vec![static_peer("lost", &lost), static_peer("other", &other)];
     let observer = Observer::start(journal, peers);
-    wait("a document of the other node", || observer.documents().contains_key("docs:other")).await;
+    wait("the other device's document", || observer.documents().contains_key("docs:other")).await;
     let told = format!("revocations:{}", hex::encode(key.0));
-    wait("the news of the revocation", || other.documents().contains_key(&told)).await;
+    wait("the revocation document", || other.documents().contains_key(&told)).await;
     assert_eq!(other.documents()[&told].json["reason"], "lost");
-    wait("the refusal of the revoked node", || observer.metrics.nodes_refused.get() == 1).await;
+    wait("the revoked device's rejection", || observer.metrics.nodes_refused.get() == 1).await;
     assert!(!observer.documents().contains_key("docs:late"));
     observer.stop().await;
     lost.stop().await;

@@ -1,4 +1,4 @@
-//! The running observer, over a journal in memory, and the mesh nodes that it observes over QUIC on loopback.
+//! A fixture: a running observer with an in-memory journal, and devices that it observes over QUIC on loopback.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -36,7 +36,7 @@ use crate::organization::Organization;
 
 /// How long anything may take on a busy machine.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
-/// The id of the formation that the tests observe.
+/// The ID of the formation that the tests observe.
 pub(super) const APP: &str = "alpha";
 
 /// A leader's observer of one formation.
@@ -49,7 +49,7 @@ pub(super) struct Observer {
     pub(super) formations: watch::Sender<Vec<Formation>>,
 }
 
-/// Returns a service without formations. No device enrols in these tests.
+/// Returns a service without formations. No device enrolls in these tests.
 fn service(bind: SocketAddr) -> Service {
     let keyring = Keyring::local(Kek::from_bytes(&[9; 32]));
     let mesh = MeshAddresses { bind, advertise: Vec::new() };
@@ -148,7 +148,7 @@ impl Observer {
             }
             assert!(
                 began.elapsed() < PATIENCE,
-                "{what}: {} of {} documents; node {}; frames {} answers {} malformed {} restarts {}",
+                "{what}: {} of {} documents; device {}; frames {} replies {} malformed {} restarts {}",
                 ours.len(),
                 wanted.len(),
                 node.status(),

@@ -1,4 +1,4 @@
-//! The running observer against nodes with the habits of published ones, over QUIC on loopback.
+//! Tests the running observer against devices that imitate released library versions, over QUIC on loopback.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,9 +16,9 @@ use super::observer::{Observer, PATIENCE, app, node, org, put, static_peer};
 use crate::document::replica::materialize;
 use crate::journal::Journal as _;
 
-/// More documents than a node may have streams open, and than a former queue of answers held.
+/// A backlog size that exceeds a device's limit on open streams.
 const BACKLOG: u64 = 3_000;
-/// How soon a write must arrive that its device didn't push.
+/// Deadline for the arrival of a write that its device didn't push.
 const SUPPRESSED_WRITE_LIMIT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -37,7 +37,7 @@ fn put_all(node: &MeshNode, documents: u64) {
 async fn wait(what: &str, condition: impl Fn() -> bool) {
     let began = Instant::now();
     while !condition() {
-        assert!(began.elapsed() < PATIENCE, "{what} did not come about");
+        assert!(began.elapsed() < PATIENCE, "timed out waiting for {what}");
         sleep(POLL_INTERVAL).await;
     }
 }
@@ -51,7 +51,7 @@ async fn backlog_larger_than_all_queues_arrives_and_its_progress_is_shown() {
     let observer = Observer::start(journal, vec![static_peer("node-a", &node)]);
     let behind =
         || observer.peers.connected(&org(), &app()).first().map(|peer| peer.documents_behind);
-    wait("a node that is behind", || behind() > Some(0)).await;
+    wait("a device with a backlog", || behind() > Some(0)).await;
     observer.journal.set_mode(Mode::Decides);
     observer.holds(&node, "a large backlog").await;
     wait("the end of the backlog", || behind() == Some(0)).await;
@@ -105,7 +105,7 @@ async fn write_that_a_device_suppresses_arrives_within_seconds() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn device_that_dials_keeps_its_link_whoever_leads() {
+async fn device_that_dials_keeps_its_link_under_a_new_leader() {
     let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
     let journal = FakeJournal::new();
     let first = Observer::start_at(bind, journal.clone(), Vec::new());
@@ -130,7 +130,7 @@ async fn device_that_dials_keeps_its_link_whoever_leads() {
     wait("the device to be remembered", || !journal.stored.lock().unwrap().peers.is_empty()).await;
     first.stop().await;
 
-    // The next leader knows the device's address, and that it must not call there.
+    // The next leader knows the device's address, and that it must not dial it.
     let next = Observer::start_at(bind, journal, Vec::new());
     put(&device, "reports:1".into(), 1);
     arrives(&next, 1).await;
@@ -144,7 +144,7 @@ async fn device_that_dials_keeps_its_link_whoever_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_that_authenticate_otherwise_are_joined_if_they_are_named() {
+async fn static_peers_with_other_handshake_dialects_are_connected() {
     let mut nodes = Vec::new();
     for (name, dialect) in [
         ("node-new", Dialect::Versioned),
@@ -157,7 +157,7 @@ async fn nodes_that_authenticate_otherwise_are_joined_if_they_are_named() {
     }
     let peers = nodes.iter().map(|(name, node)| static_peer(name, node)).collect();
     let observer = Observer::start(FakeJournal::new(), peers);
-    wait("a document of each node", || observer.documents().len() == nodes.len()).await;
+    wait("a document from each device", || observer.documents().len() == nodes.len()).await;
     assert_eq!(observer.metrics.nodes_refused.get(), 0);
     observer.stop().await;
     for (_, node) in nodes {
@@ -166,43 +166,43 @@ async fn nodes_that_authenticate_otherwise_are_joined_if_they_are_named() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_waits_for_an_answer_to_its_challenge_gets_none_unless_an_operator_named_it() {
+async fn silent_inbound_peer_is_dialed_only_if_it_is_a_static_peer() {
     let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
     let observer = Observer::start_at(bind, FakeJournal::new(), Vec::new());
     let gateway =
         PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };
-    // The node calls, says nothing, and would accept a call.
+    // The device connects and sends nothing, but would accept an incoming connection.
     let adapt = |config: &mut NodeConfig| {
         config.habits = peat_mesh(Dialect::Unversioned);
         config.peers = vec![gateway];
     };
     let node = node("node-old", adapt).await;
     put(&node, "docs:old".into(), 1);
-    wait("the node to be counted", || observer.metrics.nodes_refused.get() == 1).await;
-    assert!(observer.documents().is_empty() && node.status().links == 0, "a stranger was called");
+    wait("the device to be counted", || observer.metrics.nodes_refused.get() == 1).await;
+    assert!(observer.documents().is_empty() && node.status().links == 0, "an outsider was dialed");
 
     let peer = static_peer("node-old", &node);
     observer.formations.send_modify(|all| all[0].static_peers = vec![peer]);
-    observer.holds(&node, "once an operator has named it").await;
+    observer.holds(&node, "once it is a static peer").await;
     observer.stop().await;
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_with_another_secret_is_counted_until_it_is_gone() {
+async fn device_with_a_wrong_secret_is_counted_until_it_is_removed() {
     let config = NodeConfig::new("stranger", "alpha", [1; 32].into());
     let stranger = MeshNode::start(config).await.unwrap();
     let PeerAddress { id, sockets } = stranger.address();
     let observer = Observer::start(FakeJournal::new(), vec![format!("{id}@{}", sockets[0])]);
-    wait("the node to be counted", || observer.metrics.nodes_refused.get() == 1).await;
+    wait("the device to be counted", || observer.metrics.nodes_refused.get() == 1).await;
     observer.formations.send_modify(|all| all[0].static_peers.clear());
-    wait("the node to be forgotten", || observer.metrics.nodes_refused.get() == 0).await;
+    wait("the device to be removed", || observer.metrics.nodes_refused.get() == 0).await;
     observer.stop().await;
     stranger.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn mesh_where_nothing_happens_costs_its_nodes_next_to_nothing() {
+async fn idle_mesh_puts_almost_no_load_on_its_devices() {
     let habits = PeatMesh { pushes: true, polls: false, ..PeatMesh::default() };
     let node = node("node-a", |config| config.habits = Habits::PeatMesh(habits)).await;
     put_all(&node, 300);
@@ -221,7 +221,7 @@ async fn mesh_where_nothing_happens_costs_its_nodes_next_to_nothing() {
     for period in 0.. {
         for _ in 0..3 {
             let before = node.status().bytes_received;
-            wait("a question about one document", || node.status().bytes_received > before).await;
+            wait("a probe of one document", || node.status().bytes_received > before).await;
         }
         let before = std::mem::replace(&mut quiet, node.status());
         let (stored, sent) = (quiet.stored - before.stored, quiet.bytes_sent - before.bytes_sent);
@@ -235,8 +235,8 @@ async fn mesh_where_nothing_happens_costs_its_nodes_next_to_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_that_offers_everything_again_and_again_doesn_t_give_the_gateway_up() {
-    // The node tolerates more failures than by default, because the machine may be busy.
+async fn polling_device_does_not_open_its_circuit_breaker_for_the_gateway() {
+    // The device tolerates more failures than by default, because the machine may be busy.
     let habits = PeatMesh { pushes: true, failures_max: 30, ..PeatMesh::default() };
     let node = node("node-a", |config| config.habits = Habits::PeatMesh(habits)).await;
     put_all(&node, 150);
@@ -249,7 +249,7 @@ async fn node_that_offers_everything_again_and_again_doesn_t_give_the_gateway_up
     })
     .await;
     put(&node, "docs:new".into(), 1);
-    observer.holds(&node, "what is new").await;
+    observer.holds(&node, "the new document").await;
     observer.stop().await;
     node.stop().await;
 }

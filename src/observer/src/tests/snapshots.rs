@@ -1,4 +1,4 @@
-//! Documents that nodes send whole: what is loaded, what is journalled, and what becomes of deleted ones.
+//! Tests for snapshots: which are loaded, what is journaled, and how deleted documents are handled.
 
 use std::time::Instant;
 
@@ -13,7 +13,7 @@ use crate::sighting::Sighting;
 
 const KEY: &str = "platforms:unit-1";
 
-/// Makes a change as published nodes do: each has an actor of its own.
+/// Makes a change with a new actor, as released peat-mesh versions do.
 fn change(document: &mut Automerge, value: i64) {
     document.set_actor(ActorId::random());
     document.transact::<_, _, AutomergeError>(|tx| tx.put(ROOT, "n", value)).unwrap();
@@ -39,7 +39,7 @@ fn last_event(bench: &Bench) -> (EventBody, String) {
 }
 
 #[tokio::test]
-async fn document_whose_history_grows_is_journalled_by_what_is_new() {
+async fn growing_history_is_journaled_incrementally() {
     let mut bench = Bench::new();
     let mut document = written(200);
     show(&mut bench, document.save());
@@ -58,7 +58,7 @@ async fn document_whose_history_grows_is_journalled_by_what_is_new() {
 }
 
 #[tokio::test]
-async fn document_that_is_known_by_its_heads_is_not_loaded_whoever_leads() {
+async fn snapshot_with_known_heads_is_not_loaded_even_by_a_new_leader() {
     let mut bench = Bench::new();
     let mut document = written(3);
     let old = document.save();
@@ -66,7 +66,7 @@ async fn document_that_is_known_by_its_heads_is_not_loaded_whoever_leads() {
     show(&mut bench, document.save());
     journal(&mut bench).await;
     for payload in [document.save(), old.clone()] {
-        // The heads identify the document, so the damaged bytes after them are never read.
+        // The heads identify the document, so the corrupt bytes after them are never read.
         let mut torn = payload.clone();
         let end = torn.len() - 20;
         torn[end..].fill(0);
@@ -82,7 +82,7 @@ async fn document_that_is_known_by_its_heads_is_not_loaded_whoever_leads() {
 }
 
 #[tokio::test]
-async fn deleted_document_that_a_node_still_has_is_there_again() {
+async fn deleted_document_that_a_device_still_has_is_restored() {
     let mut bench = Bench::new();
     let document = written(3);
     show(&mut bench, document.save());
@@ -99,11 +99,11 @@ async fn deleted_document_that_a_node_still_has_is_there_again() {
         stored.modified_at.insert((app(), key(KEY)), time);
     };
 
-    // The node may not have heard of the deletion yet.
+    // The device may not have received the tombstone yet.
     deleted_at(&bench, unix_ms());
     show(&mut bench, document.save());
     assert!(!bench.observation.has_items());
-    // The node has had time to hear of the deletion.
+    // The device has had time to receive the tombstone.
     deleted_at(&bench, unix_ms() - 60_000);
     show(&mut bench, document.save());
     journal(&mut bench).await;
@@ -111,7 +111,7 @@ async fn deleted_document_that_a_node_still_has_is_there_again() {
     let is_deleted =
         |bench: &Bench| bench.journal.stored.lock().unwrap().documents[&(app(), key(KEY))].deleted;
     assert!(!is_deleted(&bench));
-    // Nodes resend their documents and tombstones for ever.
+    // Devices resend their documents and tombstones indefinitely.
     let events = bench.journal.stored.lock().unwrap().events.len();
     show(&mut bench, document.save());
     bench.observation.take(LINK, tombstone, Instant::now()).unwrap();
@@ -120,7 +120,7 @@ async fn deleted_document_that_a_node_still_has_is_there_again() {
 }
 
 #[tokio::test]
-async fn json_that_stands_in_one_field_is_what_sinks_get() {
+async fn json_stored_in_one_field_is_unwrapped_for_sinks() {
     let mut bench = Bench::new();
     let mut document = Automerge::new();
     let json = br#"{"name": "alpha", "position": [48.1, 11.5]}"#;
@@ -143,7 +143,7 @@ async fn json_that_stands_in_one_field_is_what_sinks_get() {
 }
 
 #[tokio::test]
-async fn tombstone_that_is_known_takes_no_place_among_the_replicas() {
+async fn known_tombstone_does_not_load_a_replica() {
     let mut bench = Bench::new();
     let payload = b"tombstone".as_slice().into();
     let tombstone = Sighting::Tombstone { key: KEY.into(), deleted_by: "node-b".into(), payload };

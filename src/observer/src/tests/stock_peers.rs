@@ -1,4 +1,4 @@
-//! Stock `automerge::sync` peers against the observer's answers: random edits, loss, failovers.
+//! Tests the observer's replies against stock `automerge::sync` peers, with random edits, loss and failovers.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -23,7 +23,7 @@ use crate::observation::{Observation, UNKNOWN_CHANGE};
 use crate::sighting::Sighting;
 
 const SEEDS: u64 = 300;
-/// Messages after which a document of a few nodes must be quiet.
+/// Maximum number of messages for a few devices to finish syncing one document.
 const MESSAGES_MAX: usize = 400;
 
 /// SplitMix64: the same numbers for the same seed on every machine.
@@ -43,9 +43,9 @@ impl Random {
 enum Kind {
     /// Keeps its sync state for the connection.
     Stock,
-    /// Believes that we read V2, and sends whole documents.
+    /// Assumes that the observer supports V2, and sends whole documents.
     SendsV2,
-    /// Forgets its sync state at every edit, as 0.6 does.
+    /// Resets its sync state on every edit, as 0.6 does.
     Forgets,
 }
 
@@ -56,7 +56,7 @@ struct Node {
     link: u64,
     /// Changes sent since the last failover.
     sent: Vec<ChangeHash>,
-    /// Changes that the node once had and then lost.
+    /// Changes that the device once had and then lost.
     lost: BTreeSet<ChangeHash>,
 }
 
@@ -70,7 +70,7 @@ impl Node {
     }
 }
 
-/// One document, its nodes, and the messages between them and the observer.
+/// One document, its devices, and the messages between them and the observer.
 struct World {
     random: Random,
     app: AppId,
@@ -124,7 +124,7 @@ impl World {
         world
     }
 
-    /// Gives all nodes the same first change, so that their edits belong to one history.
+    /// Gives all devices the same first change, so that their edits belong to one history.
     fn share_history(&mut self) {
         self.edit(0);
         (1..self.nodes.len()).for_each(|node| self.gossip(0, node));
@@ -147,14 +147,14 @@ impl World {
         self.speak(node);
     }
 
-    /// Lets two nodes exchange everything without us.
+    /// Merges one device's document into another's, bypassing the observer.
     fn gossip(&mut self, from: usize, to: usize) {
         let mut other = self.nodes[from].document.fork();
         self.nodes[to].document.merge(&mut other).unwrap();
         self.speak(to);
     }
 
-    /// Sends a node's next sync message, if there is one.
+    /// Sends a device's next sync message, if there is one.
     fn speak(&mut self, node: usize) {
         let state = &mut self.nodes[node];
         let Some(message) = state.document.generate_sync_message(&mut state.state) else { return };
@@ -202,7 +202,7 @@ impl World {
             let outcome = self.journal.append(&append);
             assert!(
                 matches!(outcome, peat_gateway_state::Outcome::Appended { .. }),
-                "the state refused a batch: {outcome:?}"
+                "the state rejected a batch: {outcome:?}"
             );
         }
         self.observation.committed(newest);
@@ -249,28 +249,28 @@ impl World {
     fn run_to_quiet(&mut self) {
         self.delivered = 0;
         while self.step() {
-            assert!(self.delivered < MESSAGES_MAX, "the peers chatter without end");
+            assert!(self.delivered < MESSAGES_MAX, "the exchange never ends");
         }
     }
 
-    /// Checks that an answer relays nothing: it names only changes that the node had.
+    /// Checks that a reply relays nothing: it mentions only changes that the device had.
     fn check_answer(&self, node: usize, message: &Message) {
-        assert!(message.changes.is_empty(), "an answer carried changes");
-        assert!(message.flags.is_none(), "an answer carried flags");
+        assert!(message.changes.is_empty(), "a reply carried changes");
+        assert!(message.flags.is_none(), "a reply carried flags");
         let node = &self.nodes[node];
         let has = |hash: &ChangeHash| {
             node.document.get_change_by_hash(hash).is_some() || node.lost.contains(hash)
         };
         for hash in message.heads.iter().chain(&message.need).chain(last_sync(message)) {
-            assert!(has(hash), "an answer named a change of another node");
+            assert!(has(hash), "a reply mentioned another device's change");
         }
     }
 
-    /// Checks that an answer acknowledges only committed changes.
+    /// Checks that a reply acknowledges only committed changes.
     fn check_committed(&self, message: &Message) {
         let committed = self.journal.hashes(&self.app, &self.document);
         for hash in message.heads.iter().chain(last_sync(message)) {
-            assert!(committed.contains(&Hash32(hash.0)), "an answer named an uncommitted change");
+            assert!(committed.contains(&Hash32(hash.0)), "a reply acked an uncommitted change");
         }
     }
 
@@ -284,7 +284,7 @@ impl World {
         assert_eq!(
             self.journal.hashes(&self.app, &self.document),
             union,
-            "committed = union of all nodes"
+            "committed = union of all devices"
         );
         let stored = self.journal.stored_document(&org(), &self.app, &self.document).unwrap();
         let ours = stored.map(|stored| materialize(&stored).unwrap()).unwrap_or_default();
@@ -297,7 +297,7 @@ impl World {
     }
 }
 
-/// Returns the changes at which a message claims to have last synced, unless it parks the node.
+/// Returns the changes at which a message claims to have last synced, unless it parks the device.
 fn last_sync(message: &Message) -> impl Iterator<Item = &ChangeHash> {
     message.have.iter().flat_map(|have| &have.last_sync).filter(|hash| **hash != UNKNOWN_CHANGE)
 }
@@ -312,7 +312,7 @@ fn kinds(random: &mut Random) -> Vec<Kind> {
 }
 
 #[test]
-fn committed_changes_become_the_union_of_all_nodes_and_nothing_is_relayed() {
+fn committed_changes_become_the_union_of_all_devices_and_nothing_is_relayed() {
     for seed in 0..SEEDS {
         println!("seed {seed}");
         let mut random = Random(seed ^ 0xfeed);
@@ -339,13 +339,13 @@ fn committed_changes_become_the_union_of_all_nodes_and_nothing_is_relayed() {
 }
 
 #[test]
-fn lost_messages_without_a_reconnect_are_asked_for_again_and_end_in_silence() {
+fn lost_messages_are_requested_again_without_a_reconnect_and_the_exchange_ends() {
     for seed in 0..SEEDS {
         println!("seed {seed}");
         let mut world = World::new(seed, &[Kind::Stock]);
         world.edit(0);
         world.run_to_quiet();
-        // The node's message is lost unnoticed, and the node makes another change.
+        // The device's message is silently lost, and the device makes another change.
         world.edit(0);
         world.to_gateway.clear();
         world.edit(0);
@@ -367,7 +367,7 @@ fn after_a_failover_only_what_is_missing_is_sent() {
         }
         world.run_to_quiet();
         let committed = world.journal.hashes(&world.app, &world.document);
-        // The leader is gone while the nodes go on.
+        // The leader is down while the devices keep writing.
         for _ in 0..5 {
             world.edit(0);
         }
@@ -385,7 +385,7 @@ fn after_a_failover_only_what_is_missing_is_sent() {
 }
 
 #[test]
-fn a_node_in_sync_is_confirmed_once_and_then_left_alone() {
+fn device_in_sync_is_confirmed_once_and_gets_no_further_messages() {
     let mut world = World::new(7, &[Kind::Stock]);
     world.edit(0);
     world.to_gateway.clear();
@@ -393,7 +393,7 @@ fn a_node_in_sync_is_confirmed_once_and_then_left_alone() {
     world.run_to_quiet();
     let before = world.delivered;
     assert!(before <= 4, "heads, request, change, confirmation; not {before}");
-    // The node begins with a fresh state, at once and later. A confirmation draws one reset message.
+    // The device resets its state, immediately and after a pause. A confirmation triggers one reset message.
     for (wait, delivered) in [(Duration::ZERO, 1), (Duration::from_secs(5), 3)] {
         world.now += wait;
         world.nodes[0].state = State::new();
@@ -404,7 +404,7 @@ fn a_node_in_sync_is_confirmed_once_and_then_left_alone() {
 }
 
 #[test]
-fn a_node_that_lost_the_document_and_created_it_again_replaces_it() {
+fn device_that_lost_and_recreated_the_document_replaces_it() {
     let mut world = World::new(9, &[Kind::Stock]);
     for _ in 0..3 {
         world.edit(0);
@@ -447,7 +447,7 @@ fn a_history_that_comes_back_after_a_snapshot_replaced_it_replaces_the_snapshot(
     world.observation.take(world.links, snapshot(), world.now).unwrap();
     world.commit();
     world.observation.take(world.links, snapshot(), world.now).unwrap();
-    assert!(!world.observation.has_items(), "a snapshot is journalled once");
+    assert!(!world.observation.has_items(), "a snapshot is journaled once");
     assert_eq!(world.observation.replica_json(&world.document).unwrap(), r#"{"only":"latest"}"#);
     world.edit(0);
     world.run_to_quiet();
@@ -460,7 +460,7 @@ fn a_history_that_comes_back_after_a_snapshot_replaced_it_replaces_the_snapshot(
 }
 
 #[test]
-fn asking_in_vain_stops_and_begins_again_after_a_while() {
+fn requests_without_progress_stop_and_resume_after_a_delay() {
     let mut world = World::new(13, &[Kind::Stock]);
     world.edit(0);
     let (_, link, announcement) = world.to_gateway.pop_back().unwrap();

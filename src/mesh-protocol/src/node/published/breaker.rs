@@ -1,20 +1,20 @@
-//! Keeps a node from syncing with a peer with which it keeps failing.
+//! A circuit breaker that stops a device from syncing with a peer after repeated failures.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How many failures in a row open a breaker unless a node is told another number, in `CIRCUIT_FAILURE_THRESHOLD`.
+/// Default number of consecutive failures that opens a breaker. `CIRCUIT_FAILURE_THRESHOLD` overrides it.
 pub(in crate::node) const FAILURES_MAX: u32 = 5;
-/// How long an open breaker takes no notice of further failures.
+/// How long an open breaker ignores further failures.
 const OPEN_MIN: Duration = Duration::from_secs(5);
-/// How many successes close a breaker that is being tried.
+/// Number of successes that close a half-open breaker.
 const SUCCESSES_NEEDED: u32 = 2;
 
 /// The circuit breaker of one peer.
 ///
-/// An open breaker lets nothing through, and only the failure of an earlier sync can start a trial.
-/// So on published nodes a breaker mostly stays open for ever.
+/// An open breaker blocks everything, and only the failure of an earlier sync can make it half-open. In
+/// released peat-mesh versions, a breaker therefore usually stays open permanently.
 #[derive(Debug)]
 pub(in crate::node) struct Breaker {
     failures_max: u32,
@@ -30,7 +30,7 @@ enum State {
     Open {
         since: Instant,
     },
-    /// Everything passes, and one failure opens the breaker again.
+    /// Half-open: everything passes, and one failure opens the breaker again.
     Tried,
 }
 
@@ -39,7 +39,7 @@ impl Breaker {
         Self { failures_max, state: State::default(), failures: 0, successes: 0 }
     }
 
-    /// Whether nothing may be sent.
+    /// Whether sending is blocked.
     pub(in crate::node) fn is_open(&self) -> bool {
         matches!(self.state, State::Open { .. })
     }
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_late_failure_has_it_tried_again() {
+    async fn late_failure_makes_the_breaker_half_open() {
         let mut breaker = Breaker::new(FAILURES_MAX);
         assert!(failing(&mut breaker, 6));
         advance(OPEN_MIN).await;

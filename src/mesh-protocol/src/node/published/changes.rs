@@ -1,4 +1,4 @@
-//! When devices with peat-protocol send their documents.
+//! The schedule on which devices that use peat-protocol send their documents.
 //!
 //! | when | what | through limiter and breaker |
 //! |---|---|---|
@@ -18,16 +18,16 @@ use tokio::time::{Instant, interval, sleep, sleep_until, timeout_at};
 use super::{Event, Published, sync};
 use crate::clock::now_ms;
 
-/// How long after a peer has connected everything is pushed; and how long until it is pushed again.
+/// Delays from a peer's connection to the first and the second push of all documents.
 const FIRST_PUSH_DELAY: Duration = Duration::from_millis(50);
 const SECOND_PUSH_DELAY: Duration = Duration::from_millis(500);
-/// How long a document isn't pushed after a push.
+/// Cooldown after a document is pushed.
 const PUSH_PAUSE: Duration = Duration::from_secs(2);
-/// How long changes are collected for a batch, and how many.
+/// Collection time and maximum number of documents for a batch.
 const BATCH_DELAY: Duration = Duration::from_millis(50);
 const BATCH_DOCUMENTS_MAX: usize = 20;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
-/// What a heartbeat begins with.
+/// The first byte of a heartbeat.
 const HEARTBEAT: u8 = 1;
 
 /// Pushes everything to a peer that has just connected, twice.
@@ -37,7 +37,7 @@ pub(super) async fn greet(published: Published, peer: EndpointId) {
     published.send_tombstones(&peer).await;
     published.offer_all(&peer).await;
     sleep_until(begin + SECOND_PUSH_DELAY).await;
-    // Documents that the peer hasn't answered yet count as failures, and five of them open the breaker.
+    // Documents that the peer hasn't replied to yet count as failures, and five of them open the breaker.
     published.offer_all(&peer).await;
 }
 
@@ -59,7 +59,7 @@ pub(super) async fn relay(published: Published) {
                 }
             }
             Ok(Event::Asked) => published.ask_for_everything().await,
-            // Events that were missed stay so.
+            // Missed events are not recovered.
             Err(_) => {}
         }
     }
@@ -81,7 +81,7 @@ pub(super) async fn batch(published: Published) {
     }
 }
 
-/// Notes the keys to send. After missed events, all keys are noted.
+/// Collects the keys to send. After missed events, collects all keys.
 fn note(published: &Published, keys: &mut BTreeSet<String>, event: Result<Event, RecvError>) {
     match event {
         Ok(Event::Stored { key, .. }) => {
@@ -109,7 +109,7 @@ async fn send(published: &Published, keys: &BTreeSet<String>, peers: &[EndpointI
     }
 }
 
-/// Tells every peer the time every 5 s, on a one-way stream.
+/// Sends every peer the current time every 5 s, on a unidirectional stream.
 pub(super) async fn send_heartbeats(published: Published) {
     let mut ticks = interval(HEARTBEAT_INTERVAL);
     loop {
@@ -120,7 +120,7 @@ pub(super) async fn send_heartbeats(published: Published) {
             let Ok(mut stream) = connection.open_uni().await else { continue };
             let mut heartbeat = vec![HEARTBEAT];
             heartbeat.extend(now_ms().to_be_bytes());
-            // A peer that doesn't listen misses nothing.
+            // It doesn't matter if the peer ignores the heartbeat.
             drop(stream.write_all(&heartbeat).await);
         }
     }

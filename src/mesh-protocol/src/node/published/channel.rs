@@ -1,4 +1,4 @@
-//! The one stream on which a device sends its documents to a peer.
+//! The single persistent stream on which a device sends its documents to a peer.
 
 use std::time::Duration;
 
@@ -8,12 +8,12 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
-/// How long a peer may say nothing on the stream; then the next frame begins a new one.
+/// How long the peer may be idle on the stream before the next frame opens a new one.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// Most bytes read at once from the peer's half of the stream. The bytes are discarded.
+/// Maximum number of bytes per read from the peer's half of the stream. The bytes are discarded.
 const CHUNK_BYTES_MAX: usize = 64 << 10;
 
-/// A stream that stays open, or none yet. What is written after the peer has stopped reading is lost.
+/// A lazily opened persistent stream. Data that is written after the peer has stopped reading is lost.
 #[derive(Debug, Default)]
 pub(in crate::node) struct Channel {
     stream: Mutex<Option<Stream>>,
@@ -22,13 +22,13 @@ pub(in crate::node) struct Channel {
 #[derive(Debug)]
 struct Stream {
     send: SendStream,
-    /// Reads what comes back, and ends when the stream is of no more use.
+    /// Reads the peer's half, and exits when the stream is no longer usable.
     listening: AbortOnDropHandle<()>,
 }
 
 impl Channel {
-    /// Writes a frame behind earlier frames, and returns whether QUIC took every byte. Waits for as
-    /// long as the peer reads nothing.
+    /// Writes a frame after any earlier frames, and returns whether QUIC accepted every byte. Blocks for as
+    /// long as the peer doesn't read.
     pub(super) async fn write(&self, connection: &Connection, frame: [Bytes; 2]) -> bool {
         let mut stream = self.stream.lock().await;
         if stream.as_ref().is_none_or(|stream| stream.listening.is_finished()) {
@@ -50,7 +50,7 @@ impl Stream {
     }
 }
 
-/// Waits until the peer ends its half, or is silent for too long.
+/// Waits until the peer closes its half or is idle for too long.
 async fn listen(mut receive: RecvStream) {
     while let Ok(Ok(Some(_))) = timeout(SILENCE_MAX, receive.read_chunk(CHUNK_BYTES_MAX)).await {}
 }

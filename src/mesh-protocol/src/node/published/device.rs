@@ -1,5 +1,4 @@
-//! Devices with peat-protocol 0.9.0-rc.1: dialling, accepting, and choosing between two
-//! connections.
+//! Imitates peat-protocol 0.9.0-rc.1: dialing, accepting, and resolving duplicate connections.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -16,13 +15,13 @@ use crate::formation_key::FormationKey;
 use crate::handshake;
 use crate::node::habits::PeatProtocol;
 
-/// How long a device waits between two rounds of dialling, while there is something new, and at most.
+/// Minimum and maximum delay between dialing rounds. The minimum applies while new connections succeed.
 const DIAL_DELAY_MIN: Duration = Duration::from_secs(1);
 const DIAL_DELAY_MAX: Duration = Duration::from_secs(5);
-/// After how many rounds without a new connection the device waits longer.
+/// Number of rounds without a new connection after which the device backs off.
 const QUIET_ROUNDS_MAX: u32 = 3;
-/// The pause between dialling and authenticating, in which the connection may be closed in favour
-/// of the peer's own.
+/// The delay between dialing and authenticating, during which the connection may be closed in favor of the
+/// peer's own.
 const CONFLICT_DELAY: Duration = Duration::from_millis(10);
 
 /// Close codes and reasons for a duplicate connection. In order: the peer's existing connection
@@ -49,7 +48,7 @@ pub(super) struct Device {
     pub(super) endpoint: MeshEndpoint,
     pub(super) key: FormationKey,
     pub(super) habits: PeatProtocol,
-    /// Told when a connection has ended.
+    /// Notified when a connection closes.
     pub(super) ended: Arc<Notify>,
 }
 
@@ -63,7 +62,7 @@ impl Device {
         tokio::join!(self.dial(peers), self.accept());
     }
 
-    /// Dials all peers to which there is no connection, one after the other; at once when one has ended.
+    /// Dials each unconnected peer in turn. Starts a new round immediately when a connection closes.
     async fn dial(&self, peers: &[PeerAddress]) {
         let mut delay = DIAL_DELAY_MIN;
         let mut quiet_rounds = 0;
@@ -84,13 +83,13 @@ impl Device {
         }
     }
 
-    /// Dials a peer, unless there is a connection, be it one on which the peer never authenticates. Returns whether the
-    /// peer is newly connected.
+    /// Dials a peer unless a connection exists, even an unauthenticated one. Returns whether the peer is newly
+    /// connected.
     async fn reach(&self, peer: &PeerAddress) -> bool {
         if self.published.node.lock().peers.entered(&peer.id).is_some() {
             return false;
         }
-        // The connection counts before the handshake, which follows below.
+        // The connection is registered before the handshake, which follows below.
         let dialled = self.endpoint.connect_once(peer, &self.key, Dialect::Keyless).await;
         let Ok(connection) = dialled else { return false };
         if !self.enter(&connection, DialledBy::Us) {
@@ -127,7 +126,7 @@ impl Device {
         }
     }
 
-    /// Of two connections to a peer, keeps the connection dialled by the lower endpoint id. Returns
+    /// Of two connections to a peer, keeps the one dialed by the lower endpoint ID. Returns
     /// whether the new connection was kept.
     fn enter(&self, connection: &Connection, dialled_by: DialledBy) -> bool {
         let peer = connection.remote_id();
@@ -153,7 +152,7 @@ impl Device {
         true
     }
 
-    /// Waits for the end of a connection, and closes a connection that gets too old.
+    /// Waits for a connection to close, and closes it at its maximum age.
     async fn watch(self, connection: Connection) {
         if timeout(self.habits.connection_age_max, connection.closed()).await.is_err() {
             connection.close(0_u32.into(), b"disconnecting");
@@ -162,7 +161,7 @@ impl Device {
         self.ended.notify_one();
     }
 
-    /// Syncs with a peer past its handshake.
+    /// Starts syncing with an authenticated peer.
     fn begin(&self, connection: Connection) -> bool {
         let peer = connection.remote_id();
         self.published.node.lock().peers.greet(&connection);
@@ -174,7 +173,7 @@ impl Device {
 }
 
 fn refuse(connection: &Connection, error: &(dyn Error + 'static)) -> bool {
-    tracing::debug!(error, "mesh peer not authenticated");
+    tracing::debug!(error, "failed to authenticate peer");
     connection.close(CLOSE_AUTH_FAILED.into(), b"authentication failed");
     false
 }

@@ -1,5 +1,5 @@
-//! How published nodes authenticate incoming connections. Unlike the gateway each knows one dialect
-//! only.
+//! Imitates how released library versions authenticate incoming connections. Unlike the gateway, each
+//! supports only one dialect.
 
 use std::error::Error;
 use std::io;
@@ -11,7 +11,7 @@ use crate::dialect::Dialect;
 use crate::formation_key::{FormationKey, NONCE_BYTES, RESPONSE_BYTES};
 use crate::handshake::{Challenge, HANDSHAKE_STEP_TIMEOUT, HandshakeError};
 
-/// What a connector says first in [`Dialect::Versioned`].
+/// The first byte that a connector sends in [`Dialect::Versioned`].
 const VERSION: [u8; 1] = [1];
 const ACCEPTED: [u8; 1] = [1];
 const REJECTED: [u8; 1] = [0];
@@ -38,7 +38,8 @@ pub(super) async fn accept(
             }
         }
         Dialect::Named => {
-            // Devices wait here for as long as the connection lasts. In other dialects the peer says less, and waits too.
+            // Devices wait here without a timeout. A peer with another dialect sends too few bytes, and waits
+            // too.
             let mut id_bytes = [0; 2];
             receive.read_exact(&mut id_bytes).await.map_err(|error| lost("name", error))?;
             let mut formation_id = vec![0; u16::from_le_bytes(id_bytes).into()];
@@ -70,7 +71,7 @@ pub(super) async fn accept(
     if is_member { Ok(()) } else { Err(HandshakeError::Rejected) }
 }
 
-/// Waits for one step.
+/// Runs one handshake step with a timeout.
 async fn within<T, E: Error + Send + Sync + 'static>(
     step: &'static str,
     work: impl Future<Output = Result<T, E>>,

@@ -1,4 +1,4 @@
-//! Nodes of peat-mesh 0.6.
+//! Imitates peat-mesh 0.6.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +17,10 @@ use crate::handshake::{HANDSHAKE_STEP_TIMEOUT, HandshakeError};
 use crate::node::NodeConfig;
 use crate::node::habits::PeatMesh;
 
-/// Pause before a peer is dialled again.
+/// Delay before redialing a peer.
 const REDIAL_DELAY: Duration = Duration::from_secs(1);
 
-/// A node of peat-mesh 0.6. Cheap to clone.
+/// A device that imitates peat-mesh 0.6. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct Library {
     pub(super) published: Published,
@@ -30,7 +30,7 @@ pub(super) struct Library {
     pub(super) config: Arc<NodeConfig>,
 }
 
-/// The node's entry for a peer. Dropping the value removes the peer's entry even if a newer
+/// The device's entry for a peer. Dropping the value removes the peer's entry even if a newer
 /// connection has taken over; the newer connection is then read, but never written.
 struct Entry(Published, Connection);
 
@@ -48,12 +48,12 @@ impl Library {
         tokio::join!(self.accept(), self.poll(), self.follow_changes());
     }
 
-    /// Dials a peer again and again, whether it dials this node or not.
+    /// Keeps redialing a peer, even if that peer also dials this device.
     async fn dial(self, peer: PeerAddress) {
         loop {
             match self.connect(&peer).await {
                 Ok(connection) => self.keep(connection).await,
-                Err(error) => tracing::debug!(%error, "mesh peer not reached"),
+                Err(error) => tracing::debug!(%error, "failed to connect to peer"),
             }
             sleep(REDIAL_DELAY).await;
         }
@@ -65,7 +65,7 @@ impl Library {
         }
         let connection = self.endpoint.connect_once(peer, &self.key, Dialect::Keyless).await?;
         let (_send, mut receive) = connection.open_bi().await?;
-        // Nothing was written, so the peer doesn't know of this stream.
+        // Nothing was written, so the peer can't see this stream.
         drop(timeout(HANDSHAKE_STEP_TIMEOUT, receive.read(&mut [0])).await);
         connection.close(CLOSE_AUTH_FAILED.into(), b"formation auth failed");
         Err(HandshakeError::Timeout { step: "challenge" }.into())
@@ -91,14 +91,14 @@ impl Library {
             return None;
         }
         if let Err(error) = greeting::accept(&connection, &self.key, self.habits.dialect).await {
-            tracing::debug!(%error, "mesh peer not accepted");
+            tracing::debug!(%error, "failed to accept peer");
             connection.close(CLOSE_AUTH_FAILED.into(), b"formation auth failed");
             return None;
         }
         Some(connection)
     }
 
-    /// Uses a connection until it ends.
+    /// Uses a connection until it closes.
     async fn keep(&self, connection: Connection) {
         let peer = connection.remote_id();
         self.published.node.lock().peers.enter(connection.clone(), true);
@@ -113,8 +113,7 @@ impl Library {
         self.published.read_streams(&connection).await;
     }
 
-    /// Offers all documents to each peer in turn, so a peer that takes no streams blocks the later
-    /// peers.
+    /// Offers all documents to each peer in turn, so a peer that accepts no streams blocks the remaining peers.
     async fn poll(&self) {
         if !self.habits.polls {
             return;
@@ -141,7 +140,7 @@ impl Library {
                     self.published.spread(&tombstone, None).await;
                 }
                 Ok(Event::Asked) => self.published.ask_for_everything().await,
-                // The next poll brings what was missed.
+                // The next poll covers missed events.
                 _ => {}
             }
         }

@@ -1,13 +1,13 @@
-//! Nodes that treat their peers as published ones do.
+//! Simulated devices that imitate released versions of peat-mesh and peat-protocol.
 //!
 //! ```text
-//!   peer's stream ──► a task: one frame ──► Replica ──► answer, on a new stream ──► the peer's stream ends
+//!   peer's stream ──► a task: one frame ──► Replica ──► reply, on a new stream ──► the peer's stream closes
 //!   poll, changes ──► Replica: breaker, limiter, sync state ──► a stream for each document
 //! ```
 //!
-//! Each send waits until the peer accepts another stream, and an answer keeps its question's stream
-//! open meanwhile. So a peer that stops reading can't send either after 100 questions, and both
-//! sides wait for ever.
+//! Each send blocks until the peer accepts another stream, and a reply keeps its request's stream open in the
+//! meantime. A peer that stops reading therefore can't send either after 100 requests, and both sides
+//! deadlock.
 
 pub(super) mod breaker;
 mod changes;
@@ -39,7 +39,7 @@ use device::Device;
 use library::Library;
 use sync::{Answer, batch};
 
-/// Runs a node of peat-mesh 0.6 until it is dropped, which ends all of its connections.
+/// Runs a peat-mesh 0.6 device until the future is dropped, which closes all of its connections.
 pub(super) async fn run_library(
     node: NodeHandle,
     endpoint: MeshEndpoint,
@@ -52,7 +52,7 @@ pub(super) async fn run_library(
     Library { published, endpoint, key, config, habits }.run().await;
 }
 
-/// Runs a device with peat-protocol until it is dropped, which ends all of its connections.
+/// Runs a peat-protocol device until the future is dropped, which closes all of its connections.
 pub(super) async fn run_device(
     node: NodeHandle,
     endpoint: MeshEndpoint,
@@ -65,16 +65,16 @@ pub(super) async fn run_device(
     Device { published, endpoint, key, habits, ended: Arc::default() }.run(&config.peers).await;
 }
 
-/// What all published nodes do alike. Cheap to clone.
+/// The behavior that all imitated library versions share. Cheap to clone.
 #[derive(Clone, Debug)]
 struct Published {
     node: NodeHandle,
-    /// Whether documents travel in batches, on one stream for each peer.
+    /// Whether documents are sent in batches, on one stream per peer.
     has_channels: bool,
     offline: CancellationToken,
 }
 
-/// Ends a node's background tasks and connections when dropped.
+/// Stops a device's background tasks and closes its connections when dropped.
 struct Offline(Published);
 
 impl Drop for Offline {
@@ -85,18 +85,17 @@ impl Drop for Offline {
 }
 
 impl Published {
-    /// Spawns a task that ends when the node goes offline.
+    /// Spawns a task that stops when the device goes offline.
     fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         tokio::spawn(self.offline.clone().run_until_cancelled_owned(work));
     }
 
-    /// Subscribes to the node's events. The channel never closes, because this node holds the
-    /// sender.
+    /// Subscribes to the device's events. The channel never closes, because the device holds the sender.
     fn events(&self) -> broadcast::Receiver<Event> {
         self.node.lock().events.subscribe()
     }
 
-    /// Reads the peer's streams until the connection ends, each in a task of its own.
+    /// Reads the peer's streams, each in its own task, until the connection closes.
     async fn read_streams(&self, connection: &Connection) {
         let peer = connection.remote_id();
         while let Ok((send, receive)) = connection.accept_bi().await {
@@ -136,7 +135,7 @@ impl Published {
         match answer {
             Answer::Nothing => {}
             Answer::Frame(frame) => {
-                // Without an entry for the peer its answer is lost.
+                // The reply is lost if the peer has no entry.
                 if !self.send(peer, frame).await {
                     self.node.lock().counts.dropped += 1;
                 }
@@ -146,7 +145,7 @@ impl Published {
         }
     }
 
-    /// Sends a frame; returns whether the frame is under way. Waits while the peer takes no further stream.
+    /// Sends a frame and returns whether it is in flight. Blocks while the peer accepts no more streams.
     async fn send(&self, peer: &EndpointId, frame: Frame) -> bool {
         let is_document = matches!(frame.kind, FrameKind::DeltaSync | FrameKind::StateSnapshot);
         if self.has_channels && is_document {
@@ -169,13 +168,13 @@ impl Published {
                 return false;
             }
         }
-        // The peer may have ended either half by now, which is no error.
+        // The peer may already have closed either half, which isn't an error.
         drop((send.finish(), receive.stop(0_u32.into())));
         self.node.lock().count_sent(bytes);
         true
     }
 
-    /// Sends a frame on the stream that is kept for the peer.
+    /// Sends a frame on the peer's persistent stream.
     async fn send_in_channel(&self, peer: &EndpointId, frame: [Bytes; 2]) -> bool {
         let (connection, channel) = {
             let mut node = self.node.lock();
@@ -190,7 +189,7 @@ impl Published {
         is_sent
     }
 
-    /// Begins to sync a document with a peer.
+    /// Starts syncing a document with a peer.
     async fn offer(&self, peer: &EndpointId, key: &str) {
         let begun = self.node.lock().begin(peer, key);
         if let Some((frame, state)) = begun {
@@ -199,7 +198,7 @@ impl Published {
         }
     }
 
-    /// Begins to sync a changed document with every peer, one after the other.
+    /// Starts syncing a changed document with each peer in turn.
     async fn offer_to_all(&self, key: &str) {
         self.node.lock().peers.forget_document(key);
         for peer in self.node.connected_peers() {
@@ -207,7 +206,7 @@ impl Published {
         }
     }
 
-    /// Begins to sync every document with a peer, one after the other.
+    /// Starts syncing each document in turn with a peer.
     async fn offer_all(&self, peer: &EndpointId) {
         let keys: Vec<String> = self.node.lock().documents.keys().cloned().collect();
         for key in &keys {
@@ -218,12 +217,12 @@ impl Published {
     async fn send_tombstones(&self, peer: &EndpointId) {
         let tombstones = self.node.lock().all_tombstones();
         if let Some(frame) = tombstones {
-            // What is lost travels with the next ones.
+            // Lost tombstones are resent with the next batch.
             self.send(peer, frame).await;
         }
     }
 
-    /// Sends every document at once.
+    /// Sends all documents in one batch.
     async fn send_everything(&self, peer: &EndpointId) {
         let everything = self.node.lock().everything(peer);
         if let Some(batch) = everything {

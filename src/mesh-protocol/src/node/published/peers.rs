@@ -1,4 +1,4 @@
-//! What a published node keeps of each peer, whichever connection there is to it.
+//! The per-peer state of an imitated library version, which is independent of any one connection.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use super::channel::Channel;
 use crate::node::Pacing;
 use crate::node::limiter::Limiter;
 
-/// The peers of a published node, by endpoint id.
+/// The device's peers, by endpoint ID.
 #[derive(Debug)]
 pub(in crate::node) struct Peers {
     pacing: Pacing,
@@ -20,7 +20,7 @@ pub(in crate::node) struct Peers {
     known: BTreeMap<EndpointId, Peer>,
 }
 
-/// What is kept of one peer. Limits and failures outlast the peer's connections.
+/// The state of one peer. Rate limits and failure counts outlast the peer's connections.
 #[derive(Debug)]
 pub(in crate::node) struct Peer {
     entry: Option<Entry>,
@@ -30,7 +30,7 @@ pub(in crate::node) struct Peer {
     pub(in crate::node) channel: Arc<Channel>,
 }
 
-/// The connection that is used.
+/// A peer's current connection.
 #[derive(Debug)]
 struct Entry {
     connection: Connection,
@@ -64,7 +64,7 @@ impl Peers {
         })
     }
 
-    /// Uses a connection from now on, in place of any other to the same peer.
+    /// Makes a connection the peer's current one, replacing any other.
     pub(super) fn enter(&mut self, connection: Connection, is_greeted: bool) {
         let peer = self.peer(&connection.remote_id());
         peer.entry = Some(Entry { connection, is_greeted });
@@ -78,14 +78,14 @@ impl Peers {
         }
     }
 
-    /// Uses no connection to the peer any more, and forgets how far its documents are synced.
+    /// Removes the peer's connection and resets its sync states.
     pub(super) fn remove(&mut self, id: &EndpointId) {
         let peer = self.peer(id);
         peer.entry = None;
         peer.states.clear();
     }
 
-    /// Forgets a peer's connection, but only if this is the connection in use.
+    /// Removes a peer's connection, but only if it is the current one.
     pub(super) fn remove_only(&mut self, connection: &Connection) {
         let id = connection.remote_id();
         if self.peer(&id).entry.as_ref().is_some_and(|entry| entry.uses(connection)) {
@@ -102,7 +102,7 @@ impl Peers {
         }
     }
 
-    /// Returns the connection to a peer, also before the handshake.
+    /// Returns the connection to a peer, even if its handshake isn't complete.
     pub(super) fn entered(&self, id: &EndpointId) -> Option<&Connection> {
         let entry = self.known.get(id)?.entry.as_ref()?;
         entry.is_alive().then_some(&entry.connection)
@@ -124,7 +124,7 @@ impl Peers {
         self.known.values().filter(|peer| peer.breaker.is_open()).count()
     }
 
-    /// Forgets a document's sync state with every peer.
+    /// Resets a document's sync state for every peer.
     pub(in crate::node) fn forget_document(&mut self, key: &str) {
         for peer in self.known.values_mut() {
             peer.states.remove(key);

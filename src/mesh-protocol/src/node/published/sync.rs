@@ -1,4 +1,4 @@
-//! A published node's handling of received frames, and its frames for documents. No IO, no waiting.
+//! How an imitated library version handles received frames and builds document frames. No IO or blocking.
 
 use automerge::AutoCommit;
 use automerge::sync::{Message, State, SyncDoc as _};
@@ -13,22 +13,22 @@ use crate::node::negotiate::initial_frame;
 use crate::node::replica::Replica;
 use crate::tombstone::Tombstone;
 
-/// What a frame is answered with.
+/// The reaction to a received frame.
 #[derive(Debug)]
 pub(super) enum Answer {
-    /// The peer waits for no answer, or can't get one.
+    /// The peer expects no reply, or can't get one.
     Nothing,
-    /// A frame of the same document.
+    /// A reply about the same document.
     Frame(Frame),
-    /// An offer of every document that the node has.
+    /// An offer of every document that the device has.
     Everything,
-    /// Nothing, but the other peers are told.
+    /// No reply, but the tombstone is relayed to the other peers.
     PassOn(Tombstone),
 }
 
 impl Replica {
-    /// Begins to sync a document with a peer: returns the frame, and the sync state to keep after
-    /// sending. None if the breaker, the limiter or the sync state forbid a sync.
+    /// Starts syncing a document with a peer. Returns the frame and the sync state to keep after sending, or
+    /// `None` if the breaker, the limiter or the sync state prevents a sync.
     pub(super) fn begin(&mut self, id: &EndpointId, key: &str) -> Option<(Frame, State)> {
         let peer = self.peers.peer(id);
         if peer.breaker.is_open() || !peer.limiter.admit(key) {
@@ -42,13 +42,13 @@ impl Replica {
             .get_mut(key)
             .and_then(|document| initial_frame(key, document, &mut state, mode));
         if frame.is_none() {
-            // Having nothing to say counts as a failure, so peers that don't answer open the breaker.
+            // Having nothing to send counts as a failure, so peers that don't reply open the breaker.
             peer.breaker.failed();
         }
         Some((frame?, state))
     }
 
-    /// Notes whether what [`Replica::begin`] returned was sent.
+    /// Records whether the frame from [`Replica::begin`] was sent.
     pub(super) fn begun(&mut self, id: &EndpointId, key: &str, sent: Option<State>) {
         let peer = self.peers.peer(id);
         match sent {
@@ -88,7 +88,7 @@ impl Replica {
         Answer::Nothing
     }
 
-    /// Takes a sync message and returns the answer. The document is stored even if nothing changed.
+    /// Applies a sync message and returns the reply. The document is stored even if nothing changed.
     fn take_message(&mut self, from: &EndpointId, frame: &Frame) -> Option<Frame> {
         let key = &frame.key;
         if self.is_deleted(key) {
@@ -116,7 +116,7 @@ impl Replica {
         }
         let answer = document.sync().generate_sync_message(state);
         if answer.is_none() {
-            // Both have the same. What the node sent and heard is forgotten.
+            // Both sides are in sync. Everything but the shared heads is reset.
             let shared_heads = std::mem::take(&mut state.shared_heads);
             *state = State { shared_heads, ..State::new() };
         }
@@ -127,7 +127,7 @@ impl Replica {
         Some(Frame { key: key.clone(), kind: FrameKind::DeltaSync, payload })
     }
 
-    /// Takes a snapshot, also of a document that was deleted: then it is back.
+    /// Applies a snapshot. If the document was deleted, this restores it.
     fn take_snapshot(&mut self, frame: &Frame) {
         let key = &frame.key;
         let merged = AutoCommit::load(&frame.payload).and_then(|mut snapshot| {
@@ -142,7 +142,7 @@ impl Replica {
         }
     }
 
-    /// Returns frames that begin to sync these documents with anybody.
+    /// Returns frames that start syncing these documents with any peer.
     pub(super) fn fresh_frames<'a>(
         &mut self,
         keys: impl IntoIterator<Item = &'a String>,
@@ -154,8 +154,8 @@ impl Replica {
         keys.into_iter().filter_map(frame).collect()
     }
 
-    /// Returns everything in one batch, however much that is; none if there is nothing, or the breaker forbids it. How
-    /// far documents are synced is forgotten, with all peers.
+    /// Returns all documents in one batch of unbounded size, and resets the sync states of all peers. Returns
+    /// `None` if there are no documents or the breaker is open.
     pub(super) fn everything(&mut self, to: &EndpointId) -> Option<[Bytes; 2]> {
         if self.documents.is_empty() || self.peers.peer(to).breaker.is_open() {
             return None;
@@ -172,7 +172,7 @@ pub(super) fn batch(frames: &[Frame]) -> [Bytes; 2] {
     let mut entries = BytesMut::new();
     let mut count = 0;
     for frame in frames {
-        // One document that is too large for a frame is left out.
+        // A document that is too large for a frame is skipped.
         count += u32::from(frame.encode_into(&mut entries).is_ok());
     }
     let length = u32::try_from(START_BYTES + entries.len()).unwrap_or(u32::MAX);

@@ -1,4 +1,4 @@
-//! What the tests share.
+//! Shared test helpers.
 #![allow(unreachable_pub, reason = "one crate: `pub` says what the tests use")]
 
 pub mod nodes;

@@ -1,4 +1,4 @@
-//! Mesh nodes, alone and in pairs.
+//! Helpers for simulated devices, alone and in pairs.
 
 use std::collections::BTreeMap;
 
@@ -8,16 +8,16 @@ use zeroize::Zeroizing;
 
 use super::wait::until;
 
-/// The formation of all nodes in the tests.
+/// The formation of all devices in the tests.
 pub const FORMATION: &str = "acme.alpha";
-/// The formation secret that the tests' nodes share.
+/// The formation secret that the tests' devices share.
 pub const SECRET: [u8; 32] = [7; 32];
 
 pub fn config(name: &str) -> NodeConfig {
     NodeConfig::new(name, FORMATION, Zeroizing::new(SECRET))
 }
 
-/// Starts a listening node, and a second node that dials the first.
+/// Starts a listening device, and a second device that dials the first.
 pub async fn pair(change: impl Fn(&mut NodeConfig)) -> (MeshNode, MeshNode) {
     let mut first = config("node-a");
     change(&mut first);
@@ -38,7 +38,7 @@ pub async fn linked(first: &NodeHandle, second: &NodeHandle) {
     until("linking", look, |peers| *peers == (1, 1)).await;
 }
 
-/// Waits until both nodes have the same documents and tombstones; returns the documents.
+/// Waits until both devices have the same documents and tombstones; returns the documents.
 pub async fn converged(first: &NodeHandle, second: &NodeHandle) -> BTreeMap<String, DocumentState> {
     let look = async || {
         let (ours, theirs) = (first.documents(), second.documents());

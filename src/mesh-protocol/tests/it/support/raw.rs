@@ -1,4 +1,4 @@
-//! Peers on raw QUIC, which read and answer only as a test directs.
+//! Raw QUIC peers that read and reply only as a test directs.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -91,12 +91,12 @@ pub fn snapshot(key: &str, document: &mut AutoCommit) -> Frame {
 #[derive(Clone, Debug, Default)]
 pub struct Inbox {
     frames: Arc<Mutex<Vec<Frame>>>,
-    /// Entries of each batch.
+    /// The number of entries in each batch.
     batches: Arc<Mutex<Vec<usize>>>,
 }
 
 impl Inbox {
-    /// Reads all streams of a connection from now on, until it ends.
+    /// Reads all streams of a connection until it closes.
     pub fn of(connection: &Connection) -> Self {
         let inbox = Self::default();
         inbox.read(connection);

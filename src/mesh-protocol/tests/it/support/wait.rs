@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-/// How long a condition may take to come true.
+/// Timeout for a condition to become true.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Polls `look` until `is_right` accepts the value. Panics with the last value after a timeout.
