@@ -2,8 +2,8 @@
 #
 #   docker build --tag peat-gateway:0.1.0 .
 #
-# `--build-context binary=DIR` takes DIR/peat-gateway in the place of the stage `binary`, and compiles nothing.
-# Releases pass the profiled binary of .ci/release that way.
+# `--build-context binary=DIR` uses DIR/peat-gateway instead of the `binary` stage, and skips compilation.
+# Releases use this to supply the profile-optimized binary from .ci/release.
 
 FROM node:20-bookworm-slim AS ui
 WORKDIR /src/ui
@@ -24,7 +24,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,targe
     PEAT_UI=required cargo build --release --locked --features full --bin peat-gateway \
     && strip --strip-debug -o /peat-gateway target/release/peat-gateway
 
-# RocksDB needs libstdc++, Kafka needs libssl, and TLS clients need the public authorities.
+# RocksDB needs libstdc++, Kafka needs libssl, and TLS clients need the public CA certificates.
 FROM debian:bookworm-slim AS base
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates libssl3 libstdc++6 \
@@ -34,14 +34,14 @@ FROM base
 ARG VERSION=0.1.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="peat-gateway" \
-      org.opencontainers.image.description="The replicated gateway of Peat meshes" \
+      org.opencontainers.image.description="Replicated control plane for Peat meshes" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="$VERSION" \
       org.opencontainers.image.revision="$REVISION"
 COPY --from=binary /peat-gateway /usr/local/bin/peat-gateway
-# The copy makes a directory that the user owns, also on a base without a shell. A new volume takes that owner.
+# COPY creates a directory owned by the user, even if the base image has no shell. New volumes inherit that owner.
 COPY --chown=10001:10001 LICENSE /var/lib/peat-gateway/
-# The lock files tell scanners and the SBOM what the binary is made of.
+# Scanners and the SBOM read the binary's dependencies from the lock files.
 COPY LICENSE Cargo.lock ui/package-lock.json /usr/share/doc/peat-gateway/
 ENV PEAT_GATEWAY_BIND=0.0.0.0:8080 \
     PEAT_GATEWAY_DATA_DIR=/var/lib/peat-gateway/data \

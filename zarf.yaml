@@ -1,12 +1,12 @@
 kind: ZarfPackageConfig
 metadata:
   name: peat-gateway
-  description: The replicated gateway of Peat meshes, for UDS Core
+  description: Replicated control plane for Peat meshes, for UDS Core
   version: 0.1.0
 
 variables:
   - name: DOMAIN
-    description: The domain of UDS Core; the gateway is served at peat.DOMAIN
+    description: The UDS Core domain; the gateway is served at peat.DOMAIN
     default: uds.dev
 
 components:

@@ -1,7 +1,7 @@
 kind: UDSBundle
 metadata:
   name: peat-gateway
-  description: The replicated gateway of Peat meshes, for a cluster that runs UDS Core
+  description: Replicated control plane for Peat meshes, for clusters that run UDS Core
   version: 0.1.0
 
 packages:
@@ -12,8 +12,8 @@ packages:
       peat-gateway:
         peat-gateway:
           variables:
-            - {name: REPLICAS, path: replicas, description: How many gateway nodes run}
-            - {name: STORAGE_CLASS, path: persistence.storageClass, description: The class of the nodes' volumes}
-            - {name: MESH_SERVICE_TYPE, path: mesh.service.type, description: How devices reach the leader}
-            - {name: MESH_ADVERTISE, path: mesh.advertise, description: The addresses that devices are told}
+            - {name: REPLICAS, path: replicas, description: Number of gateway nodes}
+            - {name: STORAGE_CLASS, path: persistence.storageClass, description: Storage class for the data volumes}
+            - {name: MESH_SERVICE_TYPE, path: mesh.service.type, description: Type of the Service that devices connect to}
+            - {name: MESH_ADVERTISE, path: mesh.advertise, description: Addresses advertised to devices}
             - {name: NETWORK_ALLOW, path: uds.allow, description: Network rules for sinks and key providers}

@@ -1,4 +1,4 @@
-# The chart's values on UDS Core. Zarf fills in the domain.
+# Chart values for UDS Core. Zarf substitutes the domain.
 uds:
   enabled: true
 
@@ -7,11 +7,11 @@ settings:
   PEAT_OIDC_ISSUER_URL: "https://sso.###ZARF_VAR_DOMAIN###/realms/uds"
   PEAT_OIDC_CLIENT_ID: peat-gateway
   PEAT_OIDC_ADMIN_GROUP: /UDS Core/Admin
-  # Istio encrypts every connection to the pods, also those of Prometheus.
+  # Istio encrypts all connections to the pods, including those from Prometheus.
   PEAT_ALLOW_PLAIN_HTTP: true
 
 secretSettings:
-  # The UDS operator makes this Secret when it has registered the client.
+  # The UDS operator creates this Secret after registering the client.
   PEAT_OIDC_CLIENT_SECRET: {name: peat-gateway-sso, key: secret}
 
 tls:
@@ -22,7 +22,7 @@ trustedProxy:
   namespace: istio-tenant-gateway
   podLabels: {app: tenant-ingressgateway}
 
-# The UDS operator makes the network policies and the monitor from the Package.
+# The UDS operator generates the network policies and the monitor from the Package.
 networkPolicy:
   enabled: false
 monitoring:

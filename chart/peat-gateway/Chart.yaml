@@ -1,6 +1,6 @@
 apiVersion: v2
 name: peat-gateway
-description: The replicated gateway of Peat meshes
+description: Replicated control plane for Peat meshes
 type: application
 version: 0.1.0
 appVersion: 0.1.0

@@ -1,34 +1,34 @@
 # docs/operations/kubernetes.md explains these values with examples.
 
-# Gateway nodes: 1, 3, 5, 7 or 9. 0 stops the cluster and keeps its members and volumes.
+# Number of gateway nodes: 1, 3, 5, 7 or 9. 0 stops the cluster but keeps its membership and volumes.
 replicas: 3
 
 image:
   repository: peat-gateway
-  # Empty: the chart's appVersion.
+  # Defaults to the chart's appVersion.
   tag: ""
-  # Counts instead of the tag, as sha256:…
+  # Image digest (sha256:…). Takes precedence over the tag.
   digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# PEAT_STATEFUL_SET. With false the pods never ask the Kubernetes API: the number of replicas is fixed, an operator
-# replaces lost members, and there is no Service for meshes.
+# PEAT_STATEFUL_SET. If false, the pods never call the Kubernetes API: the replica count is fixed, you must replace
+# lost members manually, and there is no mesh Service.
 followStatefulSet: true
 
-# Settings of the gateway by their variables (docs/reference/configuration.md), as PEAT_LOG: debug.
+# Gateway settings, keyed by environment variable (see docs/reference/configuration.md). Example: PEAT_LOG: debug.
 settings:
   PEAT_LOG_FORMAT: json
-  # Longer than the nodes' proxies take to drop a stopping pod from the Service.
+  # Must be longer than kube-proxy takes to remove a terminating pod from the Service.
   PEAT_DRAIN_LEAD_MS: 5000
 
-# Secret settings and files of authorities from your Secrets, as PEAT_KEK: {name: my-secret, key: kek}.
-# The chart makes PEAT_ADMIN_TOKEN, PEAT_CLUSTER_TOKEN and PEAT_KEK once where they aren't named here.
+# Secret settings and CA bundles, read from your own Secrets. Example: PEAT_KEK: {name: my-secret, key: kek}.
+# The chart generates PEAT_ADMIN_TOKEN, PEAT_CLUSTER_TOKEN and PEAT_KEK once, unless they are listed here.
 secretSettings: {}
 
 # A certificate's source is `chart`, `certManager` with issuerRef, or `secret` with secretName (tls.crt, tls.key, ca.crt).
 tls:
-  # PEAT_PEER_CA, PEAT_PEER_CERT, PEAT_PEER_KEY. Give these an authority that signs nothing else.
+  # PEAT_PEER_CA, PEAT_PEER_CERT, PEAT_PEER_KEY. Use a dedicated CA that signs nothing else.
   peer:
     source: chart
     issuerRef: {}
@@ -38,50 +38,50 @@ tls:
     source: chart
     issuerRef: {}
     secretName: ""
-    # Names beside those of the Service and the pods.
+    # DNS names to include in addition to those of the Service and the pods.
     dnsNames: []
 
-# PEAT_GATEWAY_DATA_DIR: a volume for each pod.
+# PEAT_GATEWAY_DATA_DIR: one volume per pod.
 persistence:
   size: 10Gi
-  # Empty: the cluster's default class.
+  # If empty, the cluster's default storage class is used.
   storageClass: ""
 
-# PEAT_FILE_SINK_DIR: a ReadWriteMany claim that all pods mount. Empty: each leader writes to its own volume.
+# PEAT_FILE_SINK_DIR: a ReadWriteMany claim that all pods mount. If empty, each leader writes to its own volume.
 fileSinks:
   claimName: ""
 
-# PEAT_BACKUP_DIR: a ReadWriteMany claim for scheduled snapshots. Empty: none are saved.
+# PEAT_BACKUP_DIR: a ReadWriteMany claim for scheduled snapshots. If empty, no snapshots are saved.
 backups:
   claimName: ""
 
-# The Service of the API and the admin UI.
+# The Service for the API and the admin UI.
 service:
   type: ClusterIP
   port: 8080
   annotations: {}
 
-# The Service for devices, whose only endpoint is the leader.
+# The Service that devices connect to. Its only endpoint is the leader.
 mesh:
   # PEAT_MESH_BIND: the first formation's UDP port.
   port: 11204
-  # How many ports the Service has: each formation needs one.
+  # Number of ports on the Service. Each formation needs one.
   formations: 8
-  # PEAT_MESH_ADVERTISE: where devices reach the Service, as host or host:port.
+  # PEAT_MESH_ADVERTISE: the addresses at which devices reach the Service, as host or host:port.
   advertise: []
   service:
     type: ClusterIP
-    # With NodePort: the first formation's port on the machines.
+    # The first formation's node port, if the type is NodePort.
     nodePort: 31204
     externalTrafficPolicy: Cluster
     annotations: {}
 
-# PEAT_TRUSTED_PROXY_NAMES: the ingress controller's pods. The chart makes a headless Service in their namespace.
+# PEAT_TRUSTED_PROXY_NAMES: the ingress controller's pods. The chart creates a headless Service in their namespace.
 trustedProxy:
   namespace: ""
   podLabels: {}
 
-# The host of both is that of settings.PEAT_PUBLIC_URL.
+# The Ingress and the HTTPRoute both take their host from settings.PEAT_PUBLIC_URL.
 ingress:
   enabled: false
   className: ""
@@ -93,33 +93,33 @@ httpRoute:
 
 networkPolicy:
   enabled: true
-  # Who reaches the API beside trustedProxy and the chart's own pods. Add the namespace of Prometheus.
+  # Sources allowed to reach the API, in addition to trustedProxy and the chart's own pods. Add Prometheus's namespace.
   apiFrom:
     - podSelector: {}
-  # Who reaches the mesh ports. Empty: everybody.
+  # Sources allowed to reach the mesh ports. If empty, all sources are allowed.
   meshFrom: []
-  # Empty: pods connect anywhere. With rules: to each other, to DNS, and where the rules say, which must include the
-  # Kubernetes API.
+  # If empty, egress is unrestricted. Otherwise the pods can reach only each other, DNS and the destinations in these
+  # rules, which must include the Kubernetes API.
   egress: []
 
 monitoring:
   serviceMonitor: false
   alerts: false
   dashboard: false
-  # A token that may read metrics, as {name: my-secret, key: token}. Without one the series of sinks are missing.
+  # A token that can read metrics, as {name: my-secret, key: token}. Without it, per-sink series are omitted.
   tokenSecret: {}
-  # The labels by which Prometheus selects monitors and rules.
+  # Labels that Prometheus uses to select monitors and rules.
   labels: {}
-  # Where your copy of this page is; each alert links to a section of the page.
+  # URL of your copy of this page. Each alert links to one of its sections.
   runbookUrl: docs/operations/kubernetes.md
 
-# The Package of UDS Core; bundle/values.yaml has the values that go with it.
+# The UDS Core Package resource. See bundle/values.yaml for the matching values.
 uds:
   enabled: false
-  # More entries of the Package's network.allow, for sinks and key providers.
+  # Additional network.allow entries for the Package, for sinks and key providers.
   allow: []
 
-# With replicas 0: a Job that runs `peat-gateway` with these arguments on one pod's volume.
+# A Job that runs `peat-gateway` with these arguments on one pod's volume. Requires replicas: 0.
 maintenance:
   ordinal: 0
   args: []
@@ -128,7 +128,7 @@ serviceAccount:
   # For AWS KMS: eks.amazonaws.com/role-arn.
   annotations: {}
 
-# `required` gives each pod a machine of its own; `preferred` also runs on fewer machines.
+# `required` schedules each pod on a separate Kubernetes node; `preferred` also works with fewer nodes than pods.
 spread: required
 resources:
   requests: {cpu: 250m, memory: 512Mi}
@@ -140,14 +140,14 @@ podSecurityContext:
   fsGroup: 10001
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
-# The address on which the pods listen: "[::]" in clusters with IPv6.
+# The address that the pods listen on. Use "[::]" in IPv6 clusters.
 bindAddress: 0.0.0.0
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-# Variables that are no settings of the gateway, as AWS_REGION or HTTPS_PROXY.
+# Environment variables that are not gateway settings, such as AWS_REGION or HTTPS_PROXY.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []

@@ -1,10 +1,10 @@
-//! gRPC and stored-format definitions of peat-gateway.
+//! gRPC and storage format definitions for peat-gateway.
 //!
-//! The `.proto` files are the source; `src/gen` is generated from them and checked in, so that a
-//! build needs no `protoc` and a change of the wire shows in review. `tests/generated.rs` fails when
-//! the two differ; `UPDATE=1 cargo test --workspace --test generated` writes the new code.
+//! The `.proto` files are the source. `src/gen` is generated from them and checked in, so that builds
+//! don't need `protoc` and wire format changes are visible in review. `tests/generated.rs` fails if
+//! the two differ; `UPDATE=1 cargo test --workspace --test generated` regenerates the code.
 //!
-//! Nodes of two releases run side by side during an upgrade. So a field keeps its number and type for ever, and the
+//! Nodes of two releases run side by side during an upgrade, so a field's number and type never change, and the
 //! number of a removed field is marked `reserved`.
 #![allow(missing_docs, reason = "generated code is documented in the .proto files")]
 
@@ -12,14 +12,14 @@
 pub mod peat {
     /// The gateway's protobuf packages.
     pub mod gateway {
-        /// What nodes say to each other.
+        /// The peer protocol between nodes.
         pub mod cluster {
             /// The package `peat.gateway.cluster.v1`.
             pub mod v1 {
                 include!("gen/peat.gateway.cluster.v1.rs");
             }
         }
-        /// What consensus keeps on disk.
+        /// On-disk formats of the consensus layer.
         pub mod stored {
             /// The package `peat.gateway.stored.v1`.
             pub mod v1 {

@@ -1,4 +1,4 @@
-//! The checked-in code matches the `.proto` files, and those stay compatible with earlier releases.
+//! Checks that the generated code matches the `.proto` files, and that those stay compatible with earlier releases.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ const FILES: [&str; 2] =
     ["peat/gateway/stored/v1/stored.proto", "peat/gateway/cluster/v1/cluster.proto"];
 
 fn root() -> PathBuf {
-    std::env::var("CARGO_MANIFEST_DIR").expect("cargo names this crate's directory").into()
+    std::env::var("CARGO_MANIFEST_DIR").expect("cargo sets the manifest directory").into()
 }
 
 #[test]

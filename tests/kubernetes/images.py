@@ -1,4 +1,4 @@
-"""Builds the images of a run in a store of the run's own, and pulls none."""
+"""Builds the images for a test run in a private image store, without pulling any."""
 
 import os
 import re
@@ -23,14 +23,14 @@ runtime = "crun"
 
 
 def store(root):
-    """Returns the variables that have buildah and podman use the run's store."""
+    """Returns the environment variables that point buildah and podman at the run's image store."""
     return [f"CONTAINERS_CONF={root}/containers.conf", f"CONTAINERS_STORAGE_CONF={root}/storage.conf"]
 
 
 def build(root, binaries):
-    """Writes archives into `root`/images: the gateway for each tag of `binaries`, and busybox for sandboxes and probes.
+    """Writes image archives to `root`/images: the gateway for each tag in `binaries`, and busybox for sandboxes and probes.
 
-    Each stripped binary stays in `root` under its tag.
+    Each stripped binary is kept in `root`, named after its tag.
     """
     (root / "images").mkdir()
     (root / "containers.conf").write_text(CONTAINERS_CONF + f'tmp_dir = "{root}/podman"\n')

@@ -1,6 +1,6 @@
-"""load.py HOST AUTHORITY TOKEN-FILE: writes and reads through the Service until its input ends, and never retries.
+"""load.py HOST CA-FILE TOKEN-FILE: writes and reads through the Service until stdin closes. Never retries.
 
-Each client counts up in an organisation of its own, so a read below the last acknowledged number shows a lost write.
+Each client increments a counter in its own organization, so a read below the last acknowledged value reveals a lost write.
 """
 
 import http.client
@@ -53,7 +53,7 @@ class Client(threading.Thread):
 
     def run(self):
         while not ENDING.wait(PAUSE_S):
-            # A write would cover up the loss of the write before, so each write follows a read.
+            # A write would mask the loss of the previous write, so read before each write.
             if self.read() and self.ask("PATCH", self.path, {"display_name": str(self.acknowledged + 1)}):
                 self.acknowledged += 1
 

@@ -1,4 +1,4 @@
-# For `promtool test rules`: after 20 minutes two pods vanish, and the third still takes itself for the leader.
+# Input for `promtool test rules`: after 20 minutes two pods disappear, and the third still reports itself as the leader.
 rule_files: [rules.yaml]
 tests:
   - interval: 1m

@@ -1,19 +1,19 @@
 #!/bin/bash
-# machine.sh STEP DIR NUMBER: what runs inside the namespaces of one machine of the test cluster. machines.py calls it.
+# machine.sh STEP DIR NUMBER: runs a setup step inside the namespaces of one test machine. Called by machines.py.
 #
-# Machine N has the address 10.200.0.(N+1) and gives its pods 10.244.N.0/24. Machine 0 has the control plane, DNS and
-# the switch that joins the machines.
+# Machine N has the address 10.200.0.(N+1) and the pod CIDR 10.244.N.0/24. Machine 0 hosts the control plane, DNS and
+# the switch that connects the machines.
 set -eu
 step=$1 root=$2 number=$3
 cd "$root/$number"
 
 patiently() {
     for _ in $(seq 360); do "$@" >/dev/null 2>&1 && return; sleep 0.5; done
-    echo "gave up: $*" >&2
+    echo "timed out: $*" >&2
     return 1
 }
 
-# The first process of the machine. Killing this process is a power cut.
+# The machine's init process. Killing it simulates a power failure.
 boot() {
     hostname "node$number"
     for folder in /run/containerd /run/netns /var/lib/cni /var/lib/kubelet /var/log/containers; do
@@ -25,7 +25,7 @@ boot() {
         echo "${setting#*=}" >"${setting##*/}"
         mount --bind "${setting##*/}" "/proc/sys/${setting%=*}"
     done
-    # crun refuses cgroup v1 beside a v2 tree.
+    # crun doesn't support cgroup v1 alongside a v2 hierarchy.
     if mountpoint -q /sys/fs/cgroup/unified; then umount /sys/fs/cgroup/unified; fi
     printf 'nameserver 10.200.0.1\nsearch cluster.local\noptions ndots:5\n' >resolv.conf
     mount --bind resolv.conf /etc/resolv.conf
@@ -41,7 +41,7 @@ boot() {
     while :; do sleep 3600 & wait $! || :; done
 }
 
-# Without an address of its own, a bridge changes its hardware address as ports come and go.
+# Without an explicit MAC address, a bridge changes its address as ports are added and removed.
 bridge() {
     ip link add "$1" address "02:00:00:00:0${#1}:0$number" type bridge
     ip address add "$2" dev "$1"

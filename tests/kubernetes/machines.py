@@ -1,4 +1,4 @@
-"""A real Kubernetes whose machines are process trees in Linux namespaces. No route leads out of them."""
+"""A real Kubernetes cluster whose machines are process trees in Linux namespaces, with no external route."""
 
 import json
 import os
@@ -9,22 +9,22 @@ from pathlib import Path
 
 SCRIPT = Path(__file__).resolve().with_name("machine.sh")
 NODES = 5
-# A machine on the same switch that is no part of Kubernetes.
+# A machine on the same switch that is not part of the Kubernetes cluster.
 OUTSIDE = 9
 VOLUMES = 30
-# How long a command or a condition may take on a busy machine.
+# Timeout for a command or a condition, sized for a busy machine.
 LIMIT_S = 420
 
 
 def run(*command, fails=False, **options):
-    """Returns what a command prints; with `fails`, demands a failure and returns what the command says."""
+    """Returns a command's stdout. With `fails`, asserts that the command fails and returns stdout and stderr."""
     ended = subprocess.run(command, capture_output=True, text=True, timeout=LIMIT_S, **options)
     assert bool(ended.returncode) == fails, f"{command[-1]}: code {ended.returncode}\n{ended.stdout}{ended.stderr}"
     return ended.stdout + ended.stderr if fails else ended.stdout
 
 
 def wait_for(what, probe):
-    """Returns the first true result of `probe`; a failed assertion in the probe counts as not yet."""
+    """Polls `probe` and returns its first truthy result. A failed assertion in the probe is retried."""
     end, last = time.monotonic() + LIMIT_S, None
     while time.monotonic() < end:
         try:
@@ -43,7 +43,7 @@ def address(number):
 class Machines:
     def __init__(self, root):
         self.root = root
-        # By number: the `unshare` that holds a machine, and the id of the machine's first process.
+        # By machine number: the machine's `unshare` process and the PID of its init process.
         self.running = {}
 
     def start(self):
@@ -60,7 +60,7 @@ class Machines:
         """Describes a volume that every machine can mount, like a network disk."""
         path = self.root / "volumes" / name
         path.mkdir(parents=True)
-        # The kubelet applies no fsGroup to a host's folder.
+        # The kubelet doesn't apply fsGroup to hostPath volumes.
         path.chmod(0o777)
         return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name},
                 "spec": {"capacity": {"storage": "10Gi"}, "accessModes": [access], "storageClassName": "test",
@@ -102,7 +102,7 @@ class Machines:
             holder.wait()
 
     def enter(self, number=0):
-        """Returns what a command begins with that runs on a machine, with none of the caller's settings."""
+        """Returns the command prefix that runs a command on a machine, in a clean environment."""
         return ["nsenter", "--target", self.running[number][1], "--all", f"--wdns={self.root}", "env", "-i",
                 f"PATH={os.environ['PATH']}", f"HOME={self.root}", f"KUBECONFIG={self.root}/kubeconfig"]
 

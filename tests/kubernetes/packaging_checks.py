@@ -1,4 +1,4 @@
-"""Checks of the chart and the packaging that need no cluster. Start them with .ci/chart."""
+"""Chart and packaging checks that don't need a cluster. Run them with .ci/chart."""
 
 import json
 import os
@@ -44,7 +44,7 @@ def variables(values):
 
 def needs(condition, what):
     if not condition:
-        print(f"NOT RUN on this machine: a check of the packaging ({what} is missing)", file=sys.stderr)
+        print(f"NOT RUN on this machine: a packaging check ({what} is missing)", file=sys.stderr)
         raise unittest.SkipTest(what)
 
 
@@ -54,24 +54,24 @@ def setUpModule():
 
 
 class Chart(unittest.TestCase):
-    def test_helm_finds_nothing_to_complain_of(self):
+    def test_helm_lint_passes(self):
         run("helm", "lint", "--strict", CHART)
 
     def test_the_schema_has_every_value_and_every_setting(self):
         self.assertTrue((CHART / "values.schema.json").read_text() == schema.render(), "run UPDATE=1 .ci/chart")
 
-    def test_wrong_values_are_refused_with_the_reason(self):
+    def test_invalid_values_are_rejected_with_a_reason(self):
         for values, reason in [
             ({"replicas": 4}, "choose an odd number"),
             ({"replicsa": 3}, "replicsa"),
             ({"mesh": {"service": {"typ": "NodePort"}}}, "typ"),
             ({"settings": {"PEAT_LOGG": "debug"}}, "PEAT_LOGG"),
             ({"settings": {"PEAT_KEK": "in clear"}}, "PEAT_KEK"),
-            ({"settings": {"PEAT_PEER_BIND": "0.0.0.0:1"}}, "take it out of settings"),
-            ({"tls": {"peer": {"secretName": "mine"}}}, "belong together"),
-            ({"tls": {"peer": {"source": "certManager"}}}, "belong together"),
-            (PUBLIC | {"tls": {"api": {"source": "none"}}}, "would refuse every client"),
-            ({"trustedProxy": {"namespace": "ingress"}}, "belong together"),
+            ({"settings": {"PEAT_PEER_BIND": "0.0.0.0:1"}}, "remove it from settings"),
+            ({"tls": {"peer": {"secretName": "mine"}}}, "must be used together"),
+            ({"tls": {"peer": {"source": "certManager"}}}, "must be used together"),
+            (PUBLIC | {"tls": {"api": {"source": "none"}}}, "would reject every client"),
+            ({"trustedProxy": {"namespace": "ingress"}}, "must be used together"),
             ({"ingress": {"enabled": True}}, "set settings.PEAT_PUBLIC_URL"),
             (PUBLIC | {"httpRoute": {"enabled": True}}, "set httpRoute.parentRefs"),
             ({"maintenance": {"args": ["cluster"]}}, "set replicas to 0"),
@@ -94,7 +94,7 @@ class Chart(unittest.TestCase):
         for values in [UDS, *examples]:
             self.assertLessEqual({name.removesuffix("_FILE") for name in variables(values)}, set(schema.declared_settings()))
 
-    def test_with_your_secrets_the_chart_makes_none(self):
+    def test_the_chart_generates_no_secrets_if_all_are_supplied(self):
         own = {name: {"name": "mine", "key": name} for name in ("PEAT_KEK", "PEAT_ADMIN_TOKEN", "PEAT_CLUSTER_TOKEN")}
         values = {"secretSettings": own, "tls": {"peer": {"source": "certManager", "issuerRef": {"name": "ca"}},
                                                  "api": {"source": "secret", "secretName": "mine"}}}
@@ -104,7 +104,7 @@ class Chart(unittest.TestCase):
         mounted = {source["secret"]["name"] for source in pod(values)["spec"]["volumes"][0]["projected"]["sources"]}
         self.assertEqual(mounted, {"mine", certificate["spec"]["secretName"]})
 
-    def test_the_route_and_the_monitor_lead_to_ports_of_services(self):
+    def test_the_route_and_the_monitor_target_existing_service_ports(self):
         values = PUBLIC | {"httpRoute": {"enabled": True, "parentRefs": [{"name": "edge"}]},
                            "monitoring": {"serviceMonitor": True}}
         services = {service["metadata"]["name"]: service for service in render(values, "Service")}
@@ -151,7 +151,7 @@ class Packages(unittest.TestCase):
                  re.search(r"ARG VERSION=(.*)", Path("Dockerfile").read_text())[1]}
         self.assertEqual(named, {re.search(r'^version = "(.*)"', Path("Cargo.toml").read_text(), re.M)[1]})
 
-    def test_the_zarf_package_holds_all_that_the_chart_refers_to(self):
+    def test_the_zarf_package_contains_everything_the_chart_references(self):
         [component] = read("zarf.yaml")["components"]
         self.assertEqual([Path(chart["localPath"]) for chart in component["charts"]], [CHART])
         rendered = template(UDS)
@@ -161,7 +161,7 @@ class Packages(unittest.TestCase):
 
     def test_zarf_and_uds_files_follow_their_schemas(self):
         folder = Path(os.environ.get("PACKAGE_SCHEMAS", "../shared/schemas"))
-        needs(folder.is_dir(), "the folder PACKAGE_SCHEMAS")
+        needs(folder.is_dir(), "the PACKAGE_SCHEMAS directory")
         for name, document in [("zarf", read("zarf.yaml")), ("uds", read("bundle/uds-bundle.yaml")),
                                ("uds-package", render(UDS, "Package")[0])]:
             jsonschema.validate(document, json.loads((folder / f"{name}.schema.json").read_text()))

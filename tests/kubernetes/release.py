@@ -1,4 +1,4 @@
-"""The chart's release on the test cluster, as an operator sees it."""
+"""The Helm release on the test cluster, from an operator's point of view."""
 
 import json
 import re
@@ -16,7 +16,7 @@ UPGRADE = "helm upgrade peat-gateway chart/peat-gateway --reset-then-reuse-value
 
 
 def manual_blocks():
-    """Returns the manual's shell blocks by their heading and their number below that heading."""
+    """Returns the manual's shell blocks, keyed by heading and index within that section."""
     sections = re.split(r"^##+ (.*)\n", MANUAL.read_text(), flags=re.M)
     return {(heading, number): block
             for heading, text in zip(sections[1::2], sections[2::2])
@@ -31,12 +31,12 @@ class Release(Machines):
         self.blocks_not_run = set(self.blocks)
 
     def manual(self, heading, block=0, before="", **options):
-        """Runs a block of the manual as written. `before` sets what the manual leaves to its reader."""
+        """Runs a block of the manual verbatim. `before` sets the variables that the manual leaves to the reader."""
         self.blocks_not_run.discard((heading, block))
         return self.shell(f"{before}\n{self.blocks[heading, block]}", **options)
 
     def cli_text(self, line):
-        """Runs the command line against the Service, and returns what it prints."""
+        """Runs the CLI against the Service and returns its output."""
         return self.shell(f"'{self.binary}' {line} --url https://{HOST}:8080 --ca ca.crt --token-file admin-token")
 
     def cli(self, line):
@@ -59,21 +59,21 @@ class Release(Machines):
         return [endpoint["targetRef"]["name"] for part in slices for endpoint in part["endpoints"] or []]
 
     def settled(self, replicas=3):
-        """Waits until each pod is a ready voter, nobody else is a member, and the mesh Service leads to the leader."""
+        """Waits until every pod is a ready voter, there are no other members, and the mesh Service routes to the leader."""
         def probe():
             pods = self.get("statefulset peat-gateway")["status"]
             assert pods["replicas"] == pods.get("readyReplicas") == replicas, pods
             status = self.cli("cluster status")
             members = sorted((node["name"], node["voter"], node["reachable"]) for node in status["nodes"])
             assert members == [(f"peat-gateway-{ordinal}", True, True) for ordinal in range(replicas)], members
-            assert self.mesh_endpoints() == [self.leader()], "the mesh Service has other endpoints than the leader"
+            assert self.mesh_endpoints() == [self.leader()], "the leader is not the mesh Service's only endpoint"
             return status
 
         return wait_for(f"{replicas} voters", probe)
 
     @contextmanager
     def load(self, may_fail=False):
-        """Writes and reads meanwhile. No acknowledged write may be lost, and no request may fail unless `may_fail`."""
+        """Runs background load. No acknowledged write may be lost, and no request may fail unless `may_fail` is set."""
         script = Path(__file__).resolve().with_name("load.py")
         clients = subprocess.Popen([*self.enter(), sys.executable, script, HOST, "ca.crt", "admin-token"],
                                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
@@ -83,11 +83,11 @@ class Release(Machines):
         finally:
             report = clients.communicate()[0]
         result = json.loads(report)
-        print(f"    {result['answered']} requests answered, {len(result['failed'])} failed")
+        print(f"    {result['answered']} requests succeeded, {len(result['failed'])} failed")
         assert not result["lost"] and (may_fail or not result["failed"]), result
 
     def probe_pod(self, namespace, name):
-        """Starts a busybox with the label app.kubernetes.io/name=`name`; returns what its commands begin with."""
+        """Starts a busybox pod labeled app.kubernetes.io/name=`name`, and returns the prefix for running commands in it."""
         security = {"runAsNonRoot": True, "runAsUser": 1000, "allowPrivilegeEscalation": False,
                     "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"}}
         self.apply({"apiVersion": "v1", "kind": "Pod",

@@ -1,4 +1,4 @@
-"""Runs scenarios on a real Kubernetes. Start it with .ci/kubernetes, which gets the programs."""
+"""Runs scenarios on a real Kubernetes cluster. Start it with .ci/kubernetes, which installs the dependencies."""
 
 import argparse
 import os
@@ -12,7 +12,7 @@ import images
 import scenarios
 from release import Release
 
-# The clients of the scenarios run on machine 0, outside the pods.
+# The scenarios' clients run on machine 0, outside the pods.
 VALUES = f"""
 image: {{repository: {images.REPOSITORY}}}
 networkPolicy:
@@ -23,12 +23,12 @@ networkPolicy:
 def arguments():
     known = {scenario.__name__: scenario for scenario in scenarios.ALL}
     parser = argparse.ArgumentParser(prog=".ci/kubernetes")
-    parser.add_argument("--binary", type=Path, help="the gateway to test; default: what .ci/release builds")
-    parser.add_argument("--previous", type=Path, help="the gateway to upgrade from; default: what .ci/previous builds")
+    parser.add_argument("--binary", type=Path, help="the gateway binary to test; default: built by .ci/release")
+    parser.add_argument("--previous", type=Path, help="the gateway binary to upgrade from; default: built by .ci/previous")
     parser.add_argument("scenarios", nargs="*", help=f"default: all of install, {', '.join(known)}")
     given = parser.parse_args()
     if unknown := set(given.scenarios) - {"install", *known}:
-        parser.error(f"there is no scenario {', '.join(unknown)}; --help lists the scenarios")
+        parser.error(f"unknown scenario {', '.join(unknown)}; --help lists the scenarios")
     given.scenarios = [known[name] for name in known if name in (given.scenarios or known)]
     return given
 

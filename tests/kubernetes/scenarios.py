@@ -1,4 +1,4 @@
-"""What a platform engineer does to the gateway, and what happens to it. Each scenario leaves three sound pods behind."""
+"""Operational procedures and failures on Kubernetes. Each scenario ends with three healthy pods."""
 
 import json
 import os
@@ -17,7 +17,7 @@ def install(site):
     site.settled()
     assert "violates PodSecurity" in site.shell("kubectl run unrestricted --image localhost/busybox:1", fails=True)
     assert "peat-gateway-2" in site.manual("Runbooks")
-    assert site.cli("org list") == [], "helm test has left its organisation behind"
+    assert site.cli("org list") == [], "helm test did not delete its organization"
     site.cli("org create acme --display-name Acme")
 
 
@@ -46,7 +46,7 @@ def lost_volume(site):
     before = site.settled()
     with site.load():
         site.manual("A volume is lost or damaged", before="POD=peat-gateway-0")
-        # The budget lets the next pod go as soon as the new pod is ready, so the new pod must have its vote by then.
+        # The disruption budget allows the next eviction as soon as the new pod is ready, so it must be a voter by then.
         site.shell("kubectl delete pod peat-gateway-1")
         after = site.settled()
     assert after["cluster_id"] == before["cluster_id"]
@@ -65,7 +65,7 @@ def scale(site):
         site.cli("cluster transfer --to peat-gateway-4")
         site.manual("Scale", 1)
         site.settled(3)
-        assert pod_ids() == before, "scaling has restarted pods"
+        assert pod_ids() == before, "scaling restarted pods"
         # kubectl bypasses the chart's guard on scaling. Scaling up again reuses the volumes of removed nodes.
         site.shell("kubectl scale statefulset peat-gateway --replicas 1")
         site.settled(1)
@@ -86,7 +86,7 @@ def drain(site):
 
 
 def cut_leaders_power(site):
-    """Returns the pod and the machine that have lost power. The machine with the control plane is spared."""
+    """Powers off the leader's machine, never the control plane's, and returns the pod and the machine."""
     pod = next(pod for pod in ("peat-gateway-0", "peat-gateway-1") if site.machine_of(pod))
     site.cli(f"cluster transfer --to {pod}")
     site.settled()
@@ -94,7 +94,7 @@ def cut_leaders_power(site):
     site.power_off(machine)
     began = time.monotonic()
     wait_for("another mesh endpoint", lambda: (found := site.mesh_endpoints()) and pod not in found)
-    print(f"    the mesh Service led to the new leader {time.monotonic() - began:.1f} s after the power cut")
+    print(f"    the mesh Service routed to the new leader {time.monotonic() - began:.1f} s after the power cut")
     return pod, machine
 
 
@@ -130,7 +130,7 @@ def mesh(site):
 
         began, before = time.monotonic(), {name: count(name) for name in formations}
         wait_for(f"changes after {after}", lambda: all(count(name) >= before[name] + 10 for name in formations))
-        print(f"    10 more changes of each device were in the sink {time.monotonic() - began:.1f} s after {after}")
+        print(f"    10 more changes from each device reached the sink {time.monotonic() - began:.1f} s after {after}")
 
     changes_arrive("the start")
     site.cli("cluster transfer")
@@ -196,7 +196,7 @@ def restore(site):
     site.manual("File sinks and backups", 1)
     cluster = site.settled()["cluster_id"]
     site.shell(f"kubectl delete pvc --selector app.kubernetes.io/component=node --wait=false; kubectl delete {NODE_PODS}")
-    wait_for("the empty pods to refuse a second cluster",
+    wait_for("the empty pods to refuse to bootstrap a second cluster",
              lambda: cluster in site.shell("kubectl exec peat-gateway-0 -- peat-gateway ready", fails=True))
     site.manual("Restore a backup")
     site.settled()
@@ -206,7 +206,7 @@ def restore(site):
 def uds(site):
     definition = Path(os.environ.get("PACKAGE_SCHEMAS", "../shared/schemas"), "packages.crd.yaml").resolve()
     if not definition.exists():
-        return "PACKAGE_SCHEMAS names no folder with packages.crd.yaml of UDS Core"
+        return "the PACKAGE_SCHEMAS directory doesn't contain UDS Core's packages.crd.yaml"
     values = Path("bundle/values.yaml").read_text().replace("###ZARF_VAR_DOMAIN###", "uds.example")
     site.shell(f"kubectl create --filename '{definition}'; kubectl wait --for=condition=Established crd/packages.uds.dev")
     site.shell("helm template uds chart/peat-gateway --values - --show-only templates/uds-package.yaml "
@@ -234,6 +234,6 @@ def upgrade(site):
         site.settled()
 
 
-# The scenarios that can be chosen; `install` always runs first.
+# The selectable scenarios; `install` always runs first.
 ALL = [container, restart, delete_leader, lost_volume, scale, drain, lost_machine, mesh, network, lost_quorum, restore,
        uds, reinstall, upgrade]

@@ -7,7 +7,7 @@ from pathlib import Path
 import yaml
 
 CHART = Path("chart/peat-gateway")
-# Settings that would contradict the way in which the chart names its nodes and makes the cluster.
+# Settings that would conflict with how the chart names its nodes and bootstraps the cluster.
 FORBIDDEN = {"PEAT_NODE_NAME", "PEAT_JOIN", "PEAT_INITIAL_PEERS", "PEAT_DISCOVER", "PEAT_EXPECT", "PEAT_BOOTSTRAP"}
 
 
@@ -24,7 +24,7 @@ TEXTS = {"type": "array", "items": TEXT}
 SERVICE_TYPE = {"enum": ["ClusterIP", "NodePort", "LoadBalancer"]}
 ISSUER = closed({"name": TEXT, "kind": TEXT, "group": TEXT})
 SECRET_KEY = closed({"name": TEXT, "key": TEXT})
-# Values whose defaults don't show what is allowed.
+# Rules for values whose constraints can't be inferred from their defaults.
 RULES = {
     "replicas": between(0, 9),
     "image.digest": {"type": "string", "pattern": "^(sha256:[0-9a-f]{64})?$"},
@@ -83,7 +83,7 @@ def describe(default, path, rules):
 
 def render():
     schema = describe(yaml.safe_load((CHART / "values.yaml").read_text()), "", RULES | setting_rules())
-    # Helm hands `global` to every chart that another chart depends on.
+    # Helm passes `global` to every subchart.
     schema["properties"]["global"] = {"type": "object"}
     head = {
         "$schema": "http://json-schema.org/draft-07/schema#",
@@ -91,5 +91,5 @@ def render():
         "definitions": {"secretKey": SECRET_KEY | {"required": ["name", "key"]}},
     }
     text = json.dumps(head | schema, indent=2)
-    # An object without objects in it stands on one line.
+    # Print objects that have no nested objects on one line.
     return re.sub(r"\{\n[^{}]*\}", lambda leaf: " ".join(leaf[0].split()), text) + "\n"

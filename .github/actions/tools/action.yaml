@@ -1,5 +1,5 @@
 name: Tools
-description: Gives a Debian container what the scripts in .ci don't install themselves
+description: Installs the tools that the .ci scripts need in a Debian container but don't install themselves
 
 runs:
   using: composite

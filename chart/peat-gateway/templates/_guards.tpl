@@ -1,47 +1,47 @@
-{{/* Refuses values that are each valid and together wrong. */}}
+{{/* Rejects invalid combinations of individually valid values. */}}
 {{- define "peat.guards" -}}
 {{- $name := include "peat.name" . }}
 {{- $replicas := int .Values.replicas }}
 {{- if gt (len $name) 45 }}
-{{- fail (printf "the name %s leaves no room for the names of its pods and Services: choose a shorter release name" $name) }}
+{{- fail (printf "the name %s is too long to derive pod and Service names from: choose a shorter release name" $name) }}
 {{- end }}
 {{- if and $replicas (eq (mod $replicas 2) 0) }}
-{{- fail (printf "%d replicas survive no more failures than %d: choose an odd number" $replicas (sub $replicas 1)) }}
+{{- fail (printf "%d replicas tolerate no more failures than %d: choose an odd number" $replicas (sub $replicas 1)) }}
 {{- end }}
 
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int }}
 {{- if and $replicas $running (ne $replicas $running) }}
 {{- if not .Values.followStatefulSet }}
-{{- fail "the members can't follow another number of replicas: set followStatefulSet to true first" }}
+{{- fail "cluster membership can't follow a change in the replica count: set followStatefulSet to true first" }}
 {{- end }}
 {{- if le (mul $replicas 2) $running }}
-{{- fail (printf "%d of %d nodes are no quorum, so a failure while the others leave would stop the cluster: keep more than half of the replicas in each step" $replicas $running) }}
+{{- fail (printf "%d of %d nodes have no quorum, so a failure while the others are being removed would stop the cluster: keep more than half of the replicas in each step" $replicas $running) }}
 {{- end }}
 {{- end }}
 
 {{- range $variable, $_ := include "peat.derivedSettings" . | fromYaml }}
 {{- if hasKey $.Values.settings $variable }}
-{{- fail (printf "the chart sets %s from its other values: take it out of settings" $variable) }}
+{{- fail (printf "the chart derives %s from other values: remove it from settings" $variable) }}
 {{- end }}
 {{- end }}
 
 {{- range $use, $tls := .Values.tls }}
 {{- if ne (eq $tls.source "secret") (not (empty $tls.secretName)) }}
-{{- fail (printf "tls.%s: the source secret and secretName belong together: set both or neither" $use) }}
+{{- fail (printf "tls.%s: source=secret and secretName must be used together: set both or neither" $use) }}
 {{- end }}
 {{- if ne (eq $tls.source "certManager") (not (empty $tls.issuerRef)) }}
-{{- fail (printf "tls.%s: the source certManager and issuerRef belong together: set both or neither" $use) }}
+{{- fail (printf "tls.%s: source=certManager and issuerRef must be used together: set both or neither" $use) }}
 {{- end }}
 {{- end }}
 {{- $settings := .Values.settings }}
 {{- $proxy := .Values.trustedProxy }}
 {{- if ne (empty $proxy.namespace) (empty $proxy.podLabels) }}
-{{- fail "trustedProxy: namespace and podLabels belong together: set both or neither" }}
+{{- fail "trustedProxy: namespace and podLabels must be used together: set both or neither" }}
 {{- end }}
 {{- if and (eq .Values.tls.api.source "none") (not (or $proxy.namespace $settings.PEAT_TRUSTED_PROXIES $settings.PEAT_TRUSTED_PROXY_NAMES $settings.PEAT_ALLOW_PLAIN_HTTP)) }}
-{{- fail "without a certificate the API would refuse every client: set trustedProxy to the pods that speak TLS for it" }}
+{{- fail "without a certificate the API would reject every client: set trustedProxy to the pods that terminate TLS for it" }}
 {{- end }}
 {{- if and .Values.maintenance.args $replicas }}
-{{- fail "maintenance works on the volume of a stopped cluster: set replicas to 0, or maintenance.args to []" }}
+{{- fail "maintenance requires a stopped cluster: set replicas to 0, or maintenance.args to []" }}
 {{- end }}
 {{- end }}

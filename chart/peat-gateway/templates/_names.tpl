@@ -2,7 +2,7 @@
 {{ contains .Chart.Name .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name .Chart.Name) }}
 {{- end }}
 
-{{/* The host names of the API's Service and of the headless Service. */}}
+{{/* Host names of the API Service and the headless Service. */}}
 {{- define "peat.apiHost" -}}
 {{ include "peat.name" . }}.{{ .Release.Namespace }}.svc
 {{- end }}
@@ -14,7 +14,7 @@
 {{ (required "an ingress, a route and UDS need a host: set settings.PEAT_PUBLIC_URL to https://HOST" .Values.settings.PEAT_PUBLIC_URL | urlParse).hostname }}
 {{- end }}
 
-{{/* The headless Service in the proxy's namespace, which releases of several namespaces may share. */}}
+{{/* Name of the headless Service in the proxy's namespace. Releases in several namespaces may share that proxy. */}}
 {{- define "peat.proxyService" -}}
 {{ include "peat.name" . }}-proxy-{{ sha256sum .Release.Namespace | trunc 8 }}
 {{- end }}
@@ -23,13 +23,13 @@
 {{ eq .Values.tls.api.source "none" | ternary "http" "https" }}
 {{- end }}
 
-{{/* Takes the root and "peer" or "api". */}}
+{{/* Arguments: the root context, and "peer" or "api". */}}
 {{- define "peat.tlsSecret" -}}
 {{- $tls := get (first .).Values.tls (last .) -}}
 {{ eq $tls.source "secret" | ternary $tls.secretName (printf "%s-%s-tls" (include "peat.name" (first .)) (last .)) }}
 {{- end }}
 
-{{/* Where each secret setting comes from, as YAML: the chart's own Secrets unless the values name others. */}}
+{{/* The source of each secret setting, as YAML. Defaults to the Secrets that the chart generates. */}}
 {{- define "peat.secretSettings" -}}
 {{- $all := deepCopy .Values.secretSettings }}
 {{- range $variable, $key := dict "PEAT_ADMIN_TOKEN" "admin-token" "PEAT_CLUSTER_TOKEN" "cluster-token" "PEAT_KEK" "kek" }}
@@ -50,7 +50,7 @@ app.kubernetes.io/instance: {{ quote .Release.Name }}
 app.kubernetes.io/component: node
 {{- end }}
 
-{{/* The namespace and the labels; a template may add labels below. */}}
+{{/* The namespace and common labels. The caller may append more labels. */}}
 {{- define "peat.metadata" -}}
 namespace: {{ quote .Release.Namespace }}
 labels:

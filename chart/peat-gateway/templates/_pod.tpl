@@ -1,4 +1,4 @@
-{{/* What all pods of the chart have in common. */}}
+{{/* Fields shared by all pods in the chart. */}}
 {{- define "peat.pod" -}}
 enableServiceLinks: false
 securityContext: {{ toJson .Values.podSecurityContext }}
@@ -7,7 +7,7 @@ nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
 {{- end }}
 
-{{/* What all containers of the chart have in common. */}}
+{{/* Fields shared by all containers in the chart. */}}
 {{- define "peat.container" -}}
 {{- with .Values.image -}}
 image: "{{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ .tag | default $.Chart.AppVersion }}{{ end }}"
@@ -22,8 +22,8 @@ securityContext:
 {{- end }}
 
 {{/*
-The settings that follow from other values, as YAML. With followStatefulSet none depends on the number of replicas, so
-scaling restarts no pod.
+Settings derived from other values, as YAML. With followStatefulSet, none of them depends on the replica count, so
+scaling doesn't restart any pods.
 */}}
 {{- define "peat.derivedSettings" -}}
 {{- $peers := include "peat.peersHost" . -}}
@@ -64,7 +64,7 @@ PEAT_BACKUP_DIR: /backups
 {{- end }}
 {{- end }}
 
-{{/* A setting's value as text. Helm reads numbers as floats, and would print 86400000 as 8.64e+07. */}}
+{{/* Formats a setting's value as a string. Helm parses numbers as floats and would print 86400000 as 8.64e+07. */}}
 {{- define "peat.settingText" -}}
 {{ if kindIs "slice" . }}{{ join "," . }}{{ else if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
 {{- end }}

@@ -7,7 +7,7 @@ metadata:
   annotations: {{ toJson .Values.serviceAccount.annotations }}
 {{- if .Values.followStatefulSet }}
 ---
-# The leader writes the cluster's id here. While the id stands here, empty volumes make no second cluster.
+# The leader records the cluster ID here, which stops pods with empty volumes from bootstrapping a second cluster.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -28,7 +28,7 @@ rules:
     resources: [configmaps]
     resourceNames: [{{ $name }}-cluster]
     verbs: [get, patch]
-  # For the leader's label. All possible pods are named, so that `kubectl scale` needs no other Role.
+  # Needed to set the leader label. Lists every possible pod so that `kubectl scale` works without changing the Role.
   - apiGroups: [""]
     resources: [pods]
     resourceNames:

@@ -18,7 +18,7 @@ spec:
   privateKey: {algorithm: ECDSA, rotationPolicy: Always}
   usages: [digital signature, server auth{{ if eq $use "peer" }}, client auth{{ end }}]
 {{- else if eq $tls.source "chart" }}
-{{- /* The authority is made once; the certificate again whenever its names change. */}}
+{{- /* The CA is generated once. The certificate is reissued whenever its DNS names change. */}}
 {{- $found := lookup "v1" "Secret" $.Release.Namespace $secret }}
 {{- $data := dig "data" dict $found }}
 {{- if ne (dig "metadata" "annotations" "peat-gateway/names" "" $found) (join "," $names) }}

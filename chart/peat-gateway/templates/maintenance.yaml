@@ -1,5 +1,5 @@
 {{- if .Values.maintenance.args }}
-# A Job can't be changed, so each revision of the release has its own.
+# Jobs are immutable, so each release revision gets its own.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -10,7 +10,7 @@ metadata:
     # Volumes outlive a release, and are useless without these secrets.
     helm.sh/resource-policy: keep
 {{- if eq $variable "PEAT_KEK" }}
-# Tools that render without a cluster make a new key each time. The API server refuses to overwrite the first key.
+# Tools that render without cluster access generate a new key each time. This stops them from overwriting the first key.
 immutable: true
 {{- end }}
 data:

@@ -21,7 +21,7 @@ metadata:
     app.kubernetes.io/component: peers
 spec:
   clusterIP: None
-  # Pods must find each other to become ready.
+  # Pods must discover each other before they can become ready.
   publishNotReadyAddresses: true
   selector: {{- include "peat.nodeLabels" . | nindent 4 }}
   ports:
@@ -41,7 +41,7 @@ spec:
   {{- if ne $service.type "ClusterIP" }}
   externalTrafficPolicy: {{ $service.externalTrafficPolicy }}
   {{- end }}
-  # The label alone decides: a leader that drains observes meshes until it hands leadership on.
+  # Select by label only: a draining leader keeps observing meshes until it transfers leadership.
   publishNotReadyAddresses: true
   selector: {{- include "peat.nodeLabels" . | nindent 4 }}
     peat-gateway/leader: "true"
@@ -65,7 +65,7 @@ metadata:
   labels: {{- include "peat.releaseLabels" . | nindent 4 }}
 spec:
   clusterIP: None
-  # A proxy is trusted from before its first request until after its last one.
+  # A proxy must be trusted before its first request and until after its last, regardless of readiness.
   publishNotReadyAddresses: true
   selector: {{ toJson .Values.trustedProxy.podLabels }}
 {{- end }}

@@ -10,7 +10,7 @@ metadata:
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-peers
-  # No pod is ready before a quorum runs, so no pod may wait for the one before it.
+  # No pod becomes ready until a quorum is running, so pods can't wait for their predecessors.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "peat.nodeLabels" . | nindent 6 }}
@@ -27,7 +27,7 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ quote . }}
       {{- end }}
-      # The lead time, and a minute to drain and, after scaling down, to leave the cluster.
+      # The drain lead time, plus one minute to drain and, after a scale-down, to leave the cluster.
       terminationGracePeriodSeconds: {{ add 60 (div (int .Values.settings.PEAT_DRAIN_LEAD_MS) 1000) }}
       {{- $selector := dict "matchLabels" (include "peat.nodeLabels" . | fromYaml) }}
       {{- $machine := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector }}
@@ -74,7 +74,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # An election is over before three probes have failed, so it takes no pod out of the Service.
+          # An election completes before three probes fail, so it doesn't remove any pod from the Service.
           readinessProbe:
             httpGet: {path: /readyz, port: api, scheme: {{ $scheme }}}
             periodSeconds: 2

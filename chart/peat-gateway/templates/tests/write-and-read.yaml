@@ -1,4 +1,4 @@
-{{- /* One command of the test; takes the root, the container's name and the arguments. */}}
+{{- /* One test step. Arguments: the root context, the container name and the command line. */}}
 {{- define "peat.testStep" }}
 {{- $root := first . -}}
 - name: {{ index . 1 }}
@@ -11,7 +11,7 @@
     {{- if include "peat.servesPods" $root }}
     - {name: PEAT_URL, value: "{{ include "peat.scheme" $root }}://{{ include "peat.apiHost" $root }}:{{ $root.Values.service.port }}"}
     {{- else }}
-    - {name: PEAT_URL, value: {{ required "clients reach the API through the proxy only: set settings.PEAT_PUBLIC_URL" $root.Values.settings.PEAT_PUBLIC_URL | quote }}}
+    - {name: PEAT_URL, value: {{ required "the API is only reachable through the proxy: set settings.PEAT_PUBLIC_URL" $root.Values.settings.PEAT_PUBLIC_URL | quote }}}
     {{- end }}
     {{- if ne $root.Values.tls.api.source "none" }}
     - {name: PEAT_CA, value: /etc/peat-gateway/tls.crt}
@@ -32,11 +32,11 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   {{- include "peat.pod" . | nindent 2 }}
-  # A network policy may admit a new pod only after its first try.
+  # A network policy may not take effect for a new pod until after its first attempt.
   restartPolicy: OnFailure
   activeDeadlineSeconds: 180
   automountServiceAccountToken: false
-  # Init containers run in turn, so the test needs no shell in the image.
+  # Init containers run sequentially, so the test doesn't need a shell in the image.
   initContainers:
     {{- include "peat.testStep" (list . "write" "org create test-$(RUN) --display-name helm-test") | nindent 4 }}
     {{- include "peat.testStep" (list . "read" "org get test-$(RUN)") | nindent 4 }}
