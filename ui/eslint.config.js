@@ -16,11 +16,11 @@ export default [
         'error',
         ...['innerHTML', 'outerHTML', 'insertAdjacentHTML'].map((property) => ({
           property,
-          message: 'Text stays text.',
+          message: 'Render text as text, never as HTML.',
         })),
       ],
       'svelte/no-at-html-tags': 'error',
-      // Links are API paths behind a fixed prefix; src/lib/address.ts builds them.
+      // Links are API paths under a fixed prefix; src/lib/address.ts builds them.
       'svelte/no-navigation-without-resolve': 'off',
     },
   },

@@ -1,12 +1,12 @@
 import { resolve } from 'node:path';
 import { defineConfig } from '@playwright/test';
 
-// Tests wait for conditions. The limits are generous, so that a slow machine only takes longer.
+// Tests wait for conditions. The timeouts are generous, so that a slow machine doesn't cause failures.
 export default defineConfig({
   testDir: 'tests',
   testMatch: '*.spec.ts',
   snapshotPathTemplate: 'tests/pictures/{arg}{ext}',
-  // Each worker has its own cluster. One uses the processors while the other waits for an election.
+  // Each worker has its own cluster. One uses the CPU while the other waits for an election.
   workers: 2,
   fullyParallel: true,
   maxFailures: 5,

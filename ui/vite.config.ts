@@ -4,10 +4,10 @@ import { Balancer } from './tests/support/balancer.ts';
 
 // With older targets, the build would rewrite `light-dark()` and break the theme switch.
 const BROWSERS = ['chrome123', 'firefox135', 'safari18.4'];
-/** The ports of the nodes on this machine: those of PEAT_URL, or else those of `.ci/dev`. */
+/** Ports of the local nodes: from PEAT_URL if it is set, otherwise the ports of `.ci/dev`. */
 const DEV_PORTS = process.env.PEAT_URL?.match(/(?<=:)\d+/g)?.map(Number) ?? [8080, 8081, 8082];
 
-/** Sends the API requests of `npm run dev` to the nodes in turn. */
+/** Proxies the API requests of `npm run dev` to the nodes, round-robin. */
 const balance: Plugin = {
   name: 'balance',
   configureServer(server) {

@@ -1,4 +1,4 @@
-// Turns the built page into what the gateway embeds: two encodings and the Content-Security-Policy.
+// Packages the built page for embedding in the gateway: two encodings and the Content-Security-Policy.
 
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -15,7 +15,7 @@ function hashes(pattern) {
   return found.map((hash) => `'sha256-${hash}'`).join(' ');
 }
 
-/** Cargo recompiles the gateway when a file's time changes, so equal bytes are not written again. */
+/** Skips unchanged files, because Cargo recompiles the gateway when a file's mtime changes. */
 function writeIfChanged(name, bytes) {
   const path = `dist/site/${name}`;
   if (!existsSync(path) || !readFileSync(path).equals(bytes)) writeFileSync(path, bytes);
@@ -37,10 +37,11 @@ const policy = [
 
 const brotli = brotliCompressSync(page);
 const kib = Math.ceil(brotli.length / 1024);
-if (kib > BROTLI_KIB_MAX) throw new Error(`the UI has ${kib} KiB in brotli, the budget is ${BROTLI_KIB_MAX}`);
+if (kib > BROTLI_KIB_MAX)
+  throw new Error(`the UI is ${kib} KiB with brotli; the budget is ${BROTLI_KIB_MAX}`);
 
 mkdirSync('dist/site', { recursive: true });
 writeIfChanged('index.html.br', brotli);
 writeIfChanged('index.html.gz', gzipSync(page, { level: 9 }));
 writeIfChanged('policy', Buffer.from(policy));
-console.log(`the UI has ${kib} KiB in brotli`);
+console.log(`the UI is ${kib} KiB with brotli`);

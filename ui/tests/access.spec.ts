@@ -25,45 +25,45 @@ function samlMetadata(certificate: string, url: string): string {
   </EntityDescriptor>`;
 }
 
-test('providers and admission rules are set up and tried out', async ({ user, site }) => {
+test('providers and admission rules can be created and tested', async ({ user, site }) => {
   needs(PROVIDER, 'an OpenID provider');
   await user.enter(site, '/orgs/acme/idps');
   await user.act('New provider', {
-    Id: 'staff',
+    ID: 'staff',
     'Used for': 'devices',
     'Issuer URL': site.issuer,
-    'Client id': 'gateway',
+    'Client ID': 'gateway',
     'Client secret': 'provider-client-secret',
   });
   await user.click('Check');
-  await user.sees('The provider works');
-  await user.act('Change…', { 'Name on the sign-in page': 'Acme staff' });
+  await user.sees('Provider check passed');
+  await user.act('Edit…', { 'Name on the sign-in page': 'Acme staff' });
   await user.sees('Acme staff');
   await user.click(user.link('Admission rules'));
-  await user.act('New rule', { Label: 'Pilots', Claim: 'groups', 'Has the value': 'pilots' });
-  await user.act('Change…', { Tier: 'Edge' });
+  await user.act('New rule', { Label: 'Pilots', Claim: 'groups', Value: 'pilots' });
+  await user.act('Edit…', { Tier: 'Edge' });
   await user.sees('allow as edge');
   await user.fill('Formation', 'field');
-  await user.fill('Proof', '{"groups": ["pilots"]}');
+  await user.fill('Credential', '{"groups": ["pilots"]}');
   await user.click('Check');
   await user.sees(/^Admitted\.$/);
 });
 
-test('a viewer sees what is not allowed, and why', async ({ user, site, page }) => {
+test('a viewer sees which actions are denied, and why', async ({ user, site, page }) => {
   await user.enter(site, '/access/tokens');
-  await user.act('New API token', { Name: 'dashboard', Organisation: 'acme' });
-  await user.click('I have it');
+  await user.act('New API token', { Name: 'dashboard', Organization: 'acme' });
+  await user.click('I have saved it');
   await user.act(user.row('dashboard').getByText('Rotate…'));
   const token = await user.dialog.locator('pre').innerText();
-  await user.click('I have it');
+  await user.click('I have saved it');
   await user.click(user.link(/^Your session/));
   await user.click('Sign out');
   await user.fill(/API token/, token);
   await user.click('Sign in');
-  await user.click(user.link('Organisations'));
+  await user.click(user.link('Organizations'));
   await user.jump(FIELD);
   await user.button('Suspend').press('Enter');
-  await user.sees(/needs the permission formation:update/);
+  await user.sees(/Requires the formation:update permission/);
   await expect(page.getByRole('link', { name: /^(Cluster|Access|Documents)$/ })).toHaveCount(0);
   await user.jump(`${FIELD}/documents`);
   await user.sees(/document:read.*document-reader/);
@@ -72,7 +72,7 @@ test('a viewer sees what is not allowed, and why', async ({ user, site, page }) 
 test('a SAML provider is created from its metadata, disabled and deleted', async ({ user, site }) => {
   await user.enter(site, `/orgs/${await site.organization()}/idps`);
   await user.click('New provider');
-  await user.fillAll({ Id: 'staff', Kind: 'saml' });
+  await user.fillAll({ ID: 'staff', Kind: 'saml' });
   await user.fill(/metadata/, 'not metadata');
   await user.click('Create');
   await expect(user.field(/metadata/)).toHaveAttribute('aria-invalid', 'true');
@@ -80,18 +80,18 @@ test('a SAML provider is created from its metadata, disabled and deleted', async
   await user.submit();
   await user.sees('URL for metadata');
   await user.click('Check');
-  await user.sees('The provider works');
-  await user.click('Change…');
+  await user.sees('Provider check passed');
+  await user.click('Edit…');
   await user.fill('Name on the sign-in page', 'Staff portal');
   await inspect(user, 'saml-provider');
   await user.submit();
   await user.act('Disable…');
   await expect(user.row('Staff portal')).toContainText('disabled');
   await user.act('Delete…', { 'Type staff to confirm': 'staff' });
-  await user.sees('No provider yet');
+  await user.sees('No providers yet');
 });
 
-test('a certificate provider keeps its settings through a change, and its command lines work', async ({
+test('a certificate provider keeps its settings after an edit, and its CLI commands work', async ({
   user,
   site,
 }) => {
@@ -99,17 +99,17 @@ test('a certificate provider keeps its settings through a change, and its comman
   await user.enter(site, providers);
   await user.click('New provider');
   await user.fillAll({
-    Id: 'cards',
+    ID: 'cards',
     Kind: 'certificate',
     'Used for': 'devices',
-    'Trusted authorities, as PEM': await newAuthority(site),
-    'Name from': 'edipi',
+    'Trusted CA certificates (PEM)': await newAuthority(site),
+    'Name source': 'edipi',
   });
   await user.click(user.dialog.getByText('More settings'));
   await inspect(user, 'certificate-provider');
-  await user.fillAll({ 'Grace while offline': '2 h', Names: '1234567890: ann@example.com' });
+  await user.fillAll({ 'Offline grace period': '2 h', Names: '1234567890: ann@example.com' });
   await user.submit();
-  await user.act('Change…', { 'Revocation check': 'off' });
+  await user.act('Edit…', { 'Revocation check': 'off' });
   expect(await site.api('GET', `${providers}/cards`)).toMatchObject({
     name_from: 'edipi',
     revocation: 'off',
@@ -119,11 +119,11 @@ test('a certificate provider keeps its settings through a change, and its comman
   await user.actByCommand(site, 'Disable…');
   await expect(user.row('cards')).toContainText('disabled');
   await user.actByCommand(site, 'Delete…');
-  await user.sees('No provider yet');
+  await user.sees('No providers yet');
 });
 
 for (const way of ['button', 'command line'])
-  test(`roles, API tokens and rules are made and withdrawn by each dialog's ${way}`, async ({
+  test(`roles, API tokens and rules are created and removed with each dialog's ${way}`, async ({
     user,
     site,
   }) => {
@@ -131,46 +131,46 @@ for (const way of ['button', 'command line'])
       way === 'button' ? user.act(opener, values) : user.actByCommand(site, opener, values);
     const org = await site.organization();
     await user.enter(site, `/access?org_id=${org}`);
-    // The field is a list only once the providers are known.
+    // The field becomes a dropdown only after the providers have loaded.
     await user.click('Grant…');
-    await expect(user.field('Signs in with')).toHaveValue('sso');
+    await expect(user.field('Identity provider')).toHaveValue('sso');
     await user.click('Cancel');
-    await act('Grant…', { Name: 'night shift', 'Is a': 'group', Role: 'org-operator' });
+    await act('Grant…', { Name: 'night shift', 'Subject type': 'group', Role: 'org-operator' });
     await expect(user.row('night shift')).toContainText(/group, sso.*org-operator/);
     await act('Revoke…', { Reason: "it's over" });
-    await user.sees('No role is granted');
+    await user.sees('No roles granted');
     expect(await site.api('GET', `/orgs/${org}/audit?text=it's over`)).toHaveLength(1);
 
     await user.click(user.link('API tokens'));
     await act('New API token', {
       Name: 'deploy',
       'Valid for': '20 d 12 h',
-      'From networks': '10.0.0.0/8, 127.0.0.0/8',
+      'Allowed networks': '10.0.0.0/8, 127.0.0.0/8',
     });
-    if (way === 'button') await user.click('I have it');
+    if (way === 'button') await user.click('I have saved it');
     await expect(user.row('deploy')).toContainText(/10.0.0.0\/8, 127.0.0.0\/8.*in 20 d/);
     await act('Rotate…');
-    if (way === 'button') await user.click('I have it');
+    if (way === 'button') await user.click('I have saved it');
     await act('Revoke…');
-    await user.sees('No API token yet');
+    await user.sees('No API tokens yet');
 
     await user.jump(`/orgs/${org}/policy-rules`);
     await act('New rule', {
       Label: 'Pilots',
       Claim: 'groups',
-      'Has the value': 'pilots',
+      Value: 'pilots',
       Tier: 'Edge',
       'May relay': 'on',
-      'May enrol others': 'on',
+      'May enroll others': 'on',
     });
-    await user.sees('allow as edge; may relay, enrol others');
-    await act('Change…', { Effect: 'deny' });
+    await user.sees('allow as edge; may relay, enroll others');
+    await act('Edit…', { Effect: 'deny' });
     await expect(user.row('Pilots')).toContainText(/pilots.*deny/);
     await act('Delete…');
-    await user.sees('No rule yet');
+    await user.sees('No rules yet');
   });
 
-test('under the two-person rule, an act waits until a second person has approved it', async ({
+test('the two-person rule blocks an action until a second person approves it', async ({
   user,
   site,
   browser,
@@ -182,16 +182,16 @@ test('under the two-person rule, an act waits until a second person has approved
     await user.act('Delete…', { [`Type ${org} to confirm`]: org });
   };
   await user.enter(site, `/orgs/${org}/approvals`);
-  await user.act('Switch on…');
-  await user.act('Switch off…');
+  await user.act('Enable…');
+  await user.act('Disable…');
   await user.actByCommand(site, user.field('Reason'), { Reason: 'too slow' });
   await user.click('Withdraw');
-  await user.sees('Nobody has asked');
+  await user.sees('No approval requests');
   await deleteIt();
   await user.sees('A second person must approve');
   await user.fill('Reason', 'contract ended');
   await user.submit();
-  await expect(user.row('contract ended')).toContainText('waits');
+  await expect(user.row('contract ended')).toContainText('pending');
   await expect(user.button('Approve…')).toHaveCount(0);
 
   const ann = new User(await browser.newPage());
@@ -202,5 +202,5 @@ test('under the two-person rule, an act waits until a second person has approved
   await ann.page.close();
   await user.sees(/approved by .*ann@example.com/);
   await deleteIt();
-  await user.sees(`${org} is deleted`);
+  await user.sees(`Deleted ${org}`);
 });

@@ -1,11 +1,11 @@
-// Acts that change a cluster itself. Each test has nodes of its own.
+// Actions that change the cluster itself. Each test has its own nodes.
 
 import { randomBytes } from 'node:crypto';
 import { BINARY } from './support/cluster';
 import { inspect } from './support/looks';
 import { expect, test } from './support/test';
 
-test('waiting nodes become a cluster by init, join, add and promote, and a dead one is removed', async ({
+test('waiting nodes form a cluster with init, join, add and promote, and a dead node is removed', async ({
   user,
   spare,
   page,
@@ -20,28 +20,28 @@ test('waiting nodes become a cluster by init, join, add and promote, and a dead 
   await spare.startMissing(BINARY, 'livez');
   const [first, second, third] = spare.nodes;
   await page.goto(`http://127.0.0.1:${first.port}/_/cluster`);
-  await user.sees('belongs to no cluster');
+  await user.sees('is not part of a cluster');
   await inspect(user, 'no-cluster');
-  // No majority confirms reads here, which must not disable the acts that make one.
+  // There is no quorum to confirm reads yet, which must not disable the actions that create a cluster.
   await user.sees(/^Stale$/);
-  await user.act('Make a new cluster…');
+  await user.act('Create a cluster…');
   await user.sees('1 of 1 voter up');
 
   await user.click('Add a node…');
-  await user.fillAll({ 'Peer address': third.peer, 'No vote until it is promoted by hand': 'on' });
+  await user.fillAll({ 'Peer address': third.peer, 'Keep as a learner until promoted manually': 'on' });
   await inspect(user, 'add-node');
   await user.submit();
   await page.goto(`http://127.0.0.1:${second.port}/_/cluster`);
-  await user.act('Join a cluster…', { 'Peer addresses of members': first.peer });
+  await user.act('Join a cluster…', { 'Peer addresses of existing members': first.peer });
 
   for (const [index, { name }] of [second, third].entries()) {
     await expect(user.row(name)).toContainText('learner');
-    await expect(user.row(name).locator('[data-label=Behind]')).toHaveText('0');
+    await expect(user.row(name).locator('[data-label=Lag]')).toHaveText('0');
     await user.click(user.link(name));
     await user.act('Promote…');
     await user.click(user.link('Cluster'));
     await user.sees(`${index + 2} of ${index + 2} voters up`);
-    await expect(page.getByText('A change of members is under way')).toBeHidden();
+    await expect(page.getByText('A membership change is in progress')).toBeHidden();
   }
 
   await spare.kill((node) => node === third);
@@ -50,7 +50,7 @@ test('waiting nodes become a cluster by init, join, add and promote, and a dead 
   await user.sees('2 of 2 voters up');
 });
 
-test('a downloaded snapshot is restored and released, and its secrets move to a new key', async ({
+test('a downloaded snapshot is restored and released, and its secrets are rewrapped with a new key', async ({
   user,
   spare,
   page,
@@ -81,7 +81,7 @@ test('a downloaded snapshot is restored and released, and its secrets move to a 
 
   const { configured } = await spare.api('GET', '/cluster/keys');
   await user.jump('/cluster/keys');
-  await user.sees('seals once you rotate');
+  await user.sees('becomes active after rotation');
   await expect(user.row('node-1')).toContainText(configured);
   await user.click('Rotate…');
   await inspect(user, 'rotate');

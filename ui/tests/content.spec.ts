@@ -91,7 +91,7 @@ test('a formation over its document quota shows as incomplete, also on the overv
 
     await user.enter(site);
     await user.sees(`Formation ${org_id}/hill is incomplete`);
-    await expect(page.getByText('Nothing needs you.')).toHaveCount(0);
+    await expect(page.getByText('Nothing needs attention.')).toHaveCount(0);
   } finally {
     // An incomplete formation would show on the overview of later tests.
     await north.stop();
@@ -106,7 +106,7 @@ test('connected devices are named before an action disconnects them', async ({ u
   const connected = async () => (await site.api('GET', `${path}/affected-devices`)).length;
   await eventually(async () => expect(await connected()).toBe(1));
   await user.enter(site, path);
-  await user.act('Change…', { 'Take changes from': 'certified devices only' });
+  await user.act('Edit…', { 'Accept changes from': 'certified devices only' });
   await user.sees(/This disconnects 1 device: \w{12} \(127/);
   await user.click('Cancel');
   expect((await site.api('GET', path)).enrollment.mesh_access).toBe('automatic');

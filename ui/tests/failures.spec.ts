@@ -3,7 +3,11 @@ import { COAST, FIELD, PROVIDER } from './support/site';
 import { expect, needs, test } from './support/test';
 import { signInAtProvider } from './support/user';
 
-test('tabs share one stream, which outlives its node and its tab', async ({ user, site, context }) => {
+test('tabs share one stream, which survives the loss of its node and its tab', async ({
+  user,
+  site,
+  context,
+}) => {
   await user.enter(site);
   await expect.poll(() => site.balancer.streams.size).toBe(1);
   const other = await context.newPage();
@@ -20,21 +24,21 @@ test('tabs share one stream, which outlives its node and its tab', async ({ user
   await showsNewDevice();
 });
 
-test('where a proxy swallows the stream, the page says so and asks instead', async ({ user, site }) => {
+test('if a proxy buffers the stream, the page reports it and polls instead', async ({ user, site }) => {
   site.balancer.swallowsStreams = true;
   await user.enter(site, `${COAST}/certificates`);
   await user.sees('Every 5 s');
   await user.sees((await site.certify(site.name('buoy'))).node_id);
 });
 
-test('once all nodes serve another UI, the next link loads it', async ({ user, site, page }) => {
+test('once all nodes serve a new UI, the next link click loads it', async ({ user, site, page }) => {
   const first = page.waitForResponse((response) => response.request().method() === 'HEAD');
   await user.enter(site, '/help');
   await first;
   await page.route('**/_/', (route) => route.fulfill({ headers: { etag: '"newer"' } }));
   let loads = 0;
   page.on('load', () => loads++);
-  // The page compares whenever its stream is opened anew.
+  // The page checks for a new UI whenever its stream reconnects.
   site.balancer.cutStreams();
   await eventually(async () => {
     await user.click(user.link(page.url().endsWith('/help') ? 'Access' : 'Help'));
@@ -42,7 +46,7 @@ test('once all nodes serve another UI, the next link loads it', async ({ user, s
   });
 });
 
-test('a token whose answer was lost is revoked and made anew, and its secret is kept nowhere', async ({
+test('a token whose response was lost is revoked and recreated, and its secret is never stored', async ({
   user,
   site,
   page,
@@ -50,11 +54,11 @@ test('a token whose answer was lost is revoked and made anew, and its secret is 
   await user.enter(site, `${COAST}/tokens`);
   site.balancer.losesNextAnswer = true;
   await user.act('New token', { Label: 'lost once' });
-  await user.sees('lost on the way');
+  await user.sees('lost in transit');
   await page.keyboard.press('Escape');
   await page.keyboard.press('Escape');
   const secret = await user.dialog.locator('pre').first().innerText();
-  await user.click('I have it');
+  await user.click('I have saved it');
   await expect(user.row('lost once')).toHaveCount(2);
   await expect(user.row('lost once').filter({ hasText: 'revoked' })).toHaveCount(1);
   expect(
@@ -64,7 +68,7 @@ test('a token whose answer was lost is revoked and made anew, and its secret is 
   ).not.toContain(secret);
 });
 
-test('a session that ends in a form is renewed over it, and the write goes through', async ({
+test('if the session ends while a form is open, the write succeeds after signing in again', async ({
   user,
   site,
   page,
@@ -74,7 +78,7 @@ test('a session that ends in a form is renewed over it, and the write goes throu
   await user.enterAs('ann', site, `${FIELD}/tokens`);
   await user.click('New token');
   await user.fill('Label', 'typed before the end');
-  // The session ends while the write is on its way.
+  // The session is revoked while the write is in flight.
   await page.route(
     '**/orgs/acme/tokens',
     async (route) => {
@@ -87,39 +91,39 @@ test('a session that ends in a form is renewed over it, and the write goes throu
     },
     { times: 1 },
   );
-  await Promise.all([page.waitForResponse('**/orgs/acme/tokens'), user.click('Make')]);
+  await Promise.all([page.waitForResponse('**/orgs/acme/tokens'), user.click('Create')]);
   const [popup] = await Promise.all([context.waitForEvent('page'), user.click(user.link(/^Sign in with/))]);
   await signInAtProvider(popup, 'ann');
-  await user.click('I have it');
+  await user.click('I have saved it');
   await expect(user.row('typed before the end')).toContainText('ann@example.com');
 });
 
-test('two minutes before an idle session ends, Stay prolongs it, also from within a form', async ({
+test('an idle session can be extended two minutes before it expires, even from a form', async ({
   user,
   site,
   page,
 }) => {
   await user.enter(site, '/orgs');
-  // The idle time is half an hour, so the page is told of an earlier end until it reports a use.
+  // The idle timeout is 30 minutes, so the page gets an earlier expiry until it reports activity.
   const session = await page.evaluate(async () => (await fetch('/session')).json());
   let staying = false;
   await page.route('**/session', (route) =>
     staying ? route.continue() : route.fulfill({ json: { ...session, idle_until: session.now + 100_000 } }),
   );
   await page.reload();
-  await expect(user.button('Stay')).toBeVisible();
-  await user.click('New organisation');
-  await user.fill('Id', 'unsent');
-  await expect(user.button('Stay')).toBeVisible();
+  await expect(user.button('Stay signed in')).toBeVisible();
+  await user.click('New organization');
+  await user.fill('ID', 'unsent');
+  await expect(user.button('Stay signed in')).toBeVisible();
   staying = true;
   await Promise.all([
     page.waitForRequest(
       (request) => request.url().endsWith('/session') && !request.headers()['x-peat-background'],
     ),
-    user.click('Stay'),
+    user.click('Stay signed in'),
   ]);
-  await expect(page.getByText('your session ends')).toHaveCount(0);
-  await expect(user.field('Id')).toHaveValue('unsent');
+  await expect(page.getByText('Your session expires')).toHaveCount(0);
+  await expect(user.field('ID')).toHaveValue('unsent');
 });
 
 test('two edits of one sink are merged, and a draft survives a reload without its secrets', async ({
@@ -129,12 +133,12 @@ test('two edits of one sink are merged, and a draft survives a reload without it
 }) => {
   const sink = await site.sink(site.name('shared'));
   await user.enter(site, sink);
-  await user.click('Change…');
+  await user.click('Edit…');
   await user.fill('Collections', 'mine');
   await user.click(page.getByText('More settings'));
   await user.fill('Bearer token', 'not-in-a-draft');
   await page.reload();
-  await user.click('Change…');
+  await user.click('Edit…');
   await expect(user.field('Bearer token')).toHaveValue('');
   await site.api('PATCH', sink, { filter: { app_ids: ['field'], collections: ['theirs'] } });
   await user.sees(/admin changed Formations, Collections\s+(just now|.* ago)/);
@@ -146,20 +150,24 @@ test('two edits of one sink are merged, and a draft survives a reload without it
   await user.sees('admin deleted this sink');
 });
 
-test('without a majority, pages load and say so, and recover by themselves', async ({ user, site, page }) => {
+test('without a quorum, pages load with a warning and recover automatically', async ({
+  user,
+  site,
+  page,
+}) => {
   site.balancer.ports = [site.nodes[0].port];
   await user.enter(site, '/orgs/acme');
   await expect(user.link('field')).toBeVisible();
   await site.kill(({ name }) => name !== 'node-1');
   await page.reload();
-  await user.sees(/Missing: node-\d, node-\d/);
+  await user.sees(/Unreachable:\s+node-\d, node-\d/);
   await expect(user.link('field')).toBeVisible();
   await expect(user.button('New formation')).toBeDisabled();
   await site.startMissing();
   await expect(user.button('New formation')).toBeEnabled();
 });
 
-test('an audit log that was altered, or is not the one seen before, is reported', async ({
+test('an audit log that was altered, or differs from the one seen before, is reported', async ({
   user,
   site,
   page,
@@ -167,7 +175,7 @@ test('an audit log that was altered, or is not the one seen before, is reported'
   await user.enter(site, '/orgs/acme/audit');
   await page.waitForFunction(() => localStorage['peat.witness acme']);
   await page.reload();
-  await user.sees('the same chain as at');
+  await user.sees('consistent with the log seen at');
   await page.evaluate(() => {
     localStorage['peat.witness acme'] = JSON.stringify({ number: 1, hash: 'another', at: Date.now() });
   });
@@ -178,10 +186,10 @@ test('an audit log that was altered, or is not the one seen before, is reported'
   );
   await page.reload();
   await user.sees('does not match its hash');
-  await user.sees('This is not the log that this browser saw');
+  await user.sees('This log differs from the one that this browser saw');
 });
 
-test('a node that lacks a route costs only that part, and large integers stay exact', async ({
+test('a route missing on a node affects only its section, and large integers stay exact', async ({
   user,
   site,
   page,
@@ -193,18 +201,18 @@ test('a node that lacks a route costs only that part, and large integers stay ex
     }),
   );
   await user.enter(site, '/orgs/acme');
-  await user.sees('This needs every node upgraded');
+  await user.sees('Upgrade every node and finish the upgrade');
   await expect(user.link('field')).toBeVisible();
   await user.jump(`${FIELD}/documents/large`);
   await user.sees('73314510714175489');
 });
 
-test('during an upgrade, an act that is too new names the node that holds it back', async ({
+test('during an upgrade, an action that needs the new version names the blocking node', async ({
   user,
   page,
   spare,
 }) => {
-  needs(PREVIOUS, 'the build before');
+  needs(PREVIOUS, 'the previous build');
   await spare.foundHalfUpgraded();
   await user.enter(spare, '/access/tokens');
   await user.click('New API token');
@@ -217,6 +225,6 @@ test('during an upgrade, an act that is too new names the node that holds it bac
     (route) =>
       route.request().method() === 'POST' ? route.fulfill({ status: 409, json }) : route.continue(),
   );
-  await user.click('Make');
-  await user.sees('This needs node-3 upgraded');
+  await user.click('Create');
+  await user.sees('Upgrade node-3 and finish the upgrade');
 });

@@ -1,4 +1,4 @@
-// The ten jobs that the UI is for. Each is done from the overview, within a number of clicks.
+// The UI's ten main tasks. Each starts from the overview and has a budget of clicks.
 
 import { writeFileSync } from 'node:fs';
 import { type Cluster, PREVIOUS, eventually } from './support/cluster';
@@ -7,7 +7,7 @@ import { expect, needs, test } from './support/test';
 import type { User } from './support/user';
 
 const WAYS = [
-  { way: 'at 1280 px, while the leader dies with the stream', width: 1280, kills: true },
+  { way: 'at 1280 px, while the leader serving the stream is killed', width: 1280, kills: true },
   { way: 'at 390 px', width: 390 },
   { way: 'by keyboard', width: 1280, byKeyboard: true },
 ];
@@ -16,7 +16,7 @@ interface Scene {
   user: User;
   site: Site;
   spare: Cluster;
-  /** Marks the moment at which the leader is killed, in the way that has this. Returns the dead node's name. */
+  /** Kills the leader, in the variant that does so, and returns the killed node's name. */
   mishap: (cluster?: Cluster) => Promise<string | undefined>;
 }
 
@@ -36,20 +36,20 @@ job('find out why a sink stopped, and redrive', 3, async ({ user, site, mishap }
   const name = site.name('orders');
   await site.refusingSink(name);
   await user.enter(site);
-  await user.click(user.link(new RegExp(`Sink ${name} .* refuses events`)));
-  await user.sees('This sink refuses events');
+  await user.click(user.link(new RegExp(`Sink ${name} .* is failing`)));
+  await user.sees('This sink is failing');
   await user.sees('unknown field: heading');
   await user.sees('admin created this sink');
   site.refusing.delete(name);
   await user.click(user.button(/^Redrive all \d+/));
-  await user.sees('will be sent again');
+  await user.sees('will be redelivered');
   await mishap();
   await user.click('Redrive');
   await user.sees('No dead letters');
   await expect.poll(() => site.taken.get(name) ?? 0).toBeGreaterThan(0);
 });
 
-job('let in the devices that wait', 3, async ({ user, site, mishap }) => {
+job('approve waiting devices', 3, async ({ user, site, mishap }) => {
   const [first, second] = [site.name('drone'), site.name('drone')];
   const key = await site.apply(first);
   await site.apply(second);
@@ -58,18 +58,18 @@ job('let in the devices that wait', 3, async ({ user, site, mishap }) => {
   await user.click(
     user.byKeyboard ? user.row(first).getByLabel('Details') : user.row(first).getByText(first),
   );
-  await user.fill('The device shows its key', key.toUpperCase());
-  await user.sees('the same key');
+  await user.fill('Key shown on the device', key.toUpperCase());
+  await user.sees('keys match');
   await mishap();
   await user.click('Approve');
   await user.sees(`Approved ${first}`);
   await expect(user.button('Approve')).toBeEnabled();
   await user.page.keyboard.press('a');
-  await user.sees('No device waits');
+  await user.sees('No devices are waiting');
   for (const name of [first, second]) await site.api('GET', `${COAST}/certificates/${name}`);
 });
 
-job('take the lead off a node before stopping it', 2, async ({ user, site, mishap }) => {
+job('transfer leadership before stopping a node', 2, async ({ user, site, mishap }) => {
   await user.enter(site);
   const dead = await mishap();
   if (dead) {
@@ -77,15 +77,15 @@ job('take the lead off a node before stopping it', 2, async ({ user, site, misha
     await user.sees('must keep running');
     await site.startMissing();
   }
-  await expect(user.page.getByRole('link', { name: 'follower may be stopped' })).toHaveCount(2);
-  await user.click(user.link(/leader hand on the lead/));
+  await expect(user.page.getByRole('link', { name: 'follower safe to stop' })).toHaveCount(2);
+  await user.click(user.link(/leader transfer leadership first/));
   const leader = await user.page.getByRole('heading', { name: /^node-/ }).innerText();
-  await user.click('Hand on leadership');
-  await user.sees(/^May be stopped\./);
+  await user.click('Transfer leadership');
+  await user.sees(/^Safe to stop\./);
   await expect.poll(() => site.leader()).not.toBe(leader);
 });
 
-job('read a document, its authors and its past', 1, async ({ user, site, mishap }) => {
+job('read a document, its authors and its history', 1, async ({ user, site, mishap }) => {
   await user.enter(site);
   await user.jump(site.document);
   const fields = user.page.getByRole('table', { name: 'Fields' });
@@ -106,7 +106,7 @@ job('revoke a lost device', 2, async ({ user, site, mishap }) => {
   await user.enter(site);
   await user.jump(name);
   await user.click('Revoke…');
-  await user.sees('does not reach');
+  await user.sees('does not affect');
   await user.fill('Reason', 'lost at sea');
   await user.fill(/to confirm/, name);
   await mishap();
@@ -118,60 +118,60 @@ job('revoke a lost device', 2, async ({ user, site, mishap }) => {
   );
 });
 
-job('add a sink and see that it takes events', 4, async ({ user, site, mishap }) => {
+job('add a sink and check that it delivers events', 4, async ({ user, site, mishap }) => {
   const name = site.name('billing');
   await user.enter(site);
   await user.click(user.link('Sinks'));
   await user.click('New sink');
   await user.fill('Name', name);
   await user.fill('URL', `${site.webhook}/${name}`);
-  await user.fill('Begin with', 'the oldest event in the journal');
+  await user.fill('Start from', 'the oldest event in the journal');
   await user.click('Send a test');
-  await user.sees('The destination took the test');
+  await user.sees('Test event delivered');
   await mishap();
   await user.click('Create');
   await user.sees(/whsec_|signing secret was lost/);
   await expect.poll(() => site.taken.get(name)).toBeGreaterThan(1);
 });
 
-job('see who changed something, and that the log is untouched', 2, async ({ user, site, mishap }) => {
+job('see who changed something, and that the log is intact', 2, async ({ user, site, mishap }) => {
   const sink = await site.sink(site.name('maps'));
   await site.api('PATCH', sink, { filter: { collections: ['positions'] } });
   await user.enter(site, sink);
   await expect(user.link('History')).toBeVisible();
   await mishap();
   await user.click(user.link('History'));
-  await user.sees('2 entries unaltered, checked in this browser');
-  await user.click(user.row('admin changed a sink').getByLabel('Details'));
+  await user.sees('2 entries verified in this browser');
+  await user.click(user.row('admin updated a sink').getByLabel('Details'));
   await user.sees('positions');
 });
 
-job('find out whether a person may revoke, and let her', 4, async ({ user, site, mishap }) => {
+job('check whether a person can revoke certificates, and grant it', 4, async ({ user, site, mishap }) => {
   const name = `${site.name('ana')}@example.com`;
   await user.enter(site);
   await user.click(user.link('Access'));
-  await user.click(user.link('Try out'));
+  await user.click(user.link('Check access'));
   await user.fill('Person', name);
-  await expect(user.field('Signs in with')).toHaveValue('sso');
+  await expect(user.field('Identity provider')).toHaveValue('sso');
   await user.fill('Permission', 'certificate:revoke');
-  await user.fill('Organisation', 'acme');
+  await user.fill('Organization', 'acme');
   await user.page.keyboard.press('Enter');
-  await user.sees(/^No\.$/);
+  await user.sees(/^Denied\.$/);
   await user.click('Grant…');
   await expect(user.field('Role')).toHaveValue('enrollment-officer');
   await mishap();
   await user.click('Grant');
-  await user.sees(/^Yes\.$/);
+  await user.sees(/^Allowed\.$/);
 });
 
 job('create a formation and a token for 20 devices', 4, async ({ user, site, mishap }) => {
   const name = site.name('depot');
   await user.enter(site);
   await user.click(user.link('acme'));
-  await user.act('New formation', { Id: name });
-  await user.fill('Devices', '20');
+  await user.act('New formation', { ID: name });
+  await user.fill('Max uses', '20');
   await mishap();
-  await user.click('Make');
+  await user.click('Create');
   await user.sees('peat-gateway enrollment request');
   const [secret, command] = await user.dialog.locator('pre').allInnerTexts();
   await site.startMissing();
@@ -182,11 +182,11 @@ job('create a formation and a token for 20 devices', 4, async ({ user, site, mis
   await site.api('DELETE', `/orgs/acme/formations/${name}`);
 });
 
-job('see who holds an upgrade back, and finish it', 2, async ({ user, spare, mishap }) => {
-  needs(PREVIOUS, 'the build before');
+job('see which node blocks an upgrade, and finish it', 2, async ({ user, spare, mishap }) => {
+  needs(PREVIOUS, 'the previous build');
   await spare.foundHalfUpgraded();
   await user.enter(spare);
-  await expect(user.link(/is held back.*node-3/)).toBeVisible();
+  await expect(user.link(/is blocked.*node-3/)).toBeVisible();
   await spare.kill(({ name }) => name === 'node-3');
   await spare.startMissing();
   await user.sees('can be finished');
@@ -195,7 +195,7 @@ job('see who holds an upgrade back, and finish it', 2, async ({ user, spare, mis
   await user.fill(/to confirm/, String(to));
   const dead = await mishap(spare);
   if (dead) {
-    await expect(user.field(new RegExp(`Without ${dead}`))).toBeVisible();
+    await expect(user.field(new RegExp(`Proceed without ${dead}`))).toBeVisible();
     await spare.startMissing();
     await user.sees('can be finished');
   }

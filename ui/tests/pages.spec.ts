@@ -1,4 +1,4 @@
-// Every page, full and empty: no error, no finding by axe, no sideways scrolling.
+// Checks every page, with and without data: no errors, no axe violations, no horizontal scrolling.
 
 import { inspect } from './support/looks';
 import { COAST, FIELD } from './support/site';
@@ -17,7 +17,7 @@ async function visit(user: User, pages: Record<string, string>) {
 test.use({ siteGroup: 'pages' });
 test.describe.configure({ timeout: 600_000 });
 
-test('a new gateway without a token needs no sign-in, and leads through the first steps', async ({
+test('a new gateway without a token needs no sign-in, and guides the user through setup', async ({
   user,
   spare,
   page,
@@ -25,14 +25,14 @@ test('a new gateway without a token needs no sign-in, and leads through the firs
   spare.settings = { PEAT_ADMIN_TOKEN: undefined, PEAT_BACKUP_DIR: undefined };
   await spare.found(1);
   await page.goto(`${spare.url}/_/`);
-  await user.sees('First steps');
+  await user.sees('Getting started');
   await inspect(user, 'empty-overview');
-  await user.act('New organisation', { Id: 'acme' });
-  await user.act('New formation', { Id: 'field' });
-  await user.click('Make');
-  await user.sees('I have it');
+  await user.act('New organization', { ID: 'acme' });
+  await user.act('New formation', { ID: 'field' });
+  await user.click('Create');
+  await user.sees('I have saved it');
   await inspect(user, 'secret');
-  await user.click('I have it');
+  await user.click('I have saved it');
   await visit(user, {
     'empty-formation': FIELD,
     'empty-inbox': '/inbox',
@@ -40,10 +40,10 @@ test('a new gateway without a token needs no sign-in, and leads through the firs
     'empty-access': '/access',
   });
   await user.click(user.link(/^Your session/));
-  await user.sees('There is no sign-in');
+  await user.sees('Authentication is disabled');
 });
 
-test('the pages of the platform are accessible and fit', async ({ user, site, page }) => {
+test('platform pages are accessible and fit the viewport', async ({ user, site, page }) => {
   await page.goto(`${site.url}/_/`);
   await user.sees('Sign in with');
   await inspect(user, 'sign-in');
@@ -70,13 +70,13 @@ test('the pages of the platform are accessible and fit', async ({ user, site, pa
   await inspect(user, 'palette');
 });
 
-test('the pages of an organisation are accessible and fit', async ({ user, site }) => {
+test('organization pages are accessible and fit the viewport', async ({ user, site }) => {
   await site.refusingSink('orders');
   await site.certify('drone-7');
   await site.apply('drone-12');
   const key = await site.apply('dr\u043ene-7');
   await user.enter(site);
-  await user.sees('refuses events');
+  await user.sees('(acme) is failing');
   await inspect(user, 'overview');
   await visit(user, {
     inbox: `/inbox?open=acme/coast/${key}`,
@@ -94,7 +94,7 @@ test('the pages of an organisation are accessible and fit', async ({ user, site 
   });
 });
 
-test('the pages of sinks, rules and logs are accessible and fit', async ({ user, site }) => {
+test('sink, rule and log pages are accessible and fit the viewport', async ({ user, site }) => {
   const sink = await site.refusingSink('orders');
   await user.enter(site);
   await visit(user, {

@@ -1,5 +1,5 @@
-// Compares pages with stored pictures. The answers are recorded, and the clock and the fonts are fixed.
-// `--update-snapshots` stores changed pictures; UI_TEST_RECORD=1 also records the answers anew.
+// Compares pages with stored screenshots. API responses are recorded, and the clock and fonts are fixed.
+// `--update-snapshots` stores changed screenshots; UI_TEST_RECORD=1 also records the responses again.
 
 import type { Browser, Page } from '@playwright/test';
 import { eventually } from './support/cluster';
@@ -9,7 +9,7 @@ import { FIELD, type Site } from './support/site';
 import { expect, needs, test } from './support/test';
 import type { User } from './support/user';
 
-/** Between them, these pages use the components from which all others are made. */
+/** Together, these pages cover the components that all other pages are built from. */
 const PICTURES: { name: string; looks: (keyof typeof LOOKS)[]; opens?: string }[] = [
   { name: 'overview', looks: ['desk', 'phone', 'forced'] },
   { name: 'sink', looks: ['desk'] },
@@ -38,7 +38,7 @@ async function stage(site: Site): Promise<Recording['pages']> {
   };
 }
 
-/** Runs in the page: opens no stream, forgets earlier visits, and counts the frames since the last answer. */
+/** Runs in the page. Disables the stream, clears stored state, and counts frames since the last response. */
 function holdStill() {
   Object.assign(navigator.locks, { request() {} });
   localStorage.clear();
@@ -66,7 +66,7 @@ async function tour(
   await page.addInitScript(holdStill);
   for (const { name, looks, opens } of PICTURES) {
     for (const look of looks) {
-      // Chromium keeps the black ground of a page that was loaded in forced colours, so each look loads anew.
+      // Chromium keeps the black background of a page loaded in forced colors, so reload for each look.
       await wear(page, LOOKS[look]);
       await page.goto(`${url}/_${pages[name]}`);
       await page.waitForFunction(() => Reflect.get(window, 'quietFrames') > 10);
@@ -77,7 +77,7 @@ async function tour(
 }
 
 if (process.env.UI_TEST_RECORD)
-  test('answers and pictures are recorded', async ({ user, site, browser }) => {
+  test('responses and screenshots are recorded', async ({ user, site, browser }) => {
     const recording = { browser: nameOf(browser), pages: await stage(site), now: Date.now(), answers: {} };
     await tour(user, await site.serve(replay(recording, site)), recording, (page, file) =>
       page.screenshot({ path: `tests/pictures/${file}` }),
@@ -85,11 +85,14 @@ if (process.env.UI_TEST_RECORD)
     saveRecording(recording);
   });
 else
-  test('pages look as their stored pictures do', async ({ user, spare, browser }) => {
+  test('pages match their stored screenshots', async ({ user, spare, browser }) => {
     const recording = loadRecording();
-    needs(recording.browser === nameOf(browser), `${recording.browser}, or new pictures (UI_TEST_RECORD=1)`);
+    needs(
+      recording.browser === nameOf(browser),
+      `${recording.browser}, or new screenshots (UI_TEST_RECORD=1)`,
+    );
     await tour(user, await spare.serve(replay(recording)), recording, (page, file) =>
-      // On a slow machine, a page can stand still for a moment before it is complete.
+      // On a slow machine, a page can appear stable for a moment before it has finished rendering.
       expect(() => expect(page).toHaveScreenshot(file, { maxDiffPixels: 50 })).toPass({
         timeout: 60_000,
         intervals: [1000, 15_000],

@@ -70,7 +70,7 @@ async function startServer(host: Cluster, { kind, settings = '' }: Destination) 
 
 for (const destination of DESTINATIONS) {
   const { kind, typed, stored } = destination;
-  test(`a ${kind} sink is tried and created in its form, delivers, and is renamed`, async ({
+  test(`a ${kind} sink is tested and created in the form, delivers events, and is renamed`, async ({
     user,
     site,
     spare,
@@ -78,12 +78,12 @@ for (const destination of DESTINATIONS) {
     const { server, address } = await startServer(spare, destination);
     await user.enter(site, '/orgs/acme/sinks');
     await user.click('New sink');
-    await user.fillAll({ Kind: kind, ...typed(address), 'Begin with': 'earliest' });
-    // Servers listen a moment before they serve.
+    await user.fillAll({ Kind: kind, ...typed(address), 'Start from': 'earliest' });
+    // Servers accept connections shortly before they are ready to serve requests.
     await eventually(async () => {
       await user.click('Send a test');
       await expect(user.button('Send a test')).toBeEnabled();
-      expect(await user.dialog.locator('footer').innerText()).toContain('The destination took the test');
+      expect(await user.dialog.locator('footer').innerText()).toContain('Test event delivered');
     });
     await inspect(user, `new-sink-${kind}`);
     await user.submit();
@@ -95,36 +95,36 @@ for (const destination of DESTINATIONS) {
         dead_letters: 0,
       }),
     );
-    await user.act('Change…', { Name: 'renamed' });
+    await user.act('Edit…', { Name: 'renamed' });
     expect(await site.api('GET', sink)).toMatchObject({ name: 'renamed', sink_type: { [kind]: stored } });
     await user.click('Send a test');
-    await user.sees('The destination took the test');
-    // Killed, Postgres would leave its shared memory behind.
+    await user.sees('Test event delivered');
+    // With SIGKILL, Postgres would leak its shared memory.
     if (kind === 'Postgres') await end(server, 'SIGQUIT');
   });
 }
 
-test('a sink shows what its destination answered, and is paused, emptied, moved and deleted', async ({
+test("a sink shows its destination's response, and supports pause, discard, seek and delete", async ({
   user,
   site,
 }) => {
   await user.enter(site, await site.refusingSink('brief'));
   await user.click(user.row('unknown field').first().getByLabel('Details'));
   await user.sees('x-request-id: r-17');
-  await user.sees('set-cookie: (not kept');
+  await user.sees('set-cookie: (not stored');
   await inspect(user, 'dead-letter');
-  await user.fill('Answer contains', 'heading');
+  await user.fill('Response contains', 'heading');
   await user.sees(/\d+ match/);
-  await user.fill('Answer contains', '');
+  await user.fill('Response contains', '');
   await user.sees('Redrive all');
   await user.click('Pause');
   await expect(user.button('Resume')).toBeEnabled();
-  await user.sees('It would go on from event');
+  await user.sees('Delivery will resume from event');
   await user.act('Discard…', { Reason: 'test', 'Type brief to confirm': 'brief' });
   await user.sees(/Discarded \d+ dead letter/);
   await user.click(user.link('Settings'));
   await user.act('Seek…');
-  await user.sees('It would go on from event 1.');
+  await user.sees('Delivery will resume from event 1.');
   await user.act('Delete…', { 'Type brief to confirm': 'brief' });
-  await user.sees('brief is deleted');
+  await user.sees('Deleted brief');
 });

@@ -1,9 +1,9 @@
-// A page's address is `/_` and the API path of what the page shows. Filters and open rows are in the query.
+// A page's URL is `/_` plus the API path of its resource. Filters and expanded rows are in the query string.
 
 import { goto } from '$app/navigation';
 import { page } from '$app/state';
 
-/** Builds a page's address from a template, encoding each value. */
+/** Builds a page URL from a template, encoding each value. */
 export function to(parts: TemplateStringsArray, ...values: (string | number)[]): string {
   return '/_' + String.raw(parts, ...values.map(encodeURIComponent));
 }
@@ -21,7 +21,7 @@ export function numberParam(name: string): number | undefined {
   return Number(param(name)) || undefined;
 }
 
-/** Changes the query in place. An empty value removes its parameter. */
+/** Updates the query string in place. An empty value removes its parameter. */
 export function setParams(values: Record<string, string | number>) {
   const url = new URL(location.href);
   for (const [name, value] of Object.entries(values)) {

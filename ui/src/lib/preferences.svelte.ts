@@ -1,4 +1,4 @@
-/** A choice that this browser remembers. */
+/** A setting that is stored in this browser. */
 class Preference {
   #key: string;
   #value: string;

@@ -5,7 +5,7 @@
   import Heading from '$lib/components/Heading.svelte';
 </script>
 
-<Heading title={page.status === 404 ? 'No such page' : 'This page failed'} />
-<Empty text="A page's address is /_ followed by the API path of what it shows.">
+<Heading title={page.status === 404 ? 'Page not found' : 'Failed to load this page'} />
+<Empty text="A page's URL is /_ followed by the API path of the resource that it shows.">
   <a href={to`/`}>Go to the overview</a>
 </Empty>

@@ -31,15 +31,15 @@
 <h1 class="unseen">Overview</h1>
 {#if !session.current?.grants.length}
   <Empty
-    text="You are signed in, but have no role yet. Ask an administrator to grant one to {session.current
+    text="You are signed in, but have no roles yet. Ask an administrator to grant one to {session.current
       ?.name}."
   />
 {:else}
-  <Part title="Needs you">
+  <Part title="Needs attention">
     {#if needs.length}
       <Needs {needs} />
     {:else if known && (!completeness || completeness.data || completeness.problem)}
-      <Notice tone="well">Nothing needs you.</Notice>
+      <Notice tone="well">Nothing needs attention.</Notice>
     {:else}
       <Skeleton />
     {/if}
@@ -51,7 +51,7 @@
     <Topology {organizations} />
     <FlowCharts />
     {#if organizations.length}
-      <Part title="Organisations">
+      <Part title="Organizations">
         <OrganizationTable rows={organizations} />
       </Part>
     {/if}

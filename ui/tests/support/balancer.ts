@@ -1,15 +1,15 @@
 import { type IncomingMessage, type ServerResponse, request as httpRequest } from 'node:http';
 import { pipeline } from 'node:stream';
 
-/** A node that failed a request gets no other one for this long, as with the passive checks of nginx. */
+/** How long a node is skipped after a failed request, like the passive health checks of nginx. */
 const REST_MS = 1000;
 
-/** A load balancer that gives each request to the next node, and can misbehave as real ones do. */
+/** A round-robin load balancer that can simulate the faults of real ones. */
 export class Balancer {
-  /** The next write reaches its node, but the answer does not come back. */
+  /** The next write reaches its node, but the response is dropped. */
   losesNextAnswer = false;
   swallowsStreams = false;
-  /** The port behind each open `/watch`. */
+  /** The upstream port of each open `/watch`. */
   streams = new Map<ServerResponse, number>();
   ports: number[];
   /** The next `/watch` goes to this port. */

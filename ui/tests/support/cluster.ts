@@ -17,10 +17,10 @@ export function eventually(check: () => Promise<unknown>) {
   return expect(check).toPass({ timeout: 120_000, intervals: [100, 200] });
 }
 
-// Each worker counts in a range of its own.
+// Each worker allocates ports from its own range.
 let nextPort = 12_000 + 4000 * Number(process.env.TEST_PARALLEL_INDEX ?? 0) + randomInt(3000);
 
-/** Returns a free port below those that the kernel hands out, so that it stays free while its node is down. */
+/** Returns a free port below the ephemeral range, so that it stays free while its node is down. */
 export async function freePort(): Promise<number> {
   const port = nextPort++;
   const probe = createServer().listen(port, '127.0.0.1');
@@ -61,7 +61,7 @@ export class Cluster {
     await this.startMissing(binary);
   }
 
-  /** Founds three nodes of the build before, and upgrades all but node-3. */
+  /** Bootstraps three nodes with the previous build, and upgrades all but node-3. */
   async foundHalfUpgraded() {
     await this.found(3, PREVIOUS);
     await this.kill(({ name }) => name !== 'node-3');
@@ -70,7 +70,7 @@ export class Cluster {
     this.balancer.ports.pop();
   }
 
-  /** Chooses the nodes' addresses and opens the balancer, without starting a node. */
+  /** Allocates the nodes' addresses and starts the balancer, without starting any node. */
   async plan(size: number) {
     for (let number = 1; number <= size; number++)
       this.nodes.push({
@@ -90,7 +90,7 @@ export class Cluster {
     return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   }
 
-  /** Starts a program that ends with the tests, even if they are killed. */
+  /** Starts a process that exits with the tests, even if they are killed. */
   run(name: string, command: string[], env = {}) {
     mkdirSync('test-results', { recursive: true });
     const file = `test-results/${basename(this.directory)}-${name}.log`;
@@ -104,7 +104,7 @@ export class Cluster {
     child.on('exit', (code, signal) => {
       if (child.killed || code === 0) return;
       const tail = readFileSync(file, 'utf8').split('\n').slice(-20).join('\n');
-      console.log(`${name} ended by itself with ${code ?? signal}:\n${tail}`);
+      console.log(`${name} exited unexpectedly with ${code ?? signal}:\n${tail}`);
     });
     this.#processes.push(child);
     return child;
@@ -136,7 +136,7 @@ export class Cluster {
         PEAT_PEER_BIND: node.peer,
         PEAT_INITIAL_PEERS: this.nodes.map(({ peer }) => peer).join(),
         PEAT_MESH_BIND: '127.0.0.1:0',
-        // The browser shares the processors with the nodes, and must not cause elections or alarms.
+        // The browser shares the CPU with the nodes, and must not cause elections or alarms.
         PEAT_HEARTBEAT_MS: '250',
         PEAT_ELECTION_TIMEOUT_MS_MIN: '800',
         PEAT_ELECTION_TIMEOUT_MS_MAX: '1300',
@@ -151,7 +151,7 @@ export class Cluster {
     this.balancer.ports = this.nodes.map(({ port }) => port);
   }
 
-  /** Kills nodes with SIGKILL. The balancer goes on sending requests to them. */
+  /** Kills nodes with SIGKILL. The balancer keeps sending requests to them. */
   async kill(which: (node: Node) => boolean) {
     for (const node of this.nodes.filter(which)) {
       await end(node.process);
@@ -181,7 +181,7 @@ export class Cluster {
     return name;
   }
 
-  /** Asks as the administrator, through failovers. */
+  /** Sends an API request as the administrator, retrying across failovers. */
   async api(method: string, path: string, body?: object, bearer = this.token) {
     const headers = {
       ...(bearer && { authorization: `Bearer ${bearer}` }),

@@ -1,4 +1,4 @@
-// Checks what is on screen in every look. With UI_TEST_PICTURES=DIR, a picture of each look is saved.
+// Checks the page in every look (viewport and color mode). UI_TEST_PICTURES=DIR saves a screenshot of each.
 
 import { type Page, expect } from '@playwright/test';
 import axe from 'axe-core';
@@ -8,11 +8,11 @@ interface Look {
   width: number;
   colorScheme: 'light' | 'dark';
   forcedColors?: 'active';
-  /** Returns what is wrong in this look, besides sideways scrolling. */
+  /** Returns the faults in this look, other than horizontal scrolling. */
   faults?: (page: Page) => Promise<string[]>;
 }
 
-/** The rules whose result depends on colours, sizes, or text that a narrow screen hides. */
+/** The rules whose result depends on colors, sizes, or text that a narrow screen hides. */
 const VISUAL_RULES = [
   'color-contrast',
   'link-in-text-block',
@@ -21,7 +21,7 @@ const VISUAL_RULES = [
   'scrollable-region-focusable',
 ];
 
-/** The last look is the default one, in which a test goes on. */
+/** The last look is the default, in which the test continues. */
 export const LOOKS = {
   phone: { width: 390, colorScheme: 'dark', faults: (page) => axeFindings(page, { runOnly: VISUAL_RULES }) },
   narrowest: { width: 320, colorScheme: 'light' },
@@ -44,7 +44,7 @@ export async function inspect({ page }: User, name: string) {
     await wear(page, look);
     if (process.env.UI_TEST_PICTURES)
       await page.screenshot({ path: `${process.env.UI_TEST_PICTURES}/${title}.png` });
-    // The page is live and may change under axe, so a fault counts only if a second look finds it too.
+    // The page is live and may change while axe runs, so a fault counts only if a second check finds it too.
     if ((await faultsIn(page, look)).length) expect.soft(await faultsIn(page, look), title).toEqual([]);
   }
 }
@@ -53,14 +53,14 @@ async function faultsIn(page: Page, look: Look): Promise<string[]> {
   const sideways = await page.evaluate(() =>
     [...document.querySelectorAll('html, dialog[open]')]
       .filter(({ scrollWidth, clientWidth }) => scrollWidth > clientWidth)
-      .map(({ tagName }) => `${tagName} scrolls sideways`),
+      .map(({ tagName }) => `${tagName} scrolls horizontally`),
   );
   return [...sideways, ...((await look.faults?.(page)) ?? [])];
 }
 
 function axeFindings(page: Page, options: axe.RunOptions) {
   return page.evaluate(async (options) => {
-    // Further rows repeat the first ones, and would take most of the time.
+    // Later rows have the same structure as the first ones, and would dominate the run time.
     const { violations } = await (Reflect.get(window, 'axe') as typeof axe).run(
       { exclude: ['tr:nth-child(n+5)', 'tbody ~ tbody'] },
       { ...options, resultTypes: ['violations'], selectors: false, preload: false },
@@ -69,7 +69,7 @@ function axeFindings(page: Page, options: axe.RunOptions) {
   }, options);
 }
 
-/** Forced colours give all backgrounds one colour, so a surface without a border or an outline vanishes. */
+/** In forced colors, all backgrounds are the same, so a surface without a border or outline disappears. */
 function lostSurfaces(page: Page) {
   return page.evaluate(() =>
     [...document.querySelectorAll('body :not(input, option, progress, tr, [role=option])')]
@@ -77,6 +77,6 @@ function lostSurfaces(page: Page) {
         const { backgroundColor, borderWidth, outlineStyle } = getComputedStyle(element);
         return backgroundColor.startsWith('rgb(') && borderWidth === '0px' && outlineStyle === 'none';
       })
-      .map(({ tagName, className }) => `no edge in forced colours: ${tagName} ${className}`),
+      .map(({ tagName, className }) => `no border in forced colors: ${tagName} ${className}`),
   );
 }

@@ -4,9 +4,9 @@ import type { Site } from './site';
 
 const FILE = 'tests/pictures/answers.json';
 
-/** The answers of a real cluster at one moment, so that pages show the same each time. */
+/** A real cluster's responses at one point in time, so that pages render the same on every run. */
 export interface Recording {
-  /** The browser that drew the stored pictures. Another one draws text and controls a little differently. */
+  /** The browser that rendered the screenshots. Others render text and controls slightly differently. */
   browser: string;
   now: number;
   pages: Record<string, string>;
@@ -17,13 +17,13 @@ export function loadRecording(): Recording {
   return JSON.parse(readFileSync(FILE, 'utf8'));
 }
 
-/** Writes one answer a line, which keeps the file short and its changes readable. */
+/** Writes one response per line, which keeps the file short and its diffs readable. */
 export function saveRecording({ answers, ...rest }: Recording) {
   const lines = Object.entries(answers).map((entry) => entry.map((part) => JSON.stringify(part)).join(':'));
   writeFileSync(FILE, `${JSON.stringify(rest).slice(0, -1)},"answers":{\n${lines.sort().join(',\n')}\n}}\n`);
 }
 
-/** Serves the built UI and the recorded answers. An answer that is missing is recorded from `site`, if that is given. */
+/** Serves the built UI and the recorded responses. If `site` is given, records missing responses from it. */
 export function replay({ answers, now }: Recording, site?: Site): RequestListener {
   return async ({ url = '' }, response) => {
     if (url.startsWith('/_/'))

@@ -7,16 +7,16 @@ export const PROVIDER = process.env.UI_TEST_PROVIDER;
 export const FIELD = '/orgs/acme/formations/field';
 export const COAST = '/orgs/acme/formations/coast';
 
-/** Three nodes with an organisation, documents from a mesh node, a webhook that can refuse, and an OpenID provider. */
+/** Three nodes with an organization, a device's documents, a webhook that can fail, and an OIDC provider. */
 export class Site extends Cluster {
-  /** The webhook refuses events at these paths. */
+  /** The webhook rejects events at these paths. */
   refusing = new Set<string>();
-  /** How many requests it took, by path. */
+  /** Number of requests that the webhook accepted, by path. */
   taken = new Map<string, number>();
   webhook = '';
   issuer = '';
   document = '';
-  /** The endpoint id of the mesh node that wrote the document. */
+  /** The endpoint ID of the device that wrote the document. */
   author = '';
   #names = 0;
 
@@ -54,18 +54,18 @@ export class Site extends Cluster {
       expect((await this.api('GET', `${FIELD}/documents/${this.document}`)).changes).toBeGreaterThan(3);
       this.author = (await this.api('GET', `${FIELD}/peers`))[0].endpoint_id;
     });
-    // Tests count events and compare contents, so the documents must stand still.
+    // Tests count events and compare contents, so the documents must stop changing.
     await end(rover);
   }
 
   async #startProvider(): Promise<string> {
-    // Most tests only need a provider to be configured. Those that sign in say NOT RUN without a real one.
+    // Most tests only need a configured provider. Those that sign in report NOT RUN without a real one.
     if (!PROVIDER) return this.serve((_, response) => response.writeHead(503).end());
     const provider = this.run('provider', [process.execPath, PROVIDER]);
     return String(await once(provider.stdout!, 'data')).trim();
   }
 
-  /** Undoes what an earlier test left and a later one would notice: faults, waiting devices, sinks. */
+  /** Cleans up state from earlier tests that could affect later ones: faults, waiting devices and sinks. */
   async tidy() {
     Object.assign(this.balancer, { swallowsStreams: false, losesNextAnswer: false });
     this.balancer.cutStreams();
@@ -76,14 +76,14 @@ export class Site extends Cluster {
       if (name !== 'archive') await this.api('DELETE', `/orgs/acme/sinks/${sink_id}`);
   }
 
-  /** Creates an organisation for one test. Its id sorts after acme, which the overview chooses. */
+  /** Creates an organization for one test. Its ID sorts after acme, which the overview selects. */
   async organization(): Promise<string> {
     const org_id = this.name('team');
     await this.api('POST', '/orgs', { org_id, display_name: org_id });
     return org_id;
   }
 
-  /** Creates a formation with a mesh node that writes documents. */
+  /** Creates a formation with a device that writes documents. */
   async mesh(org_id: string, app_id: string, name: string, options: string[]) {
     const address = `127.0.0.1:${await freePort()}`;
     await this.api('POST', `/orgs/${org_id}/formations`, { app_id, static_peers: [`${name}@${address}`] });
@@ -129,7 +129,7 @@ export class Site extends Cluster {
     return path;
   }
 
-  /** Lets a device ask to join the strict formation, and returns its key. */
+  /** Submits a device's enrollment request to the strict formation, and returns its public key. */
   async apply(node_id: string) {
     const { privateKey, public_key } = newKey();
     const timestamp_ms = Date.now();

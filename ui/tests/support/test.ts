@@ -5,7 +5,7 @@ import { User } from './user';
 
 export { expect };
 
-/** Ends a test whose part can't be had on this machine, and says so. */
+/** Skips a test whose dependency is unavailable on this machine, and reports it. */
 export function needs(present: unknown, part: string) {
   if (!present) console.log(`NOT RUN: ${test.info().title}: it needs ${part}`);
   test.skip(!present);
@@ -36,23 +36,23 @@ export const test = base.extend<
     await use(workerSite);
   },
 
-  /** A cluster of the test's own, which the test founds. */
+  /** A dedicated cluster, which the test bootstraps itself. */
   spare: async ({}, use) => {
     const cluster = new Cluster();
     await use(cluster);
     await cluster.stop();
   },
 
-  /** An error in the console, which includes policy violations, or a request to another origin fails the test. */
+  /** Fails the test on any console error, including CSP violations, and on any cross-origin request. */
   user: async ({ page }, use) => {
     const faults: string[] = [];
     page.on('pageerror', (error) => faults.push(String(error.stack)));
-    // The browser logs each refused or lost request, which the UI handles.
+    // The browser logs every rejected or failed request, even though the UI handles it.
     page.on('console', (message) => {
       if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
         faults.push(message.text());
     });
-    // The page's own address may have changed by the time that a request is reported.
+    // The page's URL may have changed by the time a request is reported.
     const visited = new Set<string>();
     page.on('request', (request) => {
       const { origin } = new URL(request.url());

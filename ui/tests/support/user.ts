@@ -3,7 +3,7 @@ import { type Cluster, eventually } from './cluster';
 
 const TAB_RUNS_MAX = 50;
 
-/** A person at the UI, who uses the pointer or the keyboard alone. Clicks are counted; typing and Enter are not. */
+/** Simulates a user with a mouse, or with only a keyboard. Clicks are counted; typing and Enter are not. */
 export class User {
   clicks = 0;
   byKeyboard = false;
@@ -14,7 +14,7 @@ export class User {
     return this.page.getByRole('dialog').last();
   }
 
-  /** What can be reached now: the dialog on top, or else the page. */
+  /** The part of the page that accepts input: the topmost dialog, or else the body. */
   get #reach() {
     return this.page.locator('body, dialog[open]').last();
   }
@@ -78,7 +78,7 @@ export class User {
     await expect(field).toContainText(isSelect ? text : '');
     await this.#tabTo(field);
     if (!isSelect) return this.page.keyboard.insertText(text);
-    // Typing an option's name would fail on a slow machine: the browser forgets the letters after a second.
+    // Typing an option's name would fail on a slow machine: type-ahead resets after a second.
     const steps = await field.evaluate(
       ({ options, selectedIndex }: HTMLSelectElement, text) =>
         [...options].findIndex(({ label }) => label === text) - selectedIndex,
@@ -99,7 +99,7 @@ export class User {
     await expect(this.page).not.toHaveURL(before);
   }
 
-  /** Opens an act's dialog, fills it in and submits it. */
+  /** Opens an action's dialog, fills it in and submits it. */
   async act(opener: Locator | string, values: Record<string, string> = {}) {
     await this.click(opener);
     await this.fillAll(values);
@@ -123,7 +123,7 @@ export class User {
     ).toBe(false);
   }
 
-  /** Fills in an act's dialog, and runs the command line that it shows instead of submitting. */
+  /** Fills in an action's dialog, then runs the CLI command that it shows instead of submitting. */
   async actByCommand(cluster: Cluster, opener: Locator | string, values: Record<string, string> = {}) {
     await this.click(opener);
     await this.fillAll(values);
@@ -137,7 +137,7 @@ export class User {
       await this.page.keyboard.press(steps > 0 ? forward : back);
   }
 
-  /** Finding the target costs more than a key does, so Tab is pressed in runs of an estimated length. */
+  /** Presses Tab in batches of estimated length, because locating the target is slower than a key press. */
   async #tabTo(target: Locator) {
     for (let runs = 0; runs < TAB_RUNS_MAX; runs++) {
       const steps = await target.evaluate((element) => {

@@ -15,12 +15,12 @@ test("the browser computes the gateway's hashes", async () => {
   expect(await chainFault(chain, false)).toBeUndefined();
 });
 
-test('an altered, a missing and a replaced entry are found', async () => {
+test('altered, missing and replaced entries are detected', async () => {
   expect(await chainFault(chain.with(-2, { ...chain[chain.length - 2], target: 'other' }), true)).toBe(
     'Entry 2 does not match its hash.',
   );
   expect(await chainFault(chain.toSpliced(-2, 1), false)).toBe('Entry 2 is missing.');
   expect(await chainFault([...chain.slice(0, -4), ...load('rewritten').slice(-4)], false)).toBe(
-    'Entry 5 does not follow the one before.',
+    'Entry 5 does not link to the previous entry.',
   );
 });

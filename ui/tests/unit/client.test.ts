@@ -1,7 +1,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { send } from '$lib/api/client';
 
-/** Sends one write to a gateway that gives these statuses, the last one for ever. */
+/** Sends one write to a mock gateway that returns these statuses, repeating the last one indefinitely. */
 async function write(...statuses: number[]) {
   const requests: { at: number; headers: Headers }[] = [];
   vi.useFakeTimers();
@@ -26,19 +26,19 @@ afterEach(() => {
   vi.unstubAllGlobals();
 });
 
-test('a write is repeated with one key, after Retry-After', async () => {
+test('a write is retried with the same idempotency key, after Retry-After', async () => {
   const { outcome, requests } = await write(504, 503, 200);
   expect(outcome).toBe('done');
   expect(new Set(requests.map(({ headers }) => headers.get('idempotency-key'))).size).toBe(1);
   expect(requests[2].at - requests[0].at).toBe(4000);
 });
 
-test('a request demands the index of the answer before, and a refusal is not repeated', async () => {
+test("a request requires the previous response's index, and a rejection is not retried", async () => {
   await write(200);
   expect((await write(409)).requests.map(({ headers }) => headers.get('x-peat-min-index'))).toEqual(['41']);
 });
 
-test('after a minute, the outcome is unknown only if a try may have got through', async () => {
+test('after a minute, the outcome is unknown only if an attempt may have succeeded', async () => {
   expect((await write(504, 503)).outcome).toBe('unknown_outcome');
   expect((await write(503)).outcome).toBe('code_503');
 });

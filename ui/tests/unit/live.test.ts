@@ -6,24 +6,24 @@ import { mergeValues } from '$lib/forms/merge';
 
 const point = (at: number, head: number) => ({ at, head, sinks: {} });
 
-test('an older answer does not replace a newer one', () => {
+test('an older response does not replace a newer one', () => {
   const resource = new Resource('/orgs');
   resource.accept({ value: 'new', index: 8 });
   resource.accept({ value: 'old', index: 7 });
   expect(resource.data).toBe('new');
 });
 
-test('the history takes a point each step, never goes back, and is bounded', () => {
+test('the history keeps one point per step, is monotonic, and is bounded', () => {
   const history = [point(0, 0), point(1000, 5), point(5000, 50), point(10_000, 40)].reduce(withPoint, []);
   expect(seriesOf([history, history, []], changeRate)).toEqual([{ at: 5000, value: 20 }]);
   expect(withPoint(history, point(WINDOW_MS + 1, 60)).map(({ head }) => head)).toEqual([50, 60]);
 });
 
-test('a held table keeps its order and grows only at its end', () => {
+test('a frozen table keeps its order and only appends rows', () => {
   expect(holdOrder([1, 2, 3], [9, 3, 1, 4])).toEqual([1, 3, 4]);
 });
 
-test('only fields that both changed differently conflict', () => {
+test('only fields that both sides changed to different values conflict', () => {
   const merged = mergeValues(
     { a: '0', b: '0', c: '0', d: '0' },
     { a: '1', b: '0', c: '1', d: '1' },

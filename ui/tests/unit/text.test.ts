@@ -7,7 +7,7 @@ import { commandLine, shellWord } from '$lib/text/shell';
 import { clockTime, fromTimeInput, toTimeInput, zoneName } from '$lib/text/time';
 import { BYTE_UNITS, TIME_UNITS, duration, exactQuantity, parseQuantity } from '$lib/text/units';
 
-test('quantities are read as people write them, and survive a form exactly', () => {
+test('quantities are parsed in common notations, and round-trip exactly through a form', () => {
   expect(parseQuantity(' 1H 30 minutes', TIME_UNITS)).toBe(5_400_000);
   expect(parseQuantity('1.5gib', BYTE_UNITS)).toBe(1.5 * 2 ** 30);
   for (const text of ['30', '-1 d', '1,5 h', '3 weeks']) expect(parseQuantity(text, TIME_UNITS)).toBeNaN();
@@ -19,7 +19,7 @@ test('quantities are read as people write them, and survive a form exactly', () 
 test.each([
   ['local', '2026-07-01T12:00:00', 'UTC+2'],
   ['utc', '2026-07-01T10:00:00', 'UTC'],
-])('times are shown and typed in the %s zone', (zone, text, name) => {
+])('times are displayed and entered in the %s zone', (zone, text, name) => {
   preferences.zone.value = zone;
   const at = Date.UTC(2026, 6, 1, 10);
   expect([toTimeInput(at), fromTimeInput(text), zoneName(at)]).toEqual([text, at, name]);
@@ -30,22 +30,22 @@ test.each([
   ['2026-12-21T15:02:00Z', '21 Dec, 16:02'],
   ['2026-12-31T23:30:00Z', '1 Jan 2027, 00:30'],
   ['+020000-01-01T00:00:00Z', '+020000-01-01T00:00:00.000Z'],
-])('on 25 December 2026 in Berlin, %s reads %s', (at, text) => {
+])('on 25 December 2026 in Berlin, %s is displayed as %s', (at, text) => {
   preferences.zone.value = 'local';
   expect(clockTime(Date.parse(at), Date.UTC(2026, 11, 25, 12))).toBe(text);
 });
 
-test('names that pass for others are flagged, and names in one alphabet are not', () => {
+test('look-alike names are flagged, and names in a single alphabet are not', () => {
   expect(nameWarnings('dr\u043ene-7', ['drone-7'])).toEqual([
-    'its “\u043e” is Cyrillic',
-    'there is a drone-7 already',
+    'contains the Cyrillic letter “\u043e”',
+    'resembles the existing name drone-7',
   ]);
   expect(nameWarnings('Dr0ne_7', ['drone-7'])).toHaveLength(1);
   expect(nameWarnings('дрон-7', ['drone-7'])).toEqual([]);
   expect(withMarks('a\u202eb ')).toBe('a‹U+202E›b␣');
 });
 
-test('only a whole key matches, in any case and grouping', () => {
+test('only a complete key matches, ignoring case and grouping', () => {
   expect(['AB:CD ef', 'abcd', 'abcdef0', 'abd'].map((shown) => compareKey('abcdef', shown).tone)).toEqual([
     'well',
     'off',
@@ -56,7 +56,7 @@ test('only a whole key matches, in any case and grouping', () => {
   expect(listHasKey('abc\r\ndef', 'abcdef')).toBe(false);
 });
 
-test('a name stays one word in a command', () => {
+test('a name is quoted as a single shell argument', () => {
   const name = `Ana's "drone" $HOME *`;
   expect(execFileSync('sh', ['-c', `printf %s ${shellWord(name)}`], { encoding: 'utf8' })).toBe(name);
   expect(commandLine('certificate revoke', ['--eject'], { org: 'acme', reason: '' })).toBe(

@@ -25,7 +25,7 @@
     source={org_id ? read('/orgs/{org_id}/idps', { org_id }) : read('/access/idps', {})}
     key={({ idp_id }) => idp_id}
     columns={['Provider', 'State', 'Kind', 'Used for', 'Changed by']}
-    empty="No provider yet. With OpenID Connect, SAML or client certificates, people sign in and devices enrol under their own names."
+    empty="No providers yet. Add OpenID Connect, SAML or client certificates so that people sign in and devices enroll with their own identities."
   >
     {#snippet cells(provider)}
       <td>
@@ -37,7 +37,7 @@
       </td>
       <td>{PROVIDER_KINDS[provider.kind] ?? provider.kind}</td>
       <td>{provider.used_for.join(', ')}</td>
-      <td>{provider.from_configuration ? "the nodes' configuration" : provider.changed_by}</td>
+      <td>{provider.from_configuration ? 'node configuration' : provider.changed_by}</td>
     {/snippet}
     {#snippet details(provider)}
       {#each Object.entries(provider.urls) as [name, url] (name)}

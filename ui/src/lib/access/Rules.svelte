@@ -21,16 +21,16 @@
     { name: 'idp_id', label: 'Provider', placeholder: 'any', half: true },
     {
       name: 'form',
-      label: 'The device shows',
+      label: 'Credential type',
       choices: [
-        ['claims', 'claims, as JSON'],
-        ['token', 'a token'],
-        ['assertion', 'a SAML assertion'],
-        ['certificate', 'a certificate, as PEM'],
+        ['claims', 'claims (JSON)'],
+        ['token', 'token'],
+        ['assertion', 'SAML assertion'],
+        ['certificate', 'certificate (PEM)'],
       ],
       half: true,
     },
-    { name: 'proof', label: 'Proof', kind: 'lines', placeholder: '{"groups": ["pilots"]}' },
+    { name: 'proof', label: 'Credential', kind: 'lines', placeholder: '{"groups": ["pilots"]}' },
   ];
 
   const simulate = (form: Entered) =>
@@ -50,7 +50,7 @@
 
 <Part
   title="Admission rules"
-  about="For devices that an identity provider vouches for, in the order of evaluation."
+  about="Rules for devices that authenticate through an identity provider, in evaluation order."
   offers={[createRule({ org_id })]}
 >
   <Table
@@ -59,7 +59,7 @@
     key={({ rule_id }) => rule_id}
     columns={['Rule', 'Effect', 'Formation', 'Provider', 'Priority', '']}
     numeric={['Priority']}
-    empty="No rule yet. A rule matches a device's claims, such as its groups, and gives it a tier."
+    empty="No rules yet. A rule matches a device's claims, such as its groups, and assigns it a tier."
   >
     {#snippet cells(rule)}
       <td>
@@ -79,7 +79,7 @@
     {/snippet}
   </Table>
 </Part>
-<Part title="Try out">
+<Part title="Test the rules">
   <Question {fields} bind:values ask={simulate}>
     {#snippet children({ admitted, reason, rules })}
       <Notice tone={admitted ? 'well' : 'warn'} role="status">

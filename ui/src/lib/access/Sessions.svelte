@@ -16,8 +16,8 @@
   label="Sessions"
   source={read('/access/sessions', {}, query)}
   key={({ session_id }) => session_id}
-  columns={['Who', 'By', 'From', 'Signed in', 'Last used', '']}
-  empty="No session is stored."
+  columns={['Name', 'Method', 'Source', 'Signed in', 'Last used', '']}
+  empty="No sessions."
 >
   {#snippet cells(row)}
     <td><Name text={row.name} /></td>

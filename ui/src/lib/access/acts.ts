@@ -62,8 +62,8 @@ export function grantRole(values: Values): Act {
       submit: 'Grant',
       values: { role: 'org-viewer', ...values },
       fields: (form) => [
-        { name: 'name', label: 'Name', hint: 'As the identity provider gives it.', required: true },
-        { name: 'kind', label: 'Is a', choices: ['person', 'group'], half: true },
+        { name: 'name', label: 'Name', hint: 'As reported by the identity provider.', required: true },
+        { name: 'kind', label: 'Subject type', choices: ['person', 'group'], half: true },
         providerField(form.optional('org_id')),
         ...roleFields(form),
       ],
@@ -74,7 +74,7 @@ export function grantRole(values: Values): Act {
           ...scopeOptions(form),
         }),
       trial: {
-        label: 'Show what it allows',
+        label: 'Preview permissions',
         async run(form) {
           const { permissions } = await send(
             'post',
@@ -82,13 +82,13 @@ export function grantRole(values: Values): Act {
             {},
             { body: { ...bodyOf(form), dry_run: true } },
           );
-          return { ok: true, text: `It allows ${permissions?.join(', ')}.` };
+          return { ok: true, text: `This grants ${permissions?.join(', ')}.` };
         },
       },
     },
     async run(form) {
       const { subject, role } = await send('post', '/access/bindings', {}, { body: bodyOf(form) });
-      return { message: `${subject.name} has the role ${role}.` };
+      return { message: `Granted ${role} to ${subject.name}.` };
     },
   };
 }
@@ -106,7 +106,7 @@ function revocation(
     dialog: {
       title,
       submit: 'Revoke',
-      text: 'This takes effect at once, also in open sessions.',
+      text: 'This takes effect immediately, including in active sessions.',
       fields: [REASON],
       command: (form) => commandLine(command, [id], reasonOption(form)),
     },
@@ -119,9 +119,9 @@ function revocation(
 
 export function revokeBinding(binding: Binding): Act {
   return revocation(
-    `Take ${binding.role} from ${binding.subject.name}`,
+    `Revoke ${binding.role} from ${binding.subject.name}`,
     binding,
-    ['role withdraw', binding.binding_id],
+    ['role revoke', binding.binding_id],
     (reason) => send('delete', '/access/bindings/{binding_id}', binding, { reason }),
   );
 }
@@ -142,7 +142,7 @@ export function createApiToken(scope: Scope): Act {
     scope,
     dialog: {
       title: 'New API token',
-      submit: 'Make',
+      submit: 'Create',
       values: toValues({ ...scope, role: 'org-viewer', valid_for_ms: '90 d' }),
       fields: (form) => [
         { name: 'name', label: 'Name', required: true },
@@ -150,9 +150,9 @@ export function createApiToken(scope: Scope): Act {
         { name: 'valid_for_ms', label: 'Valid for', hint: 'At most 365 d.', half: true },
         {
           name: 'networks',
-          label: 'From networks',
+          label: 'Allowed networks',
           placeholder: 'any',
-          hint: 'Such as 10.0.0.0/8, separated by commas.',
+          hint: 'Comma-separated, such as 10.0.0.0/8.',
           half: true,
         },
       ],
@@ -190,7 +190,7 @@ export function rotateApiToken(token: ApiToken): Act {
       title: `Rotate the token ${token.name}`,
       submit: 'Rotate',
       values: { overlap_ms: '1 h' },
-      fields: [{ name: 'overlap_ms', label: 'The old secret stays valid for' }],
+      fields: [{ name: 'overlap_ms', label: 'Keep the old secret valid for' }],
       command: (form) =>
         commandLine('api-token rotate', [token.api_token_id], {
           overlap: periodOption(form.text('overlap_ms')),
@@ -200,15 +200,15 @@ export function rotateApiToken(token: ApiToken): Act {
       const { secret } = await send('post', '/access/tokens/{api_token_id}/rotate', token, {
         body: { overlap_ms: form.milliseconds('overlap_ms') },
       });
-      // Rotating again unasked would cut off the secret that is still in use.
+      // Rotating again automatically would invalidate the secret that is still in use.
       if (!secret)
         throw new Error(
-          'The token was rotated, but its new secret was lost on the way. Rotating again ends the secret that is in use now.',
+          'The token was rotated, but its new secret was lost in transit. Rotating again invalidates the secret that is currently in use.',
         );
       return {
         secret: {
           title: `API token ${token.name}`,
-          text: 'This is the only time that it is shown.',
+          text: 'This secret is shown only once.',
           value: secret,
           file: `${token.name}.token`,
         },
@@ -219,10 +219,10 @@ export function rotateApiToken(token: ApiToken): Act {
 
 export function endSession(session_id: string): Act {
   return {
-    label: 'End session',
+    label: 'Revoke session',
     async run() {
       await send('delete', '/access/sessions/{session_id}', { session_id });
-      return { message: 'The session has ended.' };
+      return { message: 'Session revoked.' };
     },
   };
 }

@@ -1,4 +1,4 @@
-// Identity providers of an organisation, or without one, of the platform.
+// Identity providers of an organization, or of the platform if no organization is given.
 
 import { send } from '$lib/api/client';
 import type { BodyOf, RowOf } from '$lib/api/routes';
@@ -40,39 +40,39 @@ const COMMON: Setting[] = [
 const SETTINGS: Record<string, Setting[] | undefined> = {
   oidc: [
     { name: 'issuer_url', label: 'Issuer URL', required: true },
-    { name: 'client_id', label: 'Client id', required: true, half: true },
+    { name: 'client_id', label: 'Client ID', required: true, half: true },
     { name: 'client_secret', label: 'Client secret', secret: true, half: true },
     rare('audiences', 'Audiences', { reader: 'list' }),
     rare('scopes', 'Scopes', { reader: 'list' }),
-    rare('name_claim', 'Claim with the name'),
-    rare('groups_claim', 'Claim with the groups'),
-    rare('clock_skew_s', 'Clock skew in seconds', { reader: 'integer' }),
-    rare('ca_pem', "The provider's authority, as PEM", { kind: 'lines' }),
+    rare('name_claim', 'Name claim'),
+    rare('groups_claim', 'Groups claim'),
+    rare('clock_skew_s', 'Clock skew (seconds)', { reader: 'integer' }),
+    rare('ca_pem', 'Provider CA certificate (PEM)', { kind: 'lines' }),
   ],
   saml: [
     {
       name: 'metadata_xml',
-      label: "The provider's metadata, as XML",
+      label: 'Provider metadata (XML)',
       kind: 'lines',
       placeholder: '<EntityDescriptor …',
       hint: "The gateway's own metadata URL is shown once the provider is created.",
       required: true,
     },
-    rare('entity_id', "The gateway's entity id", { placeholder: 'its metadata URL', half: false }),
-    rare('name_attribute', 'Attribute with the name', { placeholder: 'NameID' }),
-    rare('groups_attribute', 'Attribute with the groups', { placeholder: 'groups' }),
+    rare('entity_id', 'Gateway entity ID', { placeholder: 'its metadata URL', half: false }),
+    rare('name_attribute', 'Name attribute', { placeholder: 'NameID' }),
+    rare('groups_attribute', 'Groups attribute', { placeholder: 'groups' }),
   ],
   certificate: [
     {
       name: 'authorities_pem',
-      label: 'Trusted authorities, as PEM',
+      label: 'Trusted CA certificates (PEM)',
       kind: 'lines',
       placeholder: '-----BEGIN CERTIFICATE-----',
       required: true,
     },
     {
       name: 'name_from',
-      label: 'Name from',
+      label: 'Name source',
       choices: [
         ['email', 'email address'],
         ['upn', 'user principal name'],
@@ -80,7 +80,7 @@ const SETTINGS: Record<string, Setting[] | undefined> = {
         ['edipi', 'EDIPI'],
         ['dns', 'DNS name'],
         ['uri', 'URI'],
-        ['subject', 'whole subject'],
+        ['subject', 'full subject'],
       ],
       half: true,
     },
@@ -93,25 +93,28 @@ const SETTINGS: Record<string, Setting[] | undefined> = {
     rare('policies', 'Certificate policies', {
       reader: 'list',
       placeholder: 'any',
-      hint: 'OIDs, separated by commas.',
+      hint: 'Comma-separated OIDs.',
     }),
-    rare('purposes', 'Extended key usages', { reader: 'list', hint: 'Besides client authentication.' }),
+    rare('purposes', 'Extended key usages', {
+      reader: 'list',
+      hint: 'In addition to client authentication.',
+    }),
     rare('ocsp_url', 'OCSP responder'),
-    rare('crl_urls', 'URLs of revocation lists', { reader: 'list' }),
-    rare('offline_grace_ms', 'Grace while offline', {
+    rare('crl_urls', 'CRL URLs', { reader: 'list' }),
+    rare('offline_grace_ms', 'Offline grace period', {
       reader: 'milliseconds',
       hint: 'A duration such as 12 h.',
     }),
-    rare('intermediates_pem', 'Intermediate authorities, as PEM', { kind: 'lines' }),
-    rare('crls_pem', 'Revocation lists, as PEM', { kind: 'lines' }),
-    rare('names', 'Names', { kind: 'lines', reader: 'pairs', hint: 'One “value: name” a line.' }),
+    rare('intermediates_pem', 'Intermediate CA certificates (PEM)', { kind: 'lines' }),
+    rare('crls_pem', 'CRLs (PEM)', { kind: 'lines' }),
+    rare('names', 'Names', { kind: 'lines', reader: 'pairs', hint: 'One “value: name” pair per line.' }),
   ],
 };
 
 const permission = 'idp:change';
 const settingsOf = (kind: string) => [...COMMON, ...(SETTINGS[kind] ?? [])];
 
-/** An empty field is left out of a new provider, and is null in a change, which resets it. */
+/** An empty field is omitted on create, and sent as null on update, which resets it. */
 function bodyOf(kind: string, form: Entered, empty?: null) {
   return Object.fromEntries(
     settingsOf(kind).map(({ name, reader }) => [
@@ -152,7 +155,7 @@ export function createProvider(org_id?: string): Act {
       submit: 'Create',
       values: { kind: 'oidc' },
       fields: (form) => [
-        { name: 'idp_id', label: 'Id', required: true, half: true },
+        { name: 'idp_id', label: 'ID', required: true, half: true },
         { name: 'kind', label: 'Kind', choices: Object.entries(PROVIDER_KINDS), half: true },
         ...settingsOf(form.text('kind')),
       ],
@@ -173,11 +176,11 @@ export function createProvider(org_id?: string): Act {
 
 export function changeProvider(provider: Provider): Act {
   return {
-    label: 'Change…',
+    label: 'Edit…',
     permission,
     scope: provider,
     dialog: {
-      title: `Change ${provider.idp_id}`,
+      title: `Edit ${provider.idp_id}`,
       submit: 'Save',
       values: valuesOf(provider),
       changedBy: provider.changed_by,
@@ -202,7 +205,7 @@ export function toggleProvider(provider: Provider): Act {
     dialog: {
       title: `${label} ${provider.idp_id}`,
       submit: label,
-      text: 'Nobody can sign in or enrol by a disabled provider, you included.',
+      text: 'No one can sign in or enroll through a disabled provider, including you.',
       command: () =>
         commandLine('idp update', [provider.idp_id], {
           org: provider.org_id,
@@ -229,7 +232,7 @@ export function checkProvider({ org_id, idp_id }: Provider): Act {
         .map((finding) => asSentence(finding.text))
         .join(' ');
       if (!ok) throw new Error(text);
-      return { message: `The provider works. ${text}` };
+      return { message: `Provider check passed. ${text}` };
     },
   };
 }
@@ -243,7 +246,7 @@ export function deleteProvider({ org_id, idp_id, revision }: Provider): Act {
     dialog: {
       title: `Delete ${idp_id}`,
       submit: 'Delete',
-      text: 'Nobody can sign in or enrol by it any more.',
+      text: 'No one will be able to sign in or enroll through this provider.',
       typed: idp_id,
       fields: [REASON],
       command: (form) => commandLine('idp delete', [idp_id], { org: org_id, ...reasonOption(form) }),
@@ -253,7 +256,7 @@ export function deleteProvider({ org_id, idp_id, revision }: Provider): Act {
       await (org_id
         ? send('delete', '/orgs/{org_id}/idps/{idp_id}', { org_id, idp_id }, options)
         : send('delete', '/access/idps/{idp_id}', { idp_id }, options));
-      return { message: `${idp_id} is deleted.` };
+      return { message: `Deleted ${idp_id}.` };
     },
   };
 }

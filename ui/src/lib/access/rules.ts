@@ -1,4 +1,4 @@
-// Admission rules decide which devices an identity provider's word lets in, and with which rights.
+// Admission rules decide, from an identity provider's claims, which devices may enroll and their permissions.
 
 import { send } from '$lib/api/client';
 import type { InOrganization, RowOf } from '$lib/api/routes';
@@ -15,12 +15,12 @@ const permission = 'policy-rule:change';
 const ROUTE = '/orgs/{org_id}/policy-rules/{rule_id}';
 const SIMPLE: FieldSpec[] = [
   { name: 'claim_key', label: 'Claim', placeholder: 'groups', required: true, half: true },
-  { name: 'claim_value', label: 'Has the value', required: true, half: true },
+  { name: 'claim_value', label: 'Value', required: true, half: true },
 ];
 const COMPOUND: FieldSpec[] = [
   {
     name: 'when',
-    label: 'Condition, as JSON',
+    label: 'Condition (JSON)',
     kind: 'lines',
     required: true,
     placeholder: '{"all": [{"claim": "email", "ends_with": "@example.com"}]}',
@@ -89,11 +89,11 @@ export function createRule(scope: InOrganization): Act {
 
 export function changeRule(rule: Rule): Act {
   return {
-    label: 'Change…',
+    label: 'Edit…',
     permission,
     scope: rule,
     dialog: {
-      title: `Change rule ${shortId(rule.rule_id)}`,
+      title: `Edit rule ${shortId(rule.rule_id)}`,
       submit: 'Save',
       fields,
       command: (form) => commandLine('rule replace', [rule.rule_id], optionsOf(rule, form)),
@@ -122,7 +122,7 @@ export function deleteRule(rule: Rule): Act {
     dialog: {
       title: `Delete the rule “${rule.label || rule.summary}”`,
       submit: 'Delete',
-      text: 'Devices that the rule has admitted stay.',
+      text: 'Devices that this rule already admitted stay enrolled.',
       fields: [REASON],
       command: (form) =>
         commandLine('rule delete', [rule.rule_id], { org: rule.org_id, ...reasonOption(form) }),

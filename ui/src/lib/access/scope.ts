@@ -3,7 +3,7 @@ import { read } from '$lib/api/cache';
 import { type Scope, session } from '$lib/api/session.svelte';
 import type { FieldSpec } from '$lib/forms/fields';
 
-/** Returns the organisation whose access is listed: the filtered one, or the person's own if they may not see all. */
+/** Returns the organization to list access for: the filter's, or the user's own if they can't see all. */
 export function accessScope(): { org_id?: string } {
   const own = session.current?.grants.find(({ permissions }) => permissions.includes('access:read'))?.org_id;
   return { org_id: param('org_id') || (session.may('access:read') ? undefined : (own ?? undefined)) };
@@ -14,17 +14,17 @@ export function scopeName({ org_id, app_id }: Scope): string {
 }
 
 export const SCOPE_FIELDS: FieldSpec[] = [
-  { name: 'org_id', label: 'Organisation', half: true },
+  { name: 'org_id', label: 'Organization', half: true },
   { name: 'app_id', label: 'Formation', placeholder: 'all', half: true },
 ];
 
-/** Returns a field for the providers by which people sign in, the platform's and the organisation's. */
+/** Returns a field for choosing a sign-in provider, from those of the platform and the organization. */
 export function providerField(org_id?: string): FieldSpec {
   const providers =
     read('/session/methods', {}, { org_id }).data?.providers ?? read('/session/methods', {}).data?.providers;
   return {
     name: 'provider',
-    label: 'Signs in with',
+    label: 'Identity provider',
     required: true,
     half: true,
     choices: providers?.length
@@ -33,7 +33,7 @@ export function providerField(org_id?: string): FieldSpec {
   };
 }
 
-/** Returns the roles, the one with the fewest permissions first. */
+/** Returns the roles, sorted by number of permissions in ascending order. */
 export function rolesByPower() {
   return (
     read('/access/roles', {}).data?.toSorted(

@@ -1,6 +1,6 @@
 // After an upgrade, an open page is older than the UI that the nodes serve.
 
-/** This many answers in a row must carry another UI; behind a load balancer they come from different nodes. */
+/** Number of responses that must all report a different UI, since a load balancer spreads them over nodes. */
 const SAMPLES = 5;
 
 let own: Promise<string | undefined> | undefined;
@@ -11,7 +11,7 @@ async function servedTag(): Promise<string | undefined> {
   return response?.headers.get('etag') ?? undefined;
 }
 
-/** Notes the served UI on the first call, and compares with it on later ones. */
+/** Records the served UI's ETag on the first call, and compares against it on later calls. */
 export async function compareUi() {
   if (!own) {
     own = servedTag();

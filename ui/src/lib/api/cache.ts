@@ -1,4 +1,5 @@
-// What is on screen, by URL. Reading a resource in a component subscribes to it; the stream says when to ask again.
+// Cache of the resources on screen, keyed by URL. Reading a resource in a component subscribes to it, and the
+// watch stream invalidates it.
 
 import { createSubscriber } from 'svelte/reactivity';
 import { type Reply, getReply } from '$lib/api/client';
@@ -6,11 +7,11 @@ import { connection } from '$lib/api/connection.svelte';
 import { Problem } from '$lib/api/problem';
 import { type AnswerOf, type PathOf, type QueryOf, type Route, urlOf } from '$lib/api/routes';
 
-/** A resource is asked for at most once in this time for each page of it that is loaded. */
+/** Minimum interval between refreshes of a resource, per loaded page. */
 const REFRESH_GAP_MS = 1000;
-/** Beyond this many pages of 100 rows, a list asks for a narrower filter. */
+/** Maximum number of 100-row pages. Beyond this, a list prompts for a narrower filter. */
 const PAGES_MAX = 100;
-/** Beyond this many resources, the oldest that are not on screen are forgotten. */
+/** Maximum number of cached resources. Beyond this, the oldest that are not on screen are evicted. */
 const RESOURCES_MAX = 300;
 
 const resources = new Map<string, Resource<unknown>>();
@@ -57,14 +58,14 @@ export class Resource<T> {
     return !!this.#notify;
   }
 
-  /** Takes an answer, unless a newer one is shown already. */
+  /** Stores a response, unless a newer one is already shown. */
   accept(reply: Reply<T>) {
     if (reply.index >= (this.#reply?.index ?? 0)) this.#reply = reply;
     this.#problem = undefined;
     this.#notify?.();
   }
 
-  /** Asks again soon. */
+  /** Schedules a refresh. */
   invalidate() {
     this.#timer ??= setTimeout(
       () => {
@@ -75,7 +76,7 @@ export class Resource<T> {
     );
   }
 
-  /** Asks again as soon as the request under way has ended. */
+  /** Refetches as soon as the in-flight request has finished. */
   refresh(): Promise<void> {
     if (this.#queued) return this.#loading;
     this.#queued = true;
@@ -104,7 +105,7 @@ export class Resource<T> {
       (reply) => reply && this.accept(reply),
       (error) => {
         this.#problem = Problem.from(error);
-        // Old data outlasts an outage, but not a deletion or a lost permission.
+        // Keep stale data during an outage, but not after a deletion or a loss of permission.
         if (this.#problem.transient || this.#problem.status === 429) this.invalidate();
         else this.#reply = undefined;
         this.#notify?.();
@@ -125,7 +126,7 @@ export function read<R extends Route<'get'>>(route: R, path: PathOf<R>, query?: 
   return resources.get(url) as Resource<AnswerOf<R>>;
 }
 
-/** Asks again, soon, for everything on screen whose path is affected. */
+/** Schedules a refresh of every resource on screen whose path is affected. */
 export function invalidateWhere(affected: (path: string) => boolean = () => true) {
   for (const resource of resources.values())
     if (resource.shown && affected(resource.url.split('?')[0])) resource.invalidate();

@@ -1,5 +1,5 @@
-// Each request may meet another node, and any node may die. Reads demand the newest index that was seen;
-// writes are repeated with one idempotency key until their answer is known.
+// Each request may reach a different node, and any node may fail. Reads require the highest index seen so
+// far. Writes are retried with the same idempotency key until their outcome is known.
 
 import { connection } from '$lib/api/connection.svelte';
 import { Problem } from '$lib/api/problem';
@@ -40,7 +40,7 @@ async function attempt<T>(
 ): Promise<Reply<T> | { problem: Problem; waitMs: number }> {
   const headers = new Headers(init.headers);
   headers.set('x-peat-ui', '1');
-  // Without a majority a node can't catch up. The cache then drops answers older than what it has.
+  // Without a quorum, a node can't catch up. The cache then drops responses older than what it has.
   if (connection.index && !connection.staleSince) headers.set('x-peat-min-index', String(connection.index));
   try {
     const response = await fetch(url, { ...init, headers, signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS) });
@@ -60,13 +60,13 @@ async function attempt<T>(
     };
   } catch {
     return {
-      problem: new Problem(0, 'unreachable', 'The gateway does not answer. Check your network.'),
+      problem: new Problem(0, 'unreachable', 'The gateway is not responding. Check your network connection.'),
       waitMs: 0,
     };
   }
 }
 
-/** Says whether a refusal is worth one more try: after a new sign-in, or at a node of a newer build. */
+/** Returns whether to retry a rejected request: after signing in again, or on a node with a newer build. */
 async function recovers(problem: Problem, url: string, tries: number): Promise<boolean> {
   if (problem.status === 401 && connection.signInAgain && !url.startsWith('/session')) {
     await connection.signInAgain();
@@ -75,7 +75,7 @@ async function recovers(problem: Problem, url: string, tries: number): Promise<b
   return problem.needsUpgrade && tries < READ_TRIES_MAX;
 }
 
-/** Reads a URL. Where no majority confirms the read, takes what the node has and notes since when. */
+/** Reads a URL. If no quorum confirms the read, falls back to a stale read and records when that began. */
 export async function getReply<T>(url: string, background = false): Promise<Reply<T>> {
   const began = connection.now;
   let unconfirmed = false;
@@ -98,7 +98,7 @@ export async function getReply<T>(url: string, background = false): Promise<Repl
   }
 }
 
-/** Reads once, past the cache: for secrets, and for what a person asks for explicitly. */
+/** Reads once, bypassing the cache. Used for secrets and for reads that the user explicitly requests. */
 export async function readOnce<R extends Route<'get'>>(route: R, path: PathOf<R>, query?: QueryOf<R>) {
   return (await getReply<AnswerOf<R>>(urlOf(route, path, query))).value;
 }
@@ -106,14 +106,14 @@ export async function readOnce<R extends Route<'get'>>(route: R, path: PathOf<R>
 interface WriteOptions<Content, Parameters> {
   body?: Content;
   query?: Parameters;
-  /** The write is refused if the object has another revision by now. */
+  /** The write is rejected if the object's current revision differs. */
   revision?: number;
-  /** Stands in the audit log. */
+  /** Recorded in the audit log. */
   reason?: string;
   bearer?: string;
 }
 
-/** Sends a write, which takes effect at most once. After a minute without a definite answer, says so. */
+/** Sends a write that takes effect at most once. Throws after a minute without a definite response. */
 export async function send<M extends Method, R extends Route<M>>(
   method: M,
   route: R,
@@ -121,7 +121,7 @@ export async function send<M extends Method, R extends Route<M>>(
   { body, query, revision, reason, bearer }: WriteOptions<BodyOf<R, M>, QueryOf<R, M>> = {},
 ): Promise<AnswerOf<R, M>> {
   const url = urlOf(route, path, query);
-  // `randomUUID` is missing on plain HTTP.
+  // `randomUUID` is unavailable over plain HTTP.
   const headers = new Headers({ 'idempotency-key': crypto.getRandomValues(new Uint32Array(4)).join('-') });
   if (body) headers.set('content-type', 'application/json');
   if (revision !== undefined) headers.set('if-match', `"${revision}"`);
@@ -150,7 +150,7 @@ export async function send<M extends Method, R extends Route<M>>(
         ? new Problem(
             504,
             'unknown_outcome',
-            'It is not known whether this was done. Look at the audit log before you try again.',
+            'The outcome of this request is unknown. Check the audit log before you retry.',
             problem.requestId,
           )
         : problem;

@@ -1,29 +1,29 @@
-/** What this tab knows about its way to the gateway. */
+/** The state of this tab's connection to the gateway. */
 class Connection {
-  /** The highest log index seen. Each request demands it, so that no view goes back in time. */
+  /** The highest log index seen. Each request requires it, which keeps reads monotonic. */
   index = 0;
   /** The gateway's clock minus the browser's. */
   skewMs = 0;
   /** The gateway's time, advanced each second. */
   now = $state(Date.now());
-  /** Since when no node answers. */
+  /** When the gateway became unreachable. */
   lostSince = $state<number>();
-  /** Since when reads are not confirmed by a majority. */
+  /** When reads stopped being confirmed by a quorum. */
   staleSince = $state<number>();
-  /** Whether the stream is silent, so that the page asks periodically instead. */
+  /** Whether the page is polling because the stream is silent. */
   polling = $state(false);
-  /** Whether the person has stopped all motion. */
+  /** Whether the user has paused live updates. */
   paused = $state(false);
-  /** Counts this tab's writes. A table that holds its order still shows their effect at once. */
+  /** Counts this tab's writes, so that a table with a frozen order still shows their effect immediately. */
   writes = $state(0);
-  /** Resolves once the person has signed in again after a 401. */
+  /** Resolves once the user has signed in again after a 401. */
   signInAgain?: () => Promise<void>;
 
   saw(index: number) {
     if (index > this.index) this.index = index;
   }
 
-  /** Says whether a trouble has lasted longer than a failover does. */
+  /** Returns whether a problem has lasted longer than a failover takes. */
   lasts(since: number | undefined): since is number {
     return since !== undefined && this.now - since >= 3000;
   }

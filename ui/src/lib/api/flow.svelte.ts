@@ -4,7 +4,7 @@ import type { AnswerOf } from '$lib/api/routes';
 import { type FlowPoint, type Measure, seriesOf, withPoint } from '$lib/api/series';
 import { session } from '$lib/api/session.svelte';
 
-/** Journal heads and sink cursors by organisation: now, and for the last 15 minutes. */
+/** Journal heads and sink cursors by organization: the latest values and the last 15 minutes. */
 class Flow {
   latest = $state.raw<Record<string, FlowPoint | undefined>>({});
   loaded = $state(false);

@@ -1,6 +1,6 @@
 import type { Schemas } from '$lib/api/routes';
 
-/** A refusal by the gateway, or a failure on the way there. Status 0 means that no answer came. */
+/** An error response from the gateway, or a network failure. Status 0 means that there was no response. */
 export class Problem extends Error {
   constructor(
     readonly status: number,
@@ -28,18 +28,18 @@ export class Problem extends Error {
     return new Problem(
       response.status,
       body.code ?? 'unreachable',
-      body.detail ?? `A proxy in front of the gateway answered ${response.status}.`,
+      body.detail ?? `A proxy in front of the gateway returned status ${response.status}.`,
       body.request_id,
       body.errors,
     );
   }
 
-  /** Whether another node, or a later try, may answer differently. */
+  /** Whether a retry, later or on another node, may succeed. */
   get transient() {
     return [0, 502, 503, 504].includes(this.status);
   }
 
-  /** Whether the node that answered is older than this UI. */
+  /** Whether the node that responded is older than this UI. */
   get needsUpgrade() {
     return ['unknown_path', 'version_not_enabled'].includes(this.code);
   }

@@ -1,4 +1,4 @@
-// Types for requests, derived from the API's document. A route is named by its template there.
+// Request types derived from the OpenAPI document. A route is identified by its path template.
 
 import type { components, paths } from './schema';
 

@@ -1,8 +1,8 @@
 const TRIES_MAX = 3;
 
 /**
- * Makes something that has a secret. The answer to a repeated request lacks the secret, so what was made
- * under a lost answer is revoked and made anew.
+ * Creates an object that has a secret. The response to a retried request omits the secret, so if the first
+ * response is lost, the object is revoked and created again.
  */
 export async function obtainSecret<Made>(
   make: () => Promise<Made>,
@@ -15,11 +15,11 @@ export async function obtainSecret<Made>(
     if (value)
       return {
         value,
-        text: `This is the only time that it is shown.${tries > 1 ? ' A first secret was lost on the way; that one is revoked.' : ''}`,
+        text: `This secret is shown only once.${tries > 1 ? ' An earlier secret was lost in transit and has been revoked.' : ''}`,
       };
     await revoke(made);
   }
   throw new Error(
-    'The secret was lost on the way several times, and is revoked. Try again when the network is steady.',
+    'The secret was lost in transit several times and has been revoked. Try again when the network is stable.',
   );
 }

@@ -10,7 +10,7 @@ export type Measure = (now: FlowPoint, before: FlowPoint) => number;
 export const STEP_MS = 5000;
 export const WINDOW_MS = 15 * 60_000;
 
-/** Appends a point if a step has passed, and forgets what has left the window. */
+/** Appends a point if a step has elapsed, and drops points that are outside the window. */
 export function withPoint(points: FlowPoint[], point: FlowPoint): FlowPoint[] {
   const last = points.at(-1);
   if (last && (point.at - last.at < STEP_MS * 0.9 || point.head < last.head)) return points;
@@ -22,7 +22,7 @@ const perSecond = (count: number, now: FlowPoint, before: FlowPoint) =>
 
 export const changeRate: Measure = (now, before) => perSecond(now.head - before.head, now, before);
 
-/** Measures how fast one sink, or all, get through the journal. New dead letters are not deliveries. */
+/** Measures the delivery rate of one sink, or of all sinks. New dead letters don't count as deliveries. */
 export function deliveryRate(sinkId?: string): Measure {
   const delivered = ({ sinks }: FlowPoint, id: string) => sinks[id].acknowledged - sinks[id].dead_letters;
   return (now, before) =>
@@ -32,7 +32,7 @@ export function deliveryRate(sinkId?: string): Measure {
     );
 }
 
-/** Sums a measure over the histories of several organisations, at the times of the longest history. */
+/** Sums a measure over several organizations' histories, at the timestamps of the longest history. */
 export function seriesOf(histories: FlowPoint[][], measure: Measure): Sample[] {
   const longest = histories.reduce((best, points) => (points.length > best.length ? points : best), []);
   return longest.slice(1).map(({ at }) => ({

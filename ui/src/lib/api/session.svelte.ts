@@ -1,4 +1,4 @@
-// The credential is an HttpOnly cookie. This module only knows who is signed in, and what they may do.
+// The credential is an HttpOnly cookie. This module only knows who is signed in and their permissions.
 
 import { read } from '$lib/api/cache';
 import { getReply, send } from '$lib/api/client';
@@ -8,13 +8,13 @@ import type { AnswerOf } from '$lib/api/routes';
 
 export type Scope = { org_id?: string | null; app_id?: string | null };
 
-/** Clicks and keys count as use of the session, which the gateway is told at most this often. */
+/** Minimum interval between reports of session activity (clicks and key presses) to the gateway. */
 const USE_INTERVAL_MS = 60_000;
 
 class Session {
   current = $state.raw<AnswerOf<'/session'>>();
   problem = $state.raw<Problem>();
-  /** Whether the session ended under an open page, whose requests now wait for a new sign-in. */
+  /** Whether the session ended while the page was open. Requests then wait for a new sign-in. */
   ended = $state(false);
   #waiting: (() => void)[] = [];
   #usedAt = 0;
@@ -32,7 +32,7 @@ class Session {
   async load(background = true) {
     try {
       const { value } = await getReply<AnswerOf<'/session'>>('/session', background);
-      // What one person typed must not be sent in another's name.
+      // One user's input must not be submitted as another user.
       if (this.current && (this.current.name !== value.name || this.current.provider !== value.provider))
         return this.#forget();
       connection.skewMs = value.now - Date.now();
@@ -45,7 +45,7 @@ class Session {
     }
   }
 
-  /** Restarts the idle time, and tells the other tabs. */
+  /** Resets the idle timeout and notifies the other tabs. */
   async stay() {
     this.#usedAt = Date.now();
     await this.load(false);
@@ -63,7 +63,7 @@ class Session {
   }
 
   async signOut(everywhere: boolean) {
-    // A repeated request finds the session gone, which is what was asked for.
+    // A retry finds the session already gone, which is the intended result.
     await send('delete', '/session', {}, { body: { everywhere } }).catch((problem: Problem) => {
       if (problem.status !== 401) throw problem;
     });
@@ -71,7 +71,7 @@ class Session {
     this.#forget();
   }
 
-  /** Predicts the gateway's decision, in order to disable what it would refuse. */
+  /** Predicts the gateway's authorization decision, to disable actions that it would deny. */
   may(permission: string, { org_id, app_id }: Scope = {}): boolean {
     return this.#grants(permission).some(
       (grant) => (!grant.org_id || grant.org_id === org_id) && (!grant.app_id || grant.app_id === app_id),
@@ -94,10 +94,10 @@ class Session {
 
 export const session = new Session();
 
-/** Names the permission that is missing, and the roles that have it. */
+/** Returns a message that names the missing permission and the roles that grant it. */
 export function whyDenied(permission: string): string {
   const roles = read('/access/roles', {})
     .data?.filter(({ permissions }) => permissions.includes(permission))
     .map(({ role }) => role);
-  return `This needs the permission ${permission}.${roles?.length ? ` Roles that have it: ${roles.join(', ')}.` : ''}`;
+  return `Requires the ${permission} permission.${roles?.length ? ` Roles that grant it: ${roles.join(', ')}.` : ''}`;
 }

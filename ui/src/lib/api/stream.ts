@@ -3,7 +3,7 @@ import { delay, retryDelayMs } from '$lib/api/client';
 import { connection } from '$lib/api/connection.svelte';
 import { Problem } from '$lib/api/problem';
 
-/** The gateway sends a comment every few seconds; a stream that is silent for this long is opened anew. */
+/** Idle timeout after which the stream reconnects. The gateway sends a comment every few seconds. */
 const SILENCE_MS_MAX = 20_000;
 
 export interface StreamMessage {
@@ -12,7 +12,7 @@ export interface StreamMessage {
   data: string;
 }
 
-/** Follows server-sent events until `stop`, resuming with `Last-Event-ID` at whichever node answers. */
+/** Follows server-sent events until `stop`, resuming with `Last-Event-ID` on whichever node responds. */
 export async function followStream(
   url: string,
   stop: AbortSignal,
@@ -54,7 +54,7 @@ export async function followStream(
   }
 }
 
-/** Runs `work` while the tab is visible. Browsers allow six connections to a host, which hidden tabs must not use up. */
+/** Runs `work` while the tab is visible, so hidden tabs don't use up the six connections allowed per host. */
 export function whileVisible(stop: AbortSignal, work: (stop: AbortSignal) => void) {
   let hidden: AbortController | undefined;
   const update = () => {

@@ -1,4 +1,4 @@
-// One stream for the whole browser says what has changed. The tab that holds a Web Lock passes it on to the others.
+// All tabs share one stream of change notifications. The tab that holds a Web Lock relays it to the others.
 
 import { compareUi } from '$lib/api/build';
 import { invalidateWhere, read } from '$lib/api/cache';
@@ -11,7 +11,7 @@ import { hasMajority } from '$lib/cluster/members';
 const HELLO_TIMEOUT_MS = 3000;
 const POLL_INTERVAL_MS = 5000;
 const UI_CHECK_INTERVAL_MS = 5 * 60_000;
-/** What is not replicated state, so that the stream can't announce its changes. */
+/** Paths that are polled because they are not replicated state, so the stream can't report their changes. */
 const POLLED = /^\/(jobs|completeness|cluster\/(vitals|backups|keys))$|\/(status|attempts|forwarding)$/;
 
 let clusterId: string | undefined;
@@ -30,7 +30,7 @@ function receive({ event, id, data }: StreamMessage) {
   connection.lostSince = undefined;
   connection.saw(index);
   if (event === 'hello') {
-    // A restored cluster counts anew, so every index and answer in memory is void.
+    // A restored cluster restarts its index, which invalidates every index and response in memory.
     if (clusterId && body.cluster && body.cluster !== clusterId) location.reload();
     clusterId = body.cluster ?? clusterId;
     connection.skewMs = body.now_ms - Date.now();
@@ -59,7 +59,7 @@ async function lead(stop: AbortSignal, channel?: BroadcastChannel) {
     channel?.postMessage(message);
     receive(message);
   };
-  // Only those who may read sinks or the cluster get a message every second or two.
+  // Only users who can read sinks or the cluster receive a message every second or two.
   const expectsMessages = () =>
     !connected || session.maySomewhere('sink:read') || session.may('cluster:read');
   const timer = setInterval(() => {
@@ -74,7 +74,7 @@ async function lead(stop: AbortSignal, channel?: BroadcastChannel) {
 
 let probing = false;
 
-/** A confirmed read proves that the majority is back. */
+/** Checks whether the quorum is back, which a successful consistent read proves. */
 async function probeMajority() {
   if (probing) return;
   probing = true;
@@ -93,7 +93,7 @@ export function startWatching(): () => void {
   const stop = new AbortController();
   const channel = new BroadcastChannel('peat.watch');
   channel.onmessage = ({ data }) => receive(data);
-  // Plain HTTP of another machine has no locks.
+  // Web Locks are unavailable over plain HTTP, except on localhost.
   if (navigator.locks) void navigator.locks.request('peat.watch', () => lead(stop.signal, channel));
   else whileVisible(stop.signal, lead);
 

@@ -24,7 +24,7 @@
       : readAudit(org_id, query),
   );
 
-  /** Shows a sink by its name. The kind of the target is in the action already. */
+  /** Formats the target, showing a sink by name. Omits the target's kind, which the action already includes. */
   function targetName({ target, action }: AuditEntry): string {
     if (action === 'refused') return target;
     return target
@@ -44,9 +44,9 @@
   {source}
   {filters}
   key={({ number }) => number}
-  columns={['What', 'To', 'Time', 'Result', 'Entry']}
+  columns={['Action', 'Target', 'Time', 'Result', 'Entry']}
   numeric={['Entry']}
-  empty={refusedDevices ? 'No device was refused.' : 'Nothing is recorded yet.'}
+  empty={refusedDevices ? 'No rejected devices.' : 'No entries yet.'}
 >
   {#snippet cells(entry)}
     <td class="what">
@@ -58,7 +58,7 @@
     <td>
       <State
         tone={entry.result === 'done' ? 'well' : 'warn'}
-        text={entry.result === 'done' ? 'done' : `refused: ${entry.result}`}
+        text={entry.result === 'done' ? 'done' : `rejected: ${entry.result}`}
       />
     </td>
     <td>{amount(entry.number)}</td>
@@ -80,12 +80,12 @@
         {/each}
       </dl>
       <dl>
-        <dt>When</dt>
+        <dt>Time</dt>
         <dd><Time at={timestamp_ms} /></dd>
         {#if actor.source}
-          <dt>From</dt>
+          <dt>Source</dt>
           <dd>
-            {actor.source}{actor.method ? `, by ${inWords(actor.method)}` : ''}
+            {actor.source}{actor.method ? `, via ${inWords(actor.method)}` : ''}
           </dd>
         {/if}
         {#if actor.request_id}

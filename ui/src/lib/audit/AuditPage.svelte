@@ -31,13 +31,13 @@
 
 <div class="row">
   <h2 class="grow">Audit log</h2>
-  {#if org_id}<a class="button" href={to`/orgs/${org_id}/audit/refused-devices`}>Refused devices</a>{/if}
+  {#if org_id}<a class="button" href={to`/orgs/${org_id}/audit/refused-devices`}>Rejected devices</a>{/if}
   <a class="button" href={exportUrl(org_id, query, 'csv')} download>Export CSV</a>
   <a class="button" href={exportUrl(org_id, query, 'jsonl')} download>Export JSON</a>
   {#if chain}<ActButton act={verifyChain(org_id, chain.last)} />{/if}
 </div>
-<Jobs kind="verify" title="Check of the whole log" {org_id} />
-{#if forwarding?.failure}<Notice tone="warn">Forwarding fails: {forwarding.failure}</Notice>{/if}
+<Jobs kind="verify" title="Full log verification" {org_id} />
+{#if forwarding?.failure}<Notice tone="warn">Forwarding is failing: {forwarding.failure}</Notice>{/if}
 {#if chain}
   <div class="panel columns">
     <p>
@@ -45,7 +45,7 @@
         {#if chain.signed_through}
           Signed through entry {amount(chain.signed_through)}, <Time at={chain.signed_at} only="age" />.
         {:else}
-          No checkpoint is signed yet.
+          No signed checkpoints yet.
         {/if}
       </span>
       <ActButton act={signChain(org_id)} inRow />
@@ -54,7 +54,7 @@
       <span class="quiet">
         {forwarding
           ? `Forwarded through entry ${amount(forwarding.forwarded_through)} to ${destinationSummary(forwarding.sink_type)}.`
-          : 'No copy is kept elsewhere.'}
+          : 'Forwarding is not configured.'}
       </span>
       <ActButton act={forwardChain(org_id, forwarding)} inRow />
       {#if forwarding}
@@ -64,14 +64,14 @@
   </div>
 {/if}
 <div class="row filters">
-  <Filter name="actor" label="Who" /><Filter
+  <Filter name="actor" label="Actor" /><Filter
     name="action"
-    label="Did"
-    choices={[['', 'anything'], ...actions]}
-  /><Filter name="text" label="Mentions" /><Filter
+    label="Action"
+    choices={[['', 'any'], ...actions]}
+  /><Filter name="text" label="Contains" /><Filter
     name="result"
     label="Result"
-    choices={[['', 'any'], 'done', 'refused']}
+    choices={[['', 'any'], 'done', ['refused', 'rejected']]}
   />
   <button aria-expanded={open} onclick={() => (open = !open)}>More filters</button>
   <p class="total quiet">{total && matches(total.count, total.exact)}</p>
@@ -81,16 +81,16 @@
     <Filter name="from" label="From" time /><Filter name="until" label="Until" time /><Filter
       name="target"
       label="Target"
-    /><Filter name="request_id" label="Request id" />
+    /><Filter name="request_id" label="Request ID" />
   </div>
 {/if}
 <AuditLog {org_id} {query} filters={Object.keys(query)} />
 {#if chain && chain.first > 1}
-  <Notice tone="off">Entries up to {amount(chain.first - 1)} are gone by retention.</Notice>
+  <Notice tone="off">Entries up to {amount(chain.first - 1)} were removed by the retention policy.</Notice>
 {/if}
 
 <style>
-  /* The room is kept while there is no total, so that the filters do not move as one types. */
+  /* Reserve the space even without a total, so that the filters don't shift while the user types. */
   .total {
     min-width: 96px;
     margin-left: auto;

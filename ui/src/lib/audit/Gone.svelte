@@ -1,4 +1,4 @@
-<!-- @component Stands in for an object that does not exist, and says who deleted it. -->
+<!-- @component Placeholder for an object that does not exist. Shows who deleted it. -->
 <script lang="ts">
   import { to } from '$lib/address';
   import { session } from '$lib/api/session.svelte';
@@ -26,7 +26,7 @@
     {entry.actor.principal} deleted this {inWords(kind)} at <Time at={entry.timestamp_ms} />.
   </Notice><AuditLog {org_id} {query} />
 {:else}
-  <Empty text="There is no such {inWords(kind)}, or you may not see it.">
-    <a href={to`/orgs`}>Show the organisations</a>
+  <Empty text="This {inWords(kind)} doesn't exist, or you don't have permission to view it.">
+    <a href={to`/orgs`}>View organizations</a>
   </Empty>
 {/if}

@@ -1,4 +1,4 @@
-<!-- @component What this browser has checked of the entries on screen. -->
+<!-- @component The result of verifying the displayed entries in this browser. -->
 <script lang="ts">
   import { onMount } from 'svelte';
   import { type AuditEntry, chainFault } from '$lib/audit/chain';
@@ -23,16 +23,16 @@
     return () => (current = false);
   });
 
-  // Where the comparison fails, the page makes no claim about the last visit.
+  // If the comparison fails, the page makes no claim about the last visit.
   const witness = async () => (testimony = await witnessChain(org_id).catch(() => undefined));
   onMount(() => void witness());
 </script>
 
 {#if testimony?.same === false}
   <Notice tone="bad" role="alert">
-    <strong>This is not the log that this browser saw at {clockTime(testimony.seenAt)}.</strong>
-    Entry {testimony.number} is gone or has another hash. Unless the cluster was restored or replaced, the log was
-    rewritten.
+    <strong>This log differs from the one that this browser saw at {clockTime(testimony.seenAt)}.</strong>
+    Entry {testimony.number} is missing or has a different hash. Unless the cluster was restored or replaced, the
+    log was rewritten.
     {#snippet actions()}
       <button
         onclick={() => {
@@ -51,14 +51,14 @@
     Export the log and compare it with a forwarded copy.
   </Notice>
 {:else if !crypto.subtle}
-  <State tone="off" text="Not checked: browsers compute hashes over HTTPS only." />
+  <State tone="off" text="Not verified: browsers compute hashes only over HTTPS." />
 {:else if checked?.count}
   <State
     tone="well"
-    text="{counted(checked.count, 'entry', 'entries')} {filtered
-      ? 'unaltered'
-      : 'unbroken'}, checked in this browser{testimony?.same
-      ? `; the same chain as at ${clockTime(testimony.seenAt)}`
+    text="{counted(checked.count, 'entry', 'entries')} verified in this browser{filtered
+      ? ''
+      : ', with no gaps'}{testimony?.same
+      ? `; consistent with the log seen at ${clockTime(testimony.seenAt)}`
       : ''}"
   />
 {/if}

@@ -18,7 +18,7 @@ type Forwarding = AnswerOf<'/cluster/audit/forwarding'>['forwarding'];
 
 export function verifyChain(org_id: string | undefined, entries: number): Act {
   return {
-    label: `Check all ${amount(entries)}`,
+    label: `Verify all ${amount(entries)}`,
     async run() {
       await send('post', '/jobs', {}, { body: { kind: 'verify', org_id } });
     },
@@ -32,7 +32,7 @@ export function signChain(org_id?: string): Act {
       await (org_id
         ? send('post', '/orgs/{org_id}/audit/checkpoints', { org_id })
         : send('post', '/cluster/audit/checkpoints', {}));
-      return { message: 'A checkpoint is signed.' };
+      return { message: 'Checkpoint signed.' };
     },
   };
 }
@@ -41,7 +41,7 @@ export function forwardChain(org_id: string | undefined, stored: Forwarding): Ac
   const options: FieldSpec[] = [
     { name: 'checkpoints_only', label: 'Signed checkpoints only', kind: 'check' },
   ];
-  if (!org_id) options.push({ name: 'all_chains', label: "Every organisation's log too", kind: 'check' });
+  if (!org_id) options.push({ name: 'all_chains', label: "Include every organization's log", kind: 'check' });
   return {
     label: 'Forward…',
     permission: 'audit:forward',
@@ -49,7 +49,7 @@ export function forwardChain(org_id: string | undefined, stored: Forwarding): Ac
     dialog: {
       title: 'Forward the audit log',
       submit: 'Save',
-      text: "A copy out of the gateway's reach shows any later rewrite.",
+      text: "A copy that the gateway can't modify reveals any later tampering.",
       values: stored
         ? {
             ...destinationValues(stored.sink_type),
@@ -87,7 +87,7 @@ export function stopForwarding(org_id?: string): Act {
     dialog: {
       title: 'Stop forwarding the audit log',
       submit: 'Stop',
-      text: 'What was forwarded stays at the destination.',
+      text: 'Entries that were already forwarded remain at the destination.',
       fields: [REASON],
       command: (form) => commandLine('audit forward delete', [], { org: org_id, ...reasonOption(form) }),
     },

@@ -1,4 +1,4 @@
-// The browser computes the audit log's hashes itself, so that it need not take the gateway's word for them.
+// The browser recomputes the audit log's hashes, so that it doesn't have to trust the gateway's.
 
 import type { Schemas } from '$lib/api/routes';
 
@@ -43,14 +43,14 @@ export async function entryHash(entry: AuditEntry): Promise<string> {
   return [...new Uint8Array(digest)].map((byte) => byte.toString(16).padStart(2, '0')).join('');
 }
 
-/** Returns what is wrong with entries, given newest first. Gaps count only in a list that is not filtered. */
+/** Returns the first fault in `entries`, sorted newest first. Gaps are faults only in an unfiltered list. */
 export async function chainFault(entries: AuditEntry[], filtered: boolean): Promise<string | undefined> {
   const hashes = await Promise.all(entries.map(entryHash));
   for (const [index, { number, hash, previous }] of entries.entries()) {
     const older = entries.at(index + 1);
     if (hashes[index] !== hash) return `Entry ${number} does not match its hash.`;
     if (older?.number === number - 1 && older.hash !== previous)
-      return `Entry ${number} does not follow the one before.`;
+      return `Entry ${number} does not link to the previous entry.`;
     if (older && older.number !== number - 1 && !filtered) return `Entry ${number - 1} is missing.`;
   }
 }

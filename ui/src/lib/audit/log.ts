@@ -1,4 +1,4 @@
-// An organisation's log and the cluster's have the same routes. Without an organisation, the cluster's is meant.
+// Organization and cluster audit logs have the same routes. Omitting the organization selects the cluster's.
 
 import { read } from '$lib/api/cache';
 import { readOnce } from '$lib/api/client';
@@ -14,13 +14,12 @@ const IRREGULAR: Record<string, string> = {
   read: 'read',
   redrive: 'redrove',
   transfer: 'transferred',
-  update: 'changed',
   put: 'set',
   set: 'set',
   withdraw: 'withdrew',
 };
 const PHRASES: Record<string, string> = {
-  refused: 'was refused',
+  refused: 'was denied',
   approve: 'approved a request',
   checkpoint: 'signed a checkpoint',
   sign_in: 'signed in',

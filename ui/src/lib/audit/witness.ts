@@ -1,4 +1,4 @@
-// Each browser remembers the newest hash that it saw of a log. A log that was rewritten has another hash there.
+// Each browser stores the latest hash that it saw for a log. A rewritten log has a different hash there.
 
 import { readOnce } from '$lib/api/client';
 import { connection } from '$lib/api/connection.svelte';
@@ -23,13 +23,13 @@ export function forgetChain(org_id?: string) {
   localStorage.removeItem(keyOf(org_id));
 }
 
-/** Compares the log with the last visit's. A contradicted memory is kept until a person drops it. */
+/** Compares the log with the last visit. On a mismatch, keeps the stored hash until the user clears it. */
 export async function witnessChain(org_id?: string): Promise<Testimony | undefined> {
   const memory: Memory | null = JSON.parse(localStorage.getItem(keyOf(org_id)) ?? 'null');
   const { first, last, head } = await (org_id
     ? readOnce('/orgs/{org_id}/audit/status', { org_id })
     : readOnce('/cluster/audit/status', {}));
-  // Without a majority, a node may lack the newest entries through no fault of the log.
+  // Without a quorum, a node may lack the latest entries even though the log is intact.
   if (connection.staleSince) return undefined;
   const testimony =
     memory && memory.number >= first

@@ -1,4 +1,4 @@
-<!-- @component The progress of the newest job of a kind, while it runs and for a while afterwards. -->
+<!-- @component Progress of the latest job of a kind, shown while it runs and for a while afterward. -->
 <script lang="ts">
   import { read } from '$lib/api/cache';
   import { send } from '$lib/api/client';

@@ -12,13 +12,13 @@ const CHANGE_MEMBERS = 'cluster-members:change';
 
 export function initCluster(): Act {
   return {
-    label: 'Make a new cluster…',
+    label: 'Create a cluster…',
     permission: CHANGE_MEMBERS,
     withoutMajority: true,
     dialog: {
-      title: 'Make a new cluster',
-      submit: 'Make',
-      text: 'The node that answers becomes a cluster of one, and can never join another. Open this page at the node itself, not at a load balancer.',
+      title: 'Create a cluster',
+      submit: 'Create',
+      text: 'The node that receives this request becomes a single-node cluster and can never join another. Open this page directly on that node, not through a load balancer.',
       command: () => commandLine('cluster init'),
     },
     run: () => send('post', '/cluster/init', {}),
@@ -36,8 +36,8 @@ export function joinCluster(): Act {
       fields: [
         {
           name: 'addresses',
-          label: 'Peer addresses of members',
-          hint: 'host:port, separated by commas.',
+          label: 'Peer addresses of existing members',
+          hint: 'Comma-separated host:port addresses.',
           required: true,
         },
       ],
@@ -54,10 +54,10 @@ export function addMember(cluster: ClusterStatus): Act {
     dialog: {
       title: 'Add a node',
       submit: 'Add',
-      text: 'Start the node with PEAT_BOOTSTRAP=wait and the key and token of this cluster. It gets a vote once it has caught up.',
+      text: "Start the node with PEAT_BOOTSTRAP=wait and this cluster's key and token. It becomes a voter once it has caught up.",
       fields: [
         { name: 'peer_address', label: 'Peer address', placeholder: 'host:port', required: true },
-        { name: 'learner_only', label: 'No vote until it is promoted by hand', kind: 'check' },
+        { name: 'learner_only', label: 'Keep as a learner until promoted manually', kind: 'check' },
       ],
       command: (form) =>
         commandLine('cluster add', [form.text('peer_address')], {
@@ -74,7 +74,7 @@ export function addMember(cluster: ClusterStatus): Act {
           revision: cluster.membership,
         },
       );
-      return { message: 'The node is added.' };
+      return { message: 'Node added.' };
     },
   };
 }
@@ -87,14 +87,14 @@ export function promoteMember(cluster: ClusterStatus, node: Member): Act {
     label: 'Promote…',
     permission: CHANGE_MEMBERS,
     dialog: {
-      title: `Give ${node.name} a vote`,
+      title: `Promote ${node.name} to voter`,
       submit: 'Promote',
       fields: [
         {
           name: 'replaces',
-          label: 'In place of',
-          hint: 'A node that is replaced is removed for good.',
-          choices: [['', 'no other node'], ...voters],
+          label: 'Replaces',
+          hint: 'The replaced node is removed permanently.',
+          choices: [['', 'none'], ...voters],
         },
       ],
       command: (form) => commandLine('cluster promote', [node.name], { replaces: form.text('replaces') }),
@@ -104,14 +104,14 @@ export function promoteMember(cluster: ClusterStatus, node: Member): Act {
         body: { replaces: form.optional('replaces') },
         revision: cluster.membership,
       });
-      return { message: `${node.name} has a vote.` };
+      return { message: `Promoted ${node.name} to voter.` };
     },
   };
 }
 
 export function transferLeadership(cluster: ClusterStatus, node: Member): Act {
   const leads = node.node_id === cluster.leader;
-  // With a named successor, a repeated request can't hand the leadership back.
+  // Naming the successor keeps a retried request from transferring leadership back.
   const successor = leads
     ? cluster.nodes
         .filter((other) => other !== node && other.voter && memberTone(other) === 'well')
@@ -119,11 +119,11 @@ export function transferLeadership(cluster: ClusterStatus, node: Member): Act {
         .at(0)
     : node;
   return {
-    label: leads ? 'Hand on leadership' : 'Make leader',
+    label: leads ? 'Transfer leadership' : 'Make leader',
     permission: CHANGE_MEMBERS,
     async run() {
       await send('post', '/cluster/transfer', {}, { body: { to: successor?.node_id } });
-      return { message: `${successor?.name ?? 'Another node'} leads now.` };
+      return { message: `${successor?.name ?? 'Another node'} is now the leader.` };
     },
   };
 }
@@ -136,10 +136,10 @@ export function removeMember(cluster: ClusterStatus, node: Member): Act {
     dialog: {
       title: `Remove ${node.name}`,
       submit: 'Remove',
-      text: 'The node ends, and can come back only with an empty data directory.',
+      text: 'The node exits, and can rejoin only with an empty data directory.',
       typed: node.name,
       fields: (form) => [
-        { name: 'force', label: 'Even if too few voters answer without it', kind: 'check' },
+        { name: 'force', label: 'Force removal, even if too few other voters are reachable', kind: 'check' },
         ...(form.flag('force') ? [{ ...REASON, required: true }] : []),
       ],
       command: (form) =>
@@ -154,7 +154,7 @@ export function removeMember(cluster: ClusterStatus, node: Member): Act {
         body: form.flag('force') ? { force: true, reason: form.text('reason') } : {},
         revision: cluster.membership,
       });
-      return { message: `${node.name} is removed.`, address: to`/cluster` };
+      return { message: `Removed ${node.name}.`, address: to`/cluster` };
     },
   };
 }
@@ -168,18 +168,18 @@ export function finishUpgrade(cluster: ClusterStatus, version: number): Act {
     dialog: {
       title: `Finish the upgrade to version ${version}`,
       submit: 'Finish',
-      text: 'Afterwards no node can go back to the build before.',
+      text: 'After this, no node can be rolled back to the previous build.',
       typed: String(version),
       fields: down.map(({ node_id, name }) => ({
         name: node_id,
-        label: `Without ${name}, which is lost or returns with a newer build`,
+        label: `Proceed without ${name}, which is lost or will return with a newer build`,
         kind: 'check',
       })),
       command: (form) => commandLine('cluster upgrade', [], { without: without(form).join(',') }),
     },
     async run(form) {
       const raised = await send('post', '/cluster/upgrade', {}, { body: { without: without(form) } });
-      return { message: `The cluster has version ${raised.to}.` };
+      return { message: `Upgraded the cluster to version ${raised.to}.` };
     },
   };
 }
@@ -191,7 +191,7 @@ export function releaseCluster({ unknown }: Schemas['RestoredView']): Act {
     dialog: {
       title: 'Release the restored cluster',
       submit: 'Release',
-      text: `Meshes are observed and sinks get events again. What the backup does not know: ${unknown.join('; ')}.`,
+      text: `The gateway resumes observing meshes and delivering to sinks. Not covered by the backup: ${unknown.join('; ')}.`,
       typed: 'release',
       command: () => commandLine('cluster release'),
     },
@@ -206,10 +206,10 @@ export function changeSettings(settings: Schemas['SettingsView']): Act {
     idempotency_retention_ms: form.milliseconds('idempotency_retention_ms'),
   });
   return {
-    label: 'Change…',
+    label: 'Edit…',
     permission: 'settings:update',
     dialog: {
-      title: "Change the cluster's settings",
+      title: 'Edit cluster settings',
       submit: 'Save',
       changedBy: null,
       values: {
@@ -221,16 +221,16 @@ export function changeSettings(settings: Schemas['SettingsView']): Act {
         { name: 'journal_retention_ms', label: 'Keep delivered events for', half: true, required: true },
         {
           name: 'idempotency_retention_ms',
-          label: 'Keep answers to retries for',
+          label: 'Keep idempotency keys for',
           half: true,
           required: true,
         },
         {
           name: 'upgrade',
-          label: 'Upgrades are finished',
+          label: 'Finish upgrades',
           choices: [
             ['auto', 'automatically'],
-            ['manual', 'by an operator'],
+            ['manual', 'manually'],
           ],
         },
       ],
@@ -257,18 +257,18 @@ export function moveSecrets(verb: 'rotate' | 'rewrap', key: string): Act {
   const [label, route] =
     verb === 'rotate'
       ? (['Rotate', '/cluster/keys/rotate'] as const)
-      : (['Re-wrap', '/cluster/keys/rewrap'] as const);
+      : (['Rewrap', '/cluster/keys/rewrap'] as const);
   return {
     label: `${label}…`,
     permission: 'keys:rotate',
     dialog: {
-      title: `${label} the sealing key`,
+      title: `${label} the encryption key`,
       submit: label,
-      text: `Every sealed secret is wrapped with ${key}, while the cluster goes on serving. Keep the old key until this has finished.`,
+      text: `Every encrypted secret is rewrapped with ${key} while the cluster keeps serving requests. Keep the old key until this has finished.`,
       fields: [
         {
           name: 'rows_per_second',
-          label: 'Secrets a second, at most',
+          label: 'Max secrets per second',
           hint: '1 to 10 000, or empty for the default.',
         },
       ],
@@ -276,7 +276,7 @@ export function moveSecrets(verb: 'rotate' | 'rewrap', key: string): Act {
     },
     async run(form) {
       await send('post', route, {}, { body: { rows_per_second: form.integer('rows_per_second') } });
-      return { message: 'The re-wrap has begun.' };
+      return { message: 'Rewrap started.' };
     },
   };
 }

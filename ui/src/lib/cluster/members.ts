@@ -15,7 +15,7 @@ function votes({ nodes }: ClusterStatus) {
   };
 }
 
-/** A slow voter may miss one status request, so the majority counts as lost only if it misses the heartbeats too. */
+/** A slow voter may miss a status request, so the quorum counts as lost only if it also misses heartbeats. */
 export function hasMajority(cluster: ClusterStatus): boolean {
   const { up, needed } = votes(cluster);
   return (
@@ -41,12 +41,12 @@ export function memberTone({ reachable, alarms, role }: Member): Tone {
 }
 
 const VERDICTS: Record<string, string> = {
-  may_stop: 'may be stopped',
-  hand_on_first: 'hand on the lead before stopping',
+  may_stop: 'safe to stop',
+  hand_on_first: 'transfer leadership first',
   must_stay: 'must keep running',
 };
 
-/** Nodes of an older build give no verdict. */
+/** Nodes with an older build don't report a verdict. */
 export function stopVerdict({ stop }: Member): string {
-  return stop ? (VERDICTS[stop.verdict] ?? inWords(stop.verdict)) : 'not known';
+  return stop ? (VERDICTS[stop.verdict] ?? inWords(stop.verdict)) : 'unknown';
 }

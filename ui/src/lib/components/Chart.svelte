@@ -31,7 +31,7 @@
       <span class="quiet">{label}{unit} {pointed ? `at ${clockTime(pointed.at)}` : ''}</span>
     </p>
     <button class="plain" onclick={() => (asTable = !asTable)}>
-      {asTable ? 'As a chart' : 'As a table'}
+      {asTable ? 'Show chart' : 'Show table'}
     </button>
   </div>
   {#if asTable}
@@ -41,7 +41,7 @@
       key={({ at }) => at}
       columns={['Time', label + unit]}
       numeric={[label + unit]}
-      empty="Nothing is measured yet."
+      empty="No data yet."
     >
       {#snippet cells({ at, value })}
         <td>{clockTime(at)}</td>

@@ -10,7 +10,7 @@
       result = 'copied';
       setTimeout(() => (result = undefined), 1500);
     } catch {
-      // Plain HTTP of another machine has no clipboard.
+      // The clipboard API is unavailable over plain HTTP, except on localhost.
       result = 'manual';
     }
   }
@@ -24,7 +24,7 @@
 {:else if result === 'manual'}
   <textarea
     readonly
-    aria-label="Selected, to be copied"
+    aria-label="Text to copy"
     value={text}
     {@attach (field) => field.select()}
     onblur={() => (result = undefined)}></textarea>

@@ -13,7 +13,7 @@
   }
 </script>
 
-<!-- Browsers let a second Escape close any dialog, so one that must stay is opened again. -->
+<!-- Browsers let a second Escape close any dialog, so a dialog that must stay open is reopened. -->
 <dialog
   {@attach show}
   aria-labelledby={id}

@@ -25,8 +25,8 @@
 
   {#if problem.needsUpgrade}
     <p>
-      This needs {older || 'every node'} upgraded, and the upgrade finished.
-      <a href={to`/cluster`}>Show the nodes</a>
+      Upgrade {older || 'every node'} and finish the upgrade to use this feature.
+      <a href={to`/cluster`}>View nodes</a>
     </p>
   {/if}
   {#if problem.requestId}

@@ -1,4 +1,4 @@
-<!-- @component One number, with a bar where it has a limit. -->
+<!-- @component A single number, with a usage bar if it has a limit. -->
 <script lang="ts">
   import State from '$lib/components/State.svelte';
   import { amount } from '$lib/text/units';

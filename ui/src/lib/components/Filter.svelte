@@ -1,4 +1,4 @@
-<!-- @component A field whose value is a parameter of the address. Times are stored as Unix milliseconds. -->
+<!-- @component A field bound to a URL query parameter. Times are stored as Unix milliseconds. -->
 <script lang="ts">
   import { onMount } from 'svelte';
   import { param, setParams } from '$lib/address';

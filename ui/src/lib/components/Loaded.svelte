@@ -1,4 +1,4 @@
-<!-- @component Shows a resource, or in its place why it is not there. -->
+<!-- @component Shows a resource, or its loading or error state. -->
 <script lang="ts" generics="T">
   import type { Snippet } from 'svelte';
   import { Resource } from '$lib/api/cache';

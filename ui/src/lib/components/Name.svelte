@@ -1,4 +1,4 @@
-<!-- @component Text that somebody else chose. It can neither hide characters nor turn its neighbours around. -->
+<!-- @component Untrusted text. It can't hide characters or change the direction of surrounding text. -->
 <script lang="ts">
   import { withMarks } from '$lib/text/names';
 

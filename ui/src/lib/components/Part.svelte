@@ -1,4 +1,4 @@
-<!-- @component A titled part of a page, with its acts beside the title. -->
+<!-- @component A titled page section, with its actions next to the title. -->
 <script lang="ts">
   import type { Snippet } from 'svelte';
   import ActButton from '$lib/forms/ActButton.svelte';

@@ -1,4 +1,4 @@
-<!-- @component Rows that are in the page only while they are near the viewport; elsewhere they leave their height. -->
+<!-- @component Rows that are rendered only near the viewport. Otherwise, a spacer preserves their height. -->
 <script lang="ts">
   import type { Snippet } from 'svelte';
 

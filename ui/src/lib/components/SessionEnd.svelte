@@ -1,4 +1,4 @@
-<!-- @component Warns that the session is about to end. A form shows it too, because a dialog covers the page. -->
+<!-- @component Warns that the session is about to expire. Forms show it too, as dialogs cover the page. -->
 <script lang="ts">
   import { connection } from '$lib/api/connection.svelte';
   import { session } from '$lib/api/session.svelte';
@@ -12,13 +12,13 @@
 
 {#if expiresAt - connection.now < WARNING_MS}
   <Notice tone="warn" role="alert">
-    Your session ends at {clockTime(expiresAt)}. What you have typed is kept while you sign in again.
+    Your session expires at {clockTime(expiresAt)}. Your input is kept while you sign in again.
   </Notice>
 {:else if idleUntil - connection.now < WARNING_MS}
   <Notice tone="warn" role="alert">
-    Without use, your session ends at {clockTime(idleUntil)}.
+    Your session expires at {clockTime(idleUntil)} due to inactivity.
     {#snippet actions()}
-      <button type="button" onclick={() => session.stay()}>Stay</button>
+      <button type="button" onclick={() => session.stay()}>Stay signed in</button>
     {/snippet}
   </Notice>
 {/if}

@@ -1,7 +1,7 @@
 <div aria-busy="true"><span class="unseen">Loading</span></div>
 
 <style>
-  /* Most answers come within 200 ms; a frame that showed sooner would flicker. */
+  /* Most responses arrive within 200 ms; showing the placeholder sooner would cause flicker. */
   div {
     height: 104px;
     background: repeating-linear-gradient(var(--raised) 0 24px, transparent 24px 36px);

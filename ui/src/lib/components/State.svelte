@@ -1,4 +1,4 @@
-<!-- @component A state as shape, word and colour. The word of what is well stays grey, so that trouble stands out. -->
+<!-- @component A status as shape, text and color. Healthy text stays gray, so that problems stand out. -->
 <script lang="ts">
   import type { Tone } from '$lib/components/tone';
 

@@ -1,4 +1,4 @@
-<!-- @component A live list with all its states. Its order stands still while the pointer, the focus or a selection is in it. -->
+<!-- @component A live table with all its states. Row order is frozen on hover, focus or text selection. -->
 <script lang="ts" generics="Row">
   import type { Snippet } from 'svelte';
   import { param, setParams } from '$lib/address';
@@ -20,15 +20,15 @@
     source?: Resource<Row[]>;
     rows?: Row[];
     key: (row: Row) => string | number;
-    /** An empty title marks the column of a row's acts. */
+    /** An empty title marks the column of row actions. */
     columns: string[];
     numeric?: string[];
-    /** The parameters of the address that filter this list. */
+    /** The query parameters that filter this list. */
     filters?: string[];
-    /** The list is a window on a stream. While it is held or a row is open, rows that leave the window stay. */
+    /** The list is a sliding window on a stream. Rows are kept while it is frozen or a row is expanded. */
     sliding?: boolean;
     empty: string;
-    /** The command that makes the first row. */
+    /** The CLI command that creates the first row. */
     command?: string;
     cells: Snippet<[Row]>;
     details?: Snippet<[Row]>;
@@ -56,7 +56,7 @@
   let previous: { rows?: Row[]; entries: { id: string; row: Row }[]; epoch?: string } = { entries: [] };
 
   const view = $derived.by(() => {
-    // While another filter loads, the rows of the one before stay.
+    // Keep showing the previous rows while a new filter loads.
     const fresh = rows ?? source?.data ?? (source?.problem ? undefined : previous.rows);
     const byKey = new Map(fresh?.map((row) => [String(key(row)), row]));
     const epoch = [source?.data && source.url, connection.writes, releases, ...filters.map(param)].join();
@@ -78,7 +78,7 @@
     );
   });
 
-  /** Gives each cell its column's title, which narrow screens show in place of the head. */
+  /** Labels each cell with its column title, which narrow screens show instead of the header row. */
   function describeCells(row: HTMLTableRowElement) {
     [...row.cells].slice(details ? 1 : 0).forEach((cell, index) => {
       cell.dataset.label = columns[index];
@@ -133,7 +133,7 @@
           {#if details}<th><span class="unseen">Details</span></th>{/if}
           {#each columns as title (title)}
             <th class={{ numeric: numeric.includes(title) }}>
-              <span class={{ unseen: !title }}>{title || 'Acts'}</span>
+              <span class={{ unseen: !title }}>{title || 'Actions'}</span>
             </th>
           {/each}
         </tr>
@@ -173,7 +173,7 @@
     </table>
   </div>
 {:else if filters.some((name) => param(name))}
-  <Empty text={source?.hasMore ? 'Nothing matches so far.' : 'Nothing matches.'}>
+  <Empty text={source?.hasMore ? 'No matches so far.' : 'No matches.'}>
     <button onclick={() => setParams(Object.fromEntries(filters.map((name) => [name, ''])))}>
       Clear filter
     </button>
@@ -186,7 +186,7 @@
 {#if source?.hasMore}
   <p>
     {#if source.full}
-      There are more. Narrow the filter to see them.
+      There are more results. Narrow the filter to see them.
     {:else}
       <button onclick={() => source.more()}>Show more</button>
     {/if}

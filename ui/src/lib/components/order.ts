@@ -1,6 +1,6 @@
 /**
- * Keeps rows in the order in which they are on screen. New rows at the end move nothing and are shown;
- * other new rows are withheld.
+ * Keeps rows in their current on-screen order. New rows at the end are shown, because they don't shift other
+ * rows. All other new rows are withheld.
  */
 export function holdOrder<Key>(shown: Key[], fresh: Key[]): Key[] {
   const [known, present] = [new Set(shown), new Set(fresh)];

@@ -1,2 +1,2 @@
-/** How a thing is doing. Each tone has a shape as well as a colour. */
+/** The severity of a status. Each tone has a shape as well as a color. */
 export type Tone = 'well' | 'off' | 'warn' | 'bad';

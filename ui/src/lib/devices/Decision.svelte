@@ -1,4 +1,4 @@
-<!-- @component The decision on one waiting device. After an approval, the next one opens. -->
+<!-- @component Approves or denies one waiting device. After an approval, the next one opens. -->
 <script lang="ts">
   import { page } from '$app/state';
   import { setParams } from '$lib/address';
@@ -19,7 +19,7 @@
 
   async function approve() {
     if (comparison?.tone === 'bad')
-      throw new Error('Not approved: the key that the device shows is another one.');
+      throw new Error("Not approved: the key shown on the device doesn't match the request.");
     const message = `Approved ${withMarks(applicant.node_id)}.`;
     const open = following ? applicantKey(following) : '';
     await approveDevice(applicant, new Entered(values));
@@ -30,11 +30,11 @@
 
 <div class="columns">
   <div class="stack">
-    <Code label="It asked with this key" text={applicant.public_key.replace(/.{8}(?!$)/g, '$& ')} />
+    <Code label="Key in the request" text={applicant.public_key.replace(/.{8}(?!$)/g, '$& ')} />
     <Field
       field={{
         name: 'shown',
-        label: 'The device shows its key',
+        label: 'Key shown on the device',
         placeholder: 'Paste, type or scan it to compare',
       }}
       bind:value={shown}
@@ -46,7 +46,7 @@
   <div class="stack">
     <Fields fields={RIGHTS_FIELDS} bind:values />
     <div class="row">
-      <small class="grow">It asked for the tier {applicant.tier.toLowerCase()}.</small>
+      <small class="grow">Requested tier: {applicant.tier.toLowerCase()}</small>
       <div class="row">
         <ActButton act={denyDevices([applicant], 'Deny…')} />
         <ActButton

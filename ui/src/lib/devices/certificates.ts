@@ -17,7 +17,7 @@ export function devicePage(formation: InFormation, nodeId: string): string {
   return `${formationPage(formation)}/certificates/${encodeURIComponent(nodeId)}`;
 }
 
-/** Devices renew after two thirds of a certificate's time; after three quarters, one is late. */
+/** Devices renew after two thirds of a certificate's lifetime. Renewal is overdue after three quarters. */
 export function renewalIsOverdue({ revoked, issued_at, valid_until }: Certificate, now: number): boolean {
   return !revoked && !!valid_until && now < valid_until && now - issued_at > 0.75 * (valid_until - issued_at);
 }
@@ -75,8 +75,8 @@ export function registerCertificate(formation: InFormation): Act {
     dialog: {
       title: 'Register a certificate',
       submit: 'Register',
-      text: 'For a certificate that was signed in the field, by a device that may enrol others.',
-      fields: [{ name: 'certificate', label: 'Certificate, in hexadecimal', kind: 'lines', required: true }],
+      text: 'Registers a certificate that was signed in the field by a device with permission to enroll others.',
+      fields: [{ name: 'certificate', label: 'Certificate (hex)', kind: 'lines', required: true }],
     },
     async run(form) {
       const { node_id } = await send(
@@ -97,7 +97,7 @@ export function revokeCertificate(
 ): Act {
   const verb = eject ? 'Eject' : 'Revoke';
   const reach =
-    "The gateway closes the device's links and never certifies its key again. This does not reach mesh nodes that hold its certificate already, until they restart, nor nodes that ask for none: the device still has the formation's secret. Its writes still arrive if a neighbor relays them; received_from then names the neighbor.";
+    "The gateway closes the device's connections and never certifies its key again. This does not affect devices that already hold its certificate (until they restart) or devices that don't require one, because the revoked device still has the formation's secret. Its writes still arrive if a neighbor relays them; received_from then names the neighbor.";
   return {
     label: `${verb}…`,
     permission: 'certificate:revoke',
@@ -107,7 +107,7 @@ export function revokeCertificate(
       title: `${verb} ${node_id}`,
       submit: verb,
       typed: node_id,
-      text: eject ? `Every certificate that this device has signed is revoked with its own. ${reach}` : reach,
+      text: eject ? `This also revokes every certificate that the device has signed. ${reach}` : reach,
       fields: [{ ...REASON, required: true }],
       preview: () =>
         affectedDevices({ org_id, app_id }, { revoke: node_id, public_key, eject }).then(whoIsDisconnected),
@@ -129,7 +129,7 @@ export function revokeCertificate(
           { body: { reason: form.text('reason'), eject, public_key } },
         );
         return {
-          message: `${withMarks(node_id)} is revoked${others ? `, with ${counted(others, 'other')}` : ''}.`,
+          message: `Revoked ${withMarks(node_id)}${others ? ` and ${counted(others, 'other')}` : ''}.`,
         };
       }),
   };

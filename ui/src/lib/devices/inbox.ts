@@ -12,7 +12,7 @@ import { commandLine } from '$lib/text/shell';
 export type Applicant = RowOf<'/enrollments'>;
 type Decision = BodyOf<'/enrollments/decisions'>['decisions'][number]['decision'];
 
-/** The gateway takes this many decisions in one request. */
+/** Maximum number of decisions per request. */
 const DECISIONS_MAX = 100;
 const DECIDE = 'enrollment:decide';
 
@@ -20,10 +20,10 @@ export function applicantKey(applicant: Applicant): string {
   return `${formationName(applicant)}/${applicant.public_key}`;
 }
 
-/** Checks a name against the other applicants, and against certified names that begin alike. */
+/** Checks a name against other enrollment requests, and against certified names with the same prefix. */
 export function applicantWarnings(applicant: Applicant, all: Applicant[]): string[] {
   const { org_id, app_id, node_id, public_key } = applicant;
-  // The names of a fleet share the part before their number, so that one request serves many rows.
+  // Names in a fleet share the prefix before their number, so one request serves many rows.
   const name = readsAs(node_id).split(/[\d_-]/)[0];
   const certified = session.may('certificate:read', applicant)
     ? read('/certificates', {}, { org_id, app_id, name, limit: 1000 }).data
@@ -104,7 +104,7 @@ export function denyDevices(applicants: Applicant[], label = `Deny ${applicants.
     dialog: {
       title: `Deny ${named(applicants)}`,
       submit: 'Deny',
-      fields: [{ ...REASON, hint: 'The device is told. A denial can be taken back.' }],
+      fields: [{ ...REASON, hint: 'Sent to the device. A denied request can be reopened.' }],
       command: (form) =>
         applicants
           .map(({ org_id, app_id, public_key }) =>
@@ -125,12 +125,12 @@ export function denyDevices(applicants: Applicant[], label = `Deny ${applicants.
 
 export function reopenRequest(applicant: Applicant): Act {
   return {
-    label: 'Take the denial back',
+    label: 'Reopen request',
     permission: DECIDE,
     scope: applicant,
     async run() {
       await send('post', '/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/reopen', applicant);
-      return { message: `${named([applicant])} waits again.` };
+      return { message: `Reopened the request from ${named([applicant])}.` };
     },
   };
 }

@@ -1,15 +1,15 @@
-// What a certificate allows. Tokens, approvals, admission rules and certificates ask for it in the same way.
+// Certificate permissions. Tokens, approvals, admission rules and certificates share these form fields.
 
 import type { Schemas } from '$lib/api/routes';
 import { Entered, type FieldSpec, type Values, toValues } from '$lib/forms/fields';
 import { periodOption } from '$lib/text/shell';
 import { sumOf } from '$lib/text/units';
 
-/** Each permission's bit, its words on a page, and its name on the command line. */
+/** Each permission's bit, UI label and CLI name. */
 const PERMITS = [
   [1, 'relay', 'relay'],
-  [2, 'use emergency rights', 'emergency'],
-  [4, 'enrol others', 'enroll'],
+  [2, 'use emergency privileges', 'emergency'],
+  [4, 'enroll others', 'enroll'],
   [8, 'administer', 'admin'],
 ] as const;
 const TIERS: Schemas['TierName'][] = ['Endpoint', 'Edge', 'Infrastructure', 'Authority'];
@@ -18,8 +18,8 @@ export const RIGHTS_FIELDS: FieldSpec[] = [
   { name: 'tier', label: 'Tier', choices: TIERS.map((tier) => [tier, tier.toLowerCase()]), half: true },
   {
     name: 'certificate_validity_ms',
-    label: 'Certificate valid for',
-    placeholder: "the formation's default",
+    label: 'Certificate validity',
+    placeholder: 'formation default',
     half: true,
   },
   ...PERMITS.map(([bit, name]): FieldSpec => ({

@@ -28,12 +28,12 @@ export function createToken({ org_id, app_id }: InFormation): Act {
     scope: { org_id, app_id },
     dialog: {
       title: `New token for ${app_id}`,
-      submit: 'Make',
+      submit: 'Create',
       values: { label: `${app_id} devices`, max_uses: '1', expires_at: '7 d' },
       fields: [
         { name: 'label', label: 'Label', required: true },
-        { name: 'max_uses', label: 'Devices', hint: 'Empty is any number.', half: true },
-        { name: 'expires_at', label: 'Ends after', hint: 'Empty is never.', half: true },
+        { name: 'max_uses', label: 'Max uses', hint: 'Leave empty for unlimited.', half: true },
+        { name: 'expires_at', label: 'Expires after', hint: 'Leave empty to never expire.', half: true },
         ...RIGHTS_FIELDS.map((field) => ({ ...field, advanced: true })),
       ],
     },
@@ -71,7 +71,7 @@ export function createToken({ org_id, app_id }: InFormation): Act {
   };
 }
 
-/** A token is revoked first, and can be deleted from the list afterwards. */
+/** Revokes a token, or deletes it if it is already revoked. */
 export function retireToken(token: Token): Act {
   const [label, verb] = token.revoked ? ['Delete', 'delete'] : ['Revoke', 'revoke'];
   return {
@@ -81,14 +81,14 @@ export function retireToken(token: Token): Act {
     dialog: {
       title: `${label} the token “${token.label}”`,
       submit: label,
-      text: 'It admits nobody any more. Devices that it has admitted stay.',
+      text: 'No more devices can enroll with this token. Devices that already enrolled are not affected.',
       command: () => commandLine(`token ${verb}`, [token.token_id], { org: token.org_id }),
     },
     async run() {
       await (token.revoked
         ? send('delete', '/orgs/{org_id}/tokens/{token_id}', token)
         : send('post', '/orgs/{org_id}/tokens/{token_id}/revoke', token));
-      return { message: `The token is ${verb}d.` };
+      return { message: `Token ${verb}d.` };
     },
   };
 }

@@ -32,7 +32,7 @@
       </div>
       {#each field.concurrent as other, index (index)}
         <p>
-          <State tone="warn" text="written at once:" />
+          <State tone="warn" text="concurrent write:" />
           <code><Name text={JSON.stringify(other.value)} /></code>
           <small><Origin origin={other.change} /></small>
         </p>
@@ -40,7 +40,7 @@
     </td>
   {/snippet}
 </Table>
-{#if document.fields_cut}<p class="quiet">The document has more fields. The JSON shows all of them.</p>{/if}
+{#if document.fields_cut}<p class="quiet">Some fields are omitted. The JSON tab shows all of them.</p>{/if}
 
 <style>
   .name {

@@ -1,4 +1,4 @@
-<!-- @component Whether each sink has passed a document's newest change, judged by its dead letters and its lag. -->
+<!-- @component Whether each sink has delivered a document's latest change, based on dead letters and lag. -->
 <script lang="ts">
   import { to } from '$lib/address';
   import { read } from '$lib/api/cache';
@@ -21,7 +21,7 @@
       passes(collections, (name) => document_id.split(':')[0] === name) &&
       passes(key_prefixes, (prefix) => document_id.startsWith(prefix))
     ))
-      return { tone: 'off', text: 'left out by its filter' };
+      return { tone: 'off', text: 'excluded by filter' };
     const letters = read('/orgs/{org_id}/sinks/{sink_id}/dead-letters', sink, {
       app_id,
       document_id,
@@ -29,13 +29,13 @@
     }).data;
     const status = read('/orgs/{org_id}/sinks/{sink_id}/status', sink).data;
     if (!letters || !status) return { tone: 'off', text: 'not known yet' };
-    if (letters.length) return { tone: 'warn', text: `held back: ${letters[0].answer}` };
+    if (letters.length) return { tone: 'warn', text: `dead-lettered: ${letters[0].answer}` };
     if (
       status.catching_up ||
       (status.behind_events && connection.now - (status.behind_seconds + 1) * 1000 <= changedAt)
     )
-      return { tone: 'off', text: `may be outstanding; the sink ${sinkState(status.state).phrase}` };
-    return { tone: 'well', text: 'nothing outstanding' };
+      return { tone: 'off', text: `may be pending; the sink ${sinkState(status.state).phrase}` };
+    return { tone: 'well', text: 'up to date' };
   }
 </script>
 
@@ -44,7 +44,7 @@
   source={read('/orgs/{org_id}/sinks', { org_id })}
   key={({ sink_id }) => sink_id}
   columns={['Sink', 'This document']}
-  empty="The organisation has no sink."
+  empty="This organization has no sinks."
 >
   {#snippet cells(sink)}
     <td>

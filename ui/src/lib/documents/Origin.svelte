@@ -1,4 +1,4 @@
-<!-- @component Who brought a change to the gateway, and when. -->
+<!-- @component Which device sent a change to the gateway, and when. -->
 <script lang="ts">
   import Name from '$lib/components/Name.svelte';
   import Time from '$lib/components/Time.svelte';
@@ -14,5 +14,5 @@
   <span title="Automerge actor {origin.actor_id}">
     <Name text={(origin.received_from ?? origin.actor_id).replace(/^[0-9a-f]{32,}$/, shortId)} />
   </span>
-  · <Time at={origin.observed_at} only="age" absent="time not known" />
+  · <Time at={origin.observed_at} only="age" absent="time unknown" />
 {/if}

@@ -6,18 +6,18 @@ import { parseJson } from '$lib/text/json';
 
 type JournalEvent = Schemas['EventView'];
 
-/** Of the events that match, the newest this many are kept. */
+/** Maximum number of matching events to keep. The oldest are dropped first. */
 const EVENTS_MAX = 1000;
 const DRAW_INTERVAL_MS = 500;
 
-/** The end of an organisation's journal, newest first. */
+/** The tail of an organization's journal, newest first. */
 export class JournalTail {
   events = $state.raw<JournalEvent[]>();
   problem = $state.raw<Problem>();
-  /** Events up to this sequence were gone by retention. */
+  /** Events up to this sequence number were removed by the retention policy. */
   trimmedThrough = $state(0);
 
-  /** Follows the journal from behind `after`, until the returned function is called. */
+  /** Follows the journal, starting after `after`, until the returned function is called. */
   follow(org_id: string, after: number | undefined, matches: (event: JournalEvent) => boolean): () => void {
     const stop = new AbortController();
     let kept: JournalEvent[] = [];

@@ -16,28 +16,28 @@ export type Formation = Schemas['FormationView'];
 export const POLICIES: Record<Schemas['Policy'], string> = {
   Controlled: 'controlled: devices need a token',
   Strict: 'strict: an operator approves each device',
-  Open: 'open: any device may enrol',
+  Open: 'open: any device may enroll',
 };
 export const MESH_ACCESS: Record<Schemas['Access'], string> = {
   automatic: 'certified devices, and those that connected before the first was certified',
   certified: 'certified devices only',
-  secret: "anybody with the formation's secret",
+  secret: "any device with the formation's secret",
 };
 
 const ROUTE = '/orgs/{org_id}/formations/{app_id}';
 const SETTINGS: FieldSpec[] = [
   {
     name: 'static_peers',
-    label: 'Mesh nodes to dial',
-    hint: 'host:port or name@host:port, separated by commas.',
+    label: 'Static peers',
+    hint: 'Devices to dial, as comma-separated host:port or name@host:port.',
   },
   {
     name: 'certificate_validity_ms',
-    label: 'Certificates are valid for',
-    hint: 'Such as 30 d; 0 is for ever.',
+    label: 'Certificate validity',
+    hint: 'A duration such as 30 d, or 0 to never expire.',
   },
-  { name: 'mesh_access', label: 'Take changes from', choices: Object.entries(MESH_ACCESS) },
-  { name: 'shares_secret', label: "Enrolled devices get the formation's secret", kind: 'check' },
+  { name: 'mesh_access', label: 'Accept changes from', choices: Object.entries(MESH_ACCESS) },
+  { name: 'shares_secret', label: "Share the formation's secret with enrolled devices", kind: 'check' },
 ];
 const POLICY: FieldSpec = { name: 'enrollment_policy', label: 'Policy', choices: Object.entries(POLICIES) };
 
@@ -65,7 +65,7 @@ export function createFormation({ org_id }: InOrganization): Act {
   const genesis: FieldSpec = {
     name: 'genesis',
     label: 'Genesis of an existing mesh',
-    hint: 'In base64. Left empty, a new mesh is made.',
+    hint: 'Base64-encoded. Leave empty to create a new mesh.',
     secret: true,
   };
   const sharedKey: FieldSpec[] = [
@@ -86,7 +86,7 @@ export function createFormation({ org_id }: InOrganization): Act {
       submit: 'Create',
       values: { shares_secret: 'true' },
       fields: [
-        { name: 'app_id', label: 'Id', hint: ID_HINT, required: true },
+        { name: 'app_id', label: 'ID', hint: ID_HINT, required: true },
         POLICY,
         ...[...SETTINGS, genesis, ...sharedKey].map((field) => ({ ...field, advanced: true })),
       ],
@@ -113,11 +113,11 @@ export function createFormation({ org_id }: InOrganization): Act {
 export function changeFormation(formation: Formation): Act {
   const { enrollment, enrollment_policy, static_peers, revision } = formation;
   return {
-    label: 'Change…',
+    label: 'Edit…',
     permission: 'formation:update',
     scope: formation,
     dialog: {
-      title: `Change ${formation.app_id}`,
+      title: `Edit ${formation.app_id}`,
       submit: 'Save',
       fields: [POLICY, ...SETTINGS],
       changedBy: formation.changed_by,
@@ -168,7 +168,7 @@ export function showCredentials({ org_id, app_id }: InFormation): Act {
     dialog: {
       title: `Show the credentials of ${app_id}`,
       submit: 'Show',
-      text: 'Whoever has them can join the mesh. The audit log notes that you saw them.',
+      text: 'Anyone with these credentials can join the mesh. Viewing them is recorded in the audit log.',
       command: () => commandLine('formation credentials', [app_id], { org: org_id }),
     },
     run: () =>
@@ -180,7 +180,7 @@ export function showCredentials({ org_id, app_id }: InFormation): Act {
         return {
           secret: {
             title: `Credentials of ${app_id}`,
-            text: 'Mesh nodes take them as they are.',
+            text: 'Pass these to devices unchanged.',
             value: credentials,
             file: `${app_id}.credentials`,
           },
@@ -206,7 +206,7 @@ export function deleteFormation(formation: Formation): Act {
     },
     async run(form) {
       await send('delete', ROUTE, formation, { revision, reason: form.text('reason') });
-      return { message: `${app_id} is deleted.`, address: to`/orgs/${org_id}` };
+      return { message: `Deleted ${app_id}.`, address: to`/orgs/${org_id}` };
     },
   };
 }

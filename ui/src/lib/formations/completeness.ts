@@ -4,7 +4,7 @@ import { session } from '$lib/api/session.svelte';
 import type { Tone } from '$lib/components/tone';
 import { counted } from '$lib/text/units';
 
-/** The API's largest page. */
+/** The API's maximum page size. */
 export const FORMATIONS_MAX = 1000;
 
 /** Returns the completeness of the active formations, if the user may read any. */

@@ -1,4 +1,4 @@
-<!-- @component Starts an act. One that is not possible stays focusable, and says why when it is pressed. -->
+<!-- @component Starts an action. If unavailable, it stays focusable and shows the reason when pressed. -->
 <script lang="ts">
   import { onMount, untrack } from 'svelte';
   import { type Act, acts } from '$lib/forms/acts.svelte';
@@ -12,7 +12,7 @@
   let busy = $state(false);
   const obstacle = $derived(acts.obstacle(act));
 
-  // A copy outlives this button, whose row may vanish while the act's dialog is open.
+  // Keep a copy that outlives this button, whose row may disappear while the action's dialog is open.
   let latest = $state.raw(untrack(() => act));
   $effect(() => {
     latest = act;

@@ -1,4 +1,4 @@
-<!-- @component The dialog of an act: keeps a draft, merges what others change meanwhile, and shows refusals at their field. -->
+<!-- @component An action's dialog. Saves a draft, merges concurrent edits, and shows errors by field. -->
 <script lang="ts">
   import { tick, untrack } from 'svelte';
   import { refreshShown } from '$lib/api/cache';
@@ -45,7 +45,7 @@
   const labelOf = (name: string) => own.find((field) => field.name === name)?.label;
 
   $effect(() => {
-    // The act's own write also changes the stored values, and is nobody else's change.
+    // The action's own write also changes the stored values, and must not count as a concurrent edit.
     if (busy) return;
     const theirs = dialog.values ?? {};
     untrack(() => {
@@ -54,7 +54,7 @@
       base = theirs;
       values = merged.values;
       changed = merged.changed.filter(labelOf);
-      // A change between a draft and the opening of this form has no known time.
+      // The time of a change made between saving a draft and opening this form is unknown.
       changedAt = theirs === opened.values ? undefined : connection.now;
       conflicts = [...new Set([...conflicts, ...merged.conflicts.filter(labelOf)])];
     });
@@ -80,8 +80,8 @@
 
   function validate() {
     const missing = own.find(({ name, required }) => required && !form.text(name));
-    if (missing) throw Problem.ofField(missing.name, `${missing.label} is needed.`);
-    if (conflicts.length) throw Problem.ofField(conflicts[0], 'Choose whose value stays.');
+    if (missing) throw Problem.ofField(missing.name, `${missing.label} is required.`);
+    if (conflicts.length) throw Problem.ofField(conflicts[0], 'Choose which value to keep.');
     if (dialog.typed && form.text('typed') !== withMarks(dialog.typed))
       throw Problem.ofField('typed', `Type ${withMarks(dialog.typed)} exactly.`);
   }
@@ -122,7 +122,7 @@
     {#if dialog.text}<p>{dialog.text}</p>{/if}
     {#if preview}
       {#await preview}
-        <Notice tone="off">Counting what this affects…</Notice>
+        <Notice tone="off">Checking what this affects…</Notice>
       {:then text}
         <Notice tone={act.danger ? 'warn' : 'off'}>
           {text}
@@ -131,24 +131,24 @@
         <Failure problem={Problem.from(error)} />
       {/await}
     {/if}
-    {#if draft}<small>Your unsaved text is back. Cancel discards it.</small>{/if}
+    {#if draft}<small>Your unsaved draft was restored. Cancel discards it.</small>{/if}
     <Fields {fields} bind:values {problem} />
     {#if changed.length && dialog.changedBy !== undefined}
       <Notice tone="off" role="status">
-        {dialog.changedBy ?? 'Somebody'} changed {changed.map(labelOf).join(', ')}
+        {dialog.changedBy ?? 'Someone'} changed {changed.map(labelOf).join(', ')}
         <Time at={changedAt} only="age" absent="while you were editing" />.
       </Notice>
     {/if}
     {#each conflicts as name (name)}
       <Notice tone="warn">
-        You both changed {labelOf(name)}. Theirs is “{base[name]}”.
+        You both changed {labelOf(name)}. Their value is “{base[name]}”.
         {#snippet actions()}
-          <button type="button" onclick={() => resolve(name, base[name])}>Take theirs</button>
+          <button type="button" onclick={() => resolve(name, base[name])}>Use theirs</button>
           <button type="button" onclick={() => resolve(name, values[name])}>Keep mine</button>
         {/snippet}
       </Notice>
     {/each}
-    {#if dialog.command}<Code label="The same as a command" text={dialog.command(form)} />{/if}
+    {#if dialog.command}<Code label="Equivalent command" text={dialog.command(form)} />{/if}
     <footer class="stack">
       <SessionEnd />
       {#if finding}<Notice tone={finding.ok ? 'well' : 'warn'} role="status">{finding.text}</Notice>{/if}

@@ -1,4 +1,4 @@
-<!-- @component Shows what acts put above the page: a dialog, a secret, the result. -->
+<!-- @component Renders the overlays of actions: the dialog, a one-time secret, and the result toast. -->
 <script lang="ts">
   import Code from '$lib/components/Code.svelte';
   import Dialog from '$lib/components/Dialog.svelte';
@@ -13,7 +13,7 @@
   const act = $derived(acts.open?.());
 
   $effect(() => {
-    // A failure or an offer to undo stays until it is dismissed.
+    // A toast with an error or an Undo button stays until it is dismissed.
     if (!acts.toast || acts.toast.problem || acts.toast.undo) return;
     const timer = setTimeout(() => (acts.toast = undefined), TOAST_MS);
     return () => clearTimeout(timer);
@@ -31,7 +31,7 @@
     <div class="row">
       <button onclick={() => saveFile(file, `${value}\n`)}>Save as file</button>
       <span class="grow"></span>
-      <button class="primary" onclick={() => (acts.secret = undefined)}>I have it</button>
+      <button class="primary" onclick={() => (acts.secret = undefined)}>I have saved it</button>
     </div>
   </Dialog>
 {/if}

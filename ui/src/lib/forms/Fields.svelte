@@ -8,7 +8,7 @@
     values = $bindable(),
     problem,
   }: { fields: FieldSpec[]; values: Values; problem?: Problem } = $props();
-  // A refusal points at its field, or begins with the field's name.
+  // An error identifies its field with a JSON pointer, or its message starts with the field's name.
   const errorOf = ({ name }: FieldSpec) =>
     problem?.fields.find(({ pointer }) => pointer.replace(/\/\d+$/, '').endsWith(`/${name}`))?.detail ??
     (problem?.message.startsWith(`${name} `) ? problem.message : undefined);

@@ -1,4 +1,4 @@
-<!-- @component A form that asks the gateway something and changes nothing. After a write, it asks again. -->
+<!-- @component A read-only query form. The query runs again after each write. -->
 <script lang="ts" generics="Answer">
   import { type Snippet, untrack } from 'svelte';
   import { connection } from '$lib/api/connection.svelte';

@@ -1,5 +1,5 @@
-// Everything that changes the gateway is an act: a description from which the button, the palette's entry,
-// the dialog and the equivalent command line are made.
+// Every write to the gateway is described as an action (`Act`), from which the button, the palette entry,
+// the dialog and the equivalent CLI command are generated.
 
 import { SvelteSet } from 'svelte/reactivity';
 import { goto } from '$app/navigation';
@@ -15,9 +15,9 @@ export interface Act {
   permission?: string;
   scope?: Scope;
   danger?: boolean;
-  /** The act is for a node that belongs to no cluster, and so has no majority. */
+  /** The action is for a node that is not part of a cluster, and so has no quorum. */
   withoutMajority?: boolean;
-  /** Without a dialog the act runs at once, which suits what can be undone. */
+  /** Without a dialog, the action runs immediately, which suits actions that can be undone. */
   dialog?: ActDialog;
   run(form: Entered, base: Entered): Promise<Outcome | void>;
 }
@@ -26,13 +26,13 @@ export interface ActDialog {
   title: string;
   submit: string;
   text?: string;
-  /** Asks the gateway what the act would affect. */
+  /** Queries the gateway for what the action would affect. */
   preview?: () => Promise<string>;
   fields?: FieldSpec[] | ((form: Entered) => FieldSpec[]);
-  /** The stored values. Where they change under an open form, they are merged into it. */
+  /** The stored values. If they change while the form is open, they are merged into it. */
   values?: Values;
   changedBy?: string | null;
-  /** What must be typed to confirm a large irreversible act. */
+  /** Text that the user must type to confirm a high-impact, irreversible action. */
   typed?: string;
   command?: (form: Entered) => string;
   trial?: { label: string; run(form: Entered): Promise<Finding> };
@@ -60,20 +60,20 @@ export interface Outcome {
 }
 
 class Acts {
-  /** The acts of the page on screen. They are functions, so that an open dialog sees the newest revision. */
+  /** The current page's actions. They are functions, so that an open dialog sees the latest revision. */
   offered = new SvelteSet<() => Act>();
   open = $state.raw<() => Act>();
   secret = $state.raw<ShownOnce>();
   toast = $state.raw<{ message?: string; undo?: Act; problem?: Problem }>();
-  /** How many acts are done whose effect the page does not show yet. */
+  /** Number of completed actions whose effect the page does not show yet. */
   settling = $state(0);
 
-  /** Says why an act is not possible now. */
+  /** Returns the reason why an action is currently unavailable, if any. */
   obstacle({ permission, scope, withoutMajority }: Act): string | undefined {
     if (!permission) return undefined;
     if (!session.may(permission, scope)) return whyDenied(permission);
     return !withoutMajority && connection.lasts(connection.staleSince)
-      ? 'Nothing can be changed until the cluster has a majority again.'
+      ? 'Changes are disabled until the cluster regains quorum.'
       : undefined;
   }
 

@@ -1,4 +1,4 @@
-// A form holds text only, which makes drafts and merges simple. `Entered` turns the text into what the API takes.
+// Forms hold only text, which keeps drafts and merges simple. `Entered` parses the text into API values.
 
 import { Problem } from '$lib/api/problem';
 import { fromTimeInput } from '$lib/text/time';
@@ -8,7 +8,7 @@ export type Values = Record<string, string>;
 export type Choice = string | [value: string, label: string];
 
 export interface FieldSpec {
-  /** The field's name in the API, so that the gateway's complaints appear beside it. */
+  /** The field's name in the API, so that validation errors appear next to it. */
   name: string;
   label: string;
   kind?: 'lines' | 'check' | 'time';
@@ -16,22 +16,22 @@ export interface FieldSpec {
   hint?: string;
   placeholder?: string;
   required?: boolean;
-  /** A secret is never kept in a draft. */
+  /** Secrets are never saved in drafts. */
   secret?: boolean;
   /** Shown under "More settings". */
   advanced?: boolean;
-  /** Shares its line with a neighbour. */
+  /** Takes half of a row, next to another field. */
   half?: boolean;
 }
 
-export const REASON: FieldSpec = { name: 'reason', label: 'Reason', hint: 'Stands in the audit log.' };
+export const REASON: FieldSpec = { name: 'reason', label: 'Reason', hint: 'Recorded in the audit log.' };
 
-/** Returns the command line's option for the field `REASON`. */
+/** Returns the CLI option for the `REASON` field. */
 export function reasonOption(form: Entered) {
   return { 'audit-reason': form.text(REASON.name) };
 }
 
-/** Turns an object of the API into a form's text. */
+/** Converts an API object to form values. */
 export function toValues(object: object): Values {
   return Object.fromEntries(
     Object.entries(object).map(([name, value]) => [
@@ -41,7 +41,7 @@ export function toValues(object: object): Values {
   );
 }
 
-/** Reads a form. Empty fields are undefined; text that can't be read throws a problem that names its field. */
+/** Parses a form. Empty fields are undefined; invalid input throws a `Problem` that names the field. */
 export class Entered {
   constructor(readonly values: Values) {}
 
@@ -88,7 +88,7 @@ export class Entered {
     try {
       return JSON.parse(this.text(name));
     } catch (error) {
-      throw Problem.ofField(name, `This is not JSON: ${Problem.from(error).message}`);
+      throw Problem.ofField(name, `Invalid JSON: ${Problem.from(error).message}`);
     }
   }
 

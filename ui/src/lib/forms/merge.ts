@@ -1,6 +1,6 @@
 import { Entered, type Values } from '$lib/forms/fields';
 
-/** Merges somebody else's change into a form, field by field. A conflicting field keeps what was typed. */
+/** Merges a concurrent edit into a form, field by field. A conflicting field keeps the user's input. */
 export function mergeValues(base: Values, theirs: Values, mine: Values) {
   const changed = Object.keys({ ...base, ...theirs }).filter(
     (name) => (theirs[name] ?? '') !== (base[name] ?? ''),
@@ -12,7 +12,7 @@ export function mergeValues(base: Values, theirs: Values, mine: Values) {
   return { values: { ...mine, ...Object.fromEntries(taken) } as Values, changed, conflicts };
 }
 
-/** Returns the body of a PATCH: the fields in which a form differs from what it began with. */
+/** Returns the body of a PATCH: the fields that differ from the form's initial values. */
 export function changedFields<T extends object>(
   bodyOf: (form: Entered) => T,
   form: Entered,

@@ -15,12 +15,12 @@
 </script>
 
 <Table
-  label="Organisations"
+  label="Organizations"
   {...list}
   key={({ org_id }) => org_id}
-  columns={['Organisation', 'Sinks', 'Changes/s', 'Behind', 'Dead letters']}
-  numeric={['Changes/s', 'Behind', 'Dead letters']}
-  empty="No organisation yet. An organisation owns formations and sinks."
+  columns={['Organization', 'Sinks', 'Changes/s', 'Lag', 'Dead letters']}
+  numeric={['Changes/s', 'Lag', 'Dead letters']}
+  empty="No organizations yet. An organization owns formations and sinks."
   command={commandLine('org create', ['acme'])}
 >
   {#snippet cells({ org_id, display_name })}
@@ -36,7 +36,7 @@
         <State
           tone={troubled ? 'warn' : running ? 'well' : 'off'}
           text={troubled
-            ? `${troubled} of ${sinks.length} in trouble`
+            ? `${troubled} of ${sinks.length} unhealthy`
             : `${running} of ${sinks.length} running`}
         />
       {:else}

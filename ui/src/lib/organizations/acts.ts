@@ -13,36 +13,36 @@ import { BYTE_UNITS, counted, exactQuantity } from '$lib/text/units';
 export type Organization = Schemas['OrganizationView'];
 
 const COUNTED_QUOTAS = Object.entries({
-  max_formations: 'Formations',
-  max_cdc_sinks: 'Sinks',
-  max_peers_per_formation: 'Devices in a formation',
-  max_documents_per_formation: 'Documents in a formation',
-  max_enrollments_per_hour: 'Enrolments an hour',
+  max_formations: 'formations',
+  max_cdc_sinks: 'sinks',
+  max_peers_per_formation: 'devices per formation',
+  max_documents_per_formation: 'documents per formation',
+  max_enrollments_per_hour: 'enrollments per hour',
 });
 
 export const ID_HINT = "Letters, digits, _ and -. It can't be changed later.";
 
-/** Puts the counts of a deletion's dry run into a sentence. */
+/** Summarizes the counts from a deletion's dry run in a sentence. */
 export function whatGoes({ connected_devices, ...counts }: Schemas['DeletionPreview']): string {
   const parts = Object.entries(counts)
     .filter(([, count]) => count)
     .map(([name, count]) => counted(count, inWords(name).replace(/s$/, '')));
   const deleted = parts.length
-    ? `This deletes ${new Intl.ListFormat('en-GB').format(parts)}, for good.`
-    : "Nothing else goes with it. This can't be undone.";
+    ? `This permanently deletes ${new Intl.ListFormat('en-GB').format(parts)}.`
+    : "No other resources are deleted. This can't be undone.";
   return connected_devices ? `${deleted} ${whoIsDisconnected(connected_devices)}` : deleted;
 }
 
 export function createOrganization(): Act {
   return {
-    label: 'New organisation',
+    label: 'New organization',
     permission: 'organization:create',
     dialog: {
-      title: 'New organisation',
+      title: 'New organization',
       submit: 'Create',
       fields: [
-        { name: 'org_id', label: 'Id', hint: ID_HINT, required: true },
-        { name: 'display_name', label: 'Name', hint: 'Shown to people. Left empty, it is the id.' },
+        { name: 'org_id', label: 'ID', hint: ID_HINT, required: true },
+        { name: 'display_name', label: 'Name', hint: 'Display name. Defaults to the ID.' },
       ],
     },
     async run(form) {
@@ -65,11 +65,11 @@ export function changeOrganization(organization: Organization): Act {
     max_journal_bytes: form.bytes('max_journal_bytes'),
   });
   return {
-    label: 'Change…',
+    label: 'Edit…',
     permission: 'organization:update',
     scope: organization,
     dialog: {
-      title: `Change ${organization.org_id}`,
+      title: `Edit ${organization.org_id}`,
       submit: 'Save',
       changedBy: changed_by,
       values: toValues({
@@ -79,9 +79,9 @@ export function changeOrganization(organization: Organization): Act {
       }),
       fields: [
         { name: 'display_name', label: 'Name', required: true },
-        ...[...COUNTED_QUOTAS, ['max_journal_bytes', 'Undelivered journal']].map(([name, label]) => ({
+        ...[...COUNTED_QUOTAS, ['max_journal_bytes', 'undelivered journal size']].map(([name, label]) => ({
           name,
-          label: `${label}, at most`,
+          label: `Max ${label}`,
           half: true,
           required: true,
         })),
@@ -120,7 +120,7 @@ export function deleteOrganization({ org_id, revision }: Organization): Act {
     run: (form) =>
       withApproval(org_id, { kind: 'delete_organization' }, async () => {
         await send('delete', '/orgs/{org_id}', { org_id }, { revision, reason: form.text('reason') });
-        return { message: `${org_id} is deleted.`, address: to`/orgs` };
+        return { message: `Deleted ${org_id}.`, address: to`/orgs` };
       }),
   };
 }

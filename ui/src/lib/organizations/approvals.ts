@@ -1,4 +1,4 @@
-// Under the two-person rule, the gravest acts need another person's approval first.
+// Under the two-person rule, the most sensitive actions require another person's approval first.
 
 import { to } from '$lib/address';
 import { send } from '$lib/api/client';
@@ -17,7 +17,7 @@ export function guardedActName({ kind, ...target }: GuardedAct): string {
   return `${inWords(kind)} ${Object.values(target).filter(Boolean).join('/')}`.trim();
 }
 
-/** Runs an act. If the rule holds it back, goes on to the request for approval. */
+/** Runs an action. If the two-person rule blocks it, continues with a request for approval. */
 export async function withApproval(
   org_id: string,
   act: GuardedAct,
@@ -33,11 +33,11 @@ export async function withApproval(
 
 function requestApproval(org_id: string, act: GuardedAct): Act {
   return {
-    label: 'Ask for approval',
+    label: 'Request approval',
     dialog: {
       title: 'A second person must approve',
-      submit: 'Ask for approval',
-      text: `Nothing was done: ${org_id} has the two-person rule. Once somebody else has approved “${guardedActName(act)}”, do it again.`,
+      submit: 'Request approval',
+      text: `No changes were made: the two-person rule is enabled for ${org_id}. After someone else approves “${guardedActName(act)}”, repeat the action.`,
       fields: [{ ...REASON, required: true }],
       command: (form) =>
         commandLine('approval request', [act.kind.replaceAll('_', '-')], {
@@ -69,7 +69,7 @@ export function grantApproval(org_id: string, { approval_id, act, requested_by }
     dialog: {
       title: `Approve: ${guardedActName(act)}`,
       submit: 'Approve',
-      text: `${requested_by} can then do this once.`,
+      text: `${requested_by} can then perform this action once.`,
       command: () => commandLine('approval approve', [approval_id], { org: org_id }),
     },
     async run() {
@@ -89,7 +89,7 @@ export function withdrawApproval(org_id: string, approval: Approval): Act {
 }
 
 export function switchTwoPersonRule(org_id: string, enabled: boolean): Act {
-  const label = enabled ? 'Switch on' : 'Switch off';
+  const label = enabled ? 'Enable' : 'Disable';
   return {
     label: `${label}…`,
     permission: 'access:change',
@@ -97,7 +97,7 @@ export function switchTwoPersonRule(org_id: string, enabled: boolean): Act {
     dialog: {
       title: `${label} the two-person rule`,
       submit: label,
-      text: 'Switching the rule off needs a second person too.',
+      text: "Disabling the rule also requires a second person's approval.",
       command: () => commandLine('approval rule', [enabled ? 'on' : 'off'], { org: org_id }),
     },
     run: () =>

@@ -1,4 +1,4 @@
-<!-- @component The four steps of a new installation, ticked as they come. -->
+<!-- @component The four setup steps of a new installation, checked off as they are completed. -->
 <script lang="ts">
   import { read } from '$lib/api/cache';
   import type { InOrganization } from '$lib/api/routes';
@@ -15,20 +15,20 @@
   const formation = $derived(usage?.by_formation[0]);
   const steps = $derived([
     {
-      title: 'Create an organisation',
+      title: 'Create an organization',
       text: 'It owns formations and sinks, and has its own audit log.',
       done: !!organization,
       act: createOrganization(),
     },
     {
       title: 'Create a formation',
-      text: 'One mesh, with its root of trust sealed in the gateway.',
+      text: 'One mesh, with its root of trust stored encrypted in the gateway.',
       done: !!formation,
       act: organization && createFormation(organization),
     },
     {
-      title: 'Make a token',
-      text: 'Devices show it to get their certificate.',
+      title: 'Create a token',
+      text: 'Devices present it to get a certificate.',
       done: usage?.by_formation.some(
         ({ tokens, certificates, documents }) => tokens || certificates.used || documents.used,
       ),
@@ -45,7 +45,7 @@
 </script>
 
 {#if next && (!organization || usage)}
-  <Part title="First steps">
+  <Part title="Getting started">
     <ol class="figures">
       {#each steps as step, index (index)}
         <li class="panel">

@@ -8,7 +8,7 @@
 
   let { needs }: { needs: Need[] } = $props();
 
-  /** A line keeps its element, and with it the focus, when other lines come and go. */
+  /** Returns a stable key, so that a row keeps its element and focus when other rows are added or removed. */
   function keyOf(index: number): string {
     const { act, href } = needs[index];
     return act?.label ?? `${href} ${needs.slice(0, index).filter((need) => need.href === href).length}`;
@@ -31,7 +31,7 @@
         </span>
         {#if since}<small class="wide-only"><Time at={since} /></small>{/if}
         {#if !act}
-          <span class="look wide-only">Look</span>
+          <span class="look wide-only">View</span>
         {/if}
       </a>
       {#if act}<ActButton {act} />{/if}

@@ -1,4 +1,4 @@
-<!-- @component The way of a change: from the meshes through the leader to the sinks. On a phone, three lists. -->
+<!-- @component The data flow from the meshes through the leader to the sinks. Three lists on a phone. -->
 <script lang="ts">
   import { to } from '$lib/address';
   import { read } from '$lib/api/cache';
@@ -25,7 +25,7 @@
     leads?: boolean;
   }
 
-  /** A column shows at most this many meshes or sinks; its heading leads to the rest. */
+  /** Maximum number of meshes or sinks per column. The column heading links to the rest. */
   const BOXES_MAX = 5;
 
   let { organizations }: { organizations: InOrganization[] } = $props();
@@ -69,7 +69,7 @@
           href: to`/cluster/members/${node.node_id}`,
           tone: memberTone(node),
           state: node.role,
-          note: stopVerdict(node) + (node.reachable && node.lag ? ` · ${amount(node.lag)} behind` : ''),
+          note: stopVerdict(node) + (node.reachable && node.lag ? ` · lag ${amount(node.lag)}` : ''),
           leads: node.node_id === cluster.leader && hasMajority(cluster),
         }))
       : [
@@ -78,7 +78,7 @@
             href: to`/help`,
             tone: 'off',
             state: '',
-            note: 'Its nodes are not shown to you',
+            note: 'No permission to view nodes',
             leads: true,
           } satisfies Box,
         ],
@@ -90,8 +90,8 @@
         name: sinkName(sink),
         href: to`/orgs/${sink.org_id}/sinks/${sink.sink_id}`,
         tone: sinkState(sink.state).tone,
-        state: sink.state,
-        note: `${sink.org_id} · ${sink.kind} · ${sink.dead_letters ? counted(sink.dead_letters, 'dead letter') : `${amount(sink.behind)} behind`}`,
+        state: sinkState(sink.state).label,
+        note: `${sink.org_id} · ${sink.kind} · ${sink.dead_letters ? counted(sink.dead_letters, 'dead letter') : `lag ${amount(sink.behind)}`}`,
       })),
   );
 
@@ -118,7 +118,7 @@
         </li>
       {:else}
         {#if !loading}
-          <li class="panel none quiet">{href ? 'None yet' : 'Not shown to your roles'}</li>
+          <li class="panel none quiet">{href ? 'None yet' : 'No permission to view'}</li>
         {/if}
       {/each}
     </ul>

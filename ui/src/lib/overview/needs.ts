@@ -1,4 +1,4 @@
-// What needs a person, gathered from everything that the person may read.
+// Issues that need attention, collected from everything that the user can read.
 
 import { to } from '$lib/address';
 import { read } from '$lib/api/cache';
@@ -26,14 +26,14 @@ export interface Need {
   act?: Act;
 }
 
-/** The cause is fetched for this many troubled sinks; further ones are only named. */
+/** Maximum number of unhealthy sinks whose cause is fetched. The rest are only listed by name. */
 const EXPLAINED_SINKS_MAX = 8;
 
 export function clusterNeeds(): Need[] {
   const cluster = session.may('cluster:read') && read('/cluster', {}).data;
   if (!cluster) return [];
   const href = to`/cluster`;
-  if (!cluster.cluster_id) return [{ tone: 'bad', text: 'This node belongs to no cluster yet', href }];
+  if (!cluster.cluster_id) return [{ tone: 'bad', text: 'This node is not part of a cluster yet', href }];
   const needs = membersByName(cluster).flatMap(({ node_id, name, reachable, problem, alarms }) =>
     (reachable
       ? alarms.map(({ code, detail }) => ({ text: `${name}: ${inWords(code)}`, detail }))
@@ -50,10 +50,10 @@ export function clusterNeeds(): Need[] {
     });
   if (cluster.upgrade) {
     const { to: version, held_back_by, automatic_in_ms } = cluster.upgrade;
-    const automatic = automatic_in_ms ? `It finishes by itself in ${duration(automatic_in_ms)}.` : '';
+    const automatic = automatic_in_ms ? `It finishes automatically in ${duration(automatic_in_ms)}.` : '';
     needs.push({
       tone: 'warn',
-      text: `The upgrade to version ${version} ${held_back_by.length ? 'is held back' : 'can be finished'}`,
+      text: `The upgrade to version ${version} ${held_back_by.length ? 'is blocked' : 'can be finished'}`,
       detail: held_back_by.join('; ') || automatic,
       href,
       act: finishUpgrade(cluster, version),
@@ -117,7 +117,7 @@ function inboxNeeds(): Need[] {
   return [
     {
       tone: 'warn',
-      text: `${counted(counts.waiting, 'device waits', 'devices wait')} for approval`,
+      text: `${counted(counts.waiting, 'device is', 'devices are')} waiting for approval`,
       detail: formations.map(formationName).join(', '),
       since: Math.min(...formations.map((formation) => formation.oldest_requested_at ?? Infinity)),
       href: to`/inbox`,
@@ -135,8 +135,8 @@ function certificateNeeds(): Need[] {
     tone: 'warn',
     detail,
     text: others.length
-      ? `${others.length + 1} certificates end this week and are not renewed`
-      : `The certificate of ${withMarks(first.node_id)} ends ${relativeTime(first.expires_at, connection.now)} and is not renewed`,
+      ? `${others.length + 1} certificates expire within a week and have not been renewed`
+      : `The certificate of ${withMarks(first.node_id)} expires ${relativeTime(first.expires_at, connection.now)} and has not been renewed`,
     href: `${formationPage(first)}/certificates?show=ending`,
   }));
 }
@@ -160,7 +160,7 @@ function backupNeeds(): Need[] {
   );
 }
 
-/** Returns all needs, the gravest first. */
+/** Returns all issues, most severe first. */
 export function currentNeeds(): Need[] {
   return [clusterNeeds, completenessNeeds, sinkNeeds, inboxNeeds, certificateNeeds, backupNeeds]
     .flatMap((gather) => gather())

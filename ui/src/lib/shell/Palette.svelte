@@ -19,7 +19,7 @@
   let { onclose }: { onclose: () => void } = $props();
   let typed = $state('');
   let selected = $state(0);
-  /** Enter was pressed before the gateway's matches had come. */
+  /** Whether Enter was pressed before the search results arrived. */
   let chosenEarly = $state(false);
   const id = $props.id();
   const text = $derived(typed.trim());
@@ -33,7 +33,7 @@
   });
 
   const entries = $derived.by(() => {
-    if (pasted) return [link(pasted, 'address', pasted)];
+    if (pasted) return [link(pasted, 'URL', pasted)];
     const local = [
       ...destinations().map(({ name, href }) => link(name, 'page', href)),
       ...[...acts.offered].map((act) => ({
@@ -50,7 +50,7 @@
       audit && search && !searching
         ? [
             link(text, 'text in the audit log', urlOf(audit.href, {}, { text })),
-            link(text, 'request id in the audit log', urlOf(audit.href, {}, { request_id: text })),
+            link(text, 'request ID in the audit log', urlOf(audit.href, {}, { request_id: text })),
           ]
         : [];
     return [
@@ -90,7 +90,7 @@
       aria-expanded="true"
       aria-controls={id}
       aria-activedescendant={entries[selected] && `${id}-${selected}`}
-      placeholder="A name, a key, an id, an address"
+      placeholder="Name, key, ID or URL"
       autocapitalize="off"
       spellcheck="false"
       bind:value={typed}
@@ -120,7 +120,7 @@
     <Failure problem={search.problem} />
   {:else if !entries.length}
     <p class="quiet">
-      {searching ? 'Searching…' : 'Nothing matches.'}
+      {searching ? 'Searching…' : 'No matches.'}
     </p>
   {/if}
 </Dialog>

@@ -46,7 +46,7 @@
     const target = navigation.to?.url;
     if (!target || navigation.willUnload || target.pathname === page.url.pathname) return;
     acts.open = undefined;
-    // Only a click on a link reloads: after an act, a secret may be about to be shown.
+    // Reload only on a link click: after an action, a secret may be about to be shown.
     if (navigation.type === 'link' && uiIsOutdated()) {
       navigation.cancel();
       location.assign(target);
@@ -72,7 +72,7 @@
   </title>
 </svelte:head>
 
-<a class="skip button" href="#content">Skip to the content</a>
+<a class="skip button" href="#content">Skip to content</a>
 <Menu />
 <header>
   <nav class="grow" aria-label="Breadcrumbs">
@@ -84,10 +84,10 @@
     <kbd class="wide-only">Ctrl K</kbd>
   </button>
   <button
-    aria-label="{motion}: {connection.paused ? 'resume' : 'stop'} updates"
+    aria-label="{motion}: {connection.paused ? 'resume' : 'pause'} updates"
     title={connection.polling
-      ? 'The stream of changes does not arrive; a proxy may be buffering it. The page asks every 5 s instead.'
-      : 'Stop or resume updates (p)'}
+      ? 'The update stream is not arriving; a proxy may be buffering it. Polling every 5 s instead.'
+      : 'Pause or resume updates (p)'}
     onclick={togglePause}
   >
     <Icon name={connection.paused ? 'play' : 'pause'} />
@@ -101,7 +101,7 @@
 </header>
 <main id="content" class="stack" tabindex="-1" aria-busy={acts.settling > 0}>
   <Strips />
-  <!-- Another object gets new components, so that nothing of the one before shows while it loads. -->
+  <!-- Recreate the components for each object, so that the previous one's data never shows during loading. -->
   {#key [page.params.org_id, page.params.app_id, page.params.sink_id, page.params.node_id].join('/')}
     <svelte:boundary onerror={(error) => console.error(error)}>
       {@render children()}
@@ -115,7 +115,7 @@
 {#if palette}<Palette onclose={() => (palette = false)} />{/if}
 {#if session.ended}
   <Dialog title="Your session has ended">
-    <p>Sign in again to go on where you were.</p>
+    <p>Sign in again to continue where you left off.</p>
     <SignIn />
   </Dialog>
 {/if}

@@ -16,7 +16,7 @@
   let busy = $state(false);
   const id = $props.id();
   const methods = $derived(read('/session/methods', {}, { org_id: organization.trim() }));
-  // Over an open page the provider gets a window of its own, so that the page keeps its state.
+  // If a page is already open, sign in through a popup, so that the page keeps its state.
   const returnTo = $derived(session.ended ? to`/login?window=1` : page.url.pathname + page.url.search);
 
   function openWindow(event: MouseEvent & { currentTarget: HTMLAnchorElement }) {
@@ -34,7 +34,7 @@
 </script>
 
 {#if !isSecureContext}
-  <Notice tone="bad">This is plain HTTP: a token typed here travels in clear.</Notice>
+  <Notice tone="bad">This connection uses plain HTTP: a token entered here is sent in plaintext.</Notice>
 {/if}
 {#each methods.data?.providers ?? [] as { provider, display_name, login_url } (provider)}
   <a
@@ -47,15 +47,15 @@
   </a>
 {/each}
 <form class="stack" onsubmit={submit}>
-  <label for={id}>Administrator's token or API token</label>
+  <label for={id}>Admin token or API token</label>
   <input {id} type="password" autocomplete="current-password" required bind:value={token} />
   {#if problem}<Failure {problem} />{/if}
   <button class={{ primary: !methods.data?.providers.length }} disabled={busy}>Sign in</button>
 </form>
 <details>
-  <summary>Use your organisation's provider</summary>
+  <summary>Use your organization's provider</summary>
   <Field
-    field={{ name: 'org_id', label: 'Organisation', hint: 'Its providers appear above.' }}
+    field={{ name: 'org_id', label: 'Organization', hint: 'Its providers appear above.' }}
     bind:value={organization}
   />
 </details>

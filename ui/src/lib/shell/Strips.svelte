@@ -1,4 +1,4 @@
-<!-- @component Says what affects every page: old data, no majority, a session that is about to end. -->
+<!-- @component Banners for conditions that affect every page: stale data, no quorum, an expiring session. -->
 <script lang="ts">
   import { to } from '$lib/address';
   import { read } from '$lib/api/cache';
@@ -15,26 +15,28 @@
 </script>
 
 {#if !isSecureContext}
-  <Notice tone="bad">This is plain HTTP: your session and all secrets travel in clear.</Notice>
+  <Notice tone="bad">
+    This connection uses plain HTTP: your session and all secrets are sent in plaintext.
+  </Notice>
 {/if}
 {#if connection.lasts(connection.lostSince)}
   <Notice tone="bad">
-    <strong role="alert">No node answers.</strong>
-    What you see is from <Time at={connection.lostSince} />. The page keeps trying.
+    <strong role="alert">No node is responding.</strong>
+    Showing data from <Time at={connection.lostSince} />. Retrying.
   </Notice>
 {:else if connection.lasts(connection.staleSince) && cluster?.cluster_id !== null}
   <Notice tone="bad">
-    <strong role="alert">The cluster has no majority.</strong>
-    {#if missing?.length}Missing: {missing.toSorted().join(', ')}.{/if} What you see is from <Time
+    <strong role="alert">The cluster has no quorum.</strong>
+    {#if missing?.length}Unreachable: {missing.toSorted().join(', ')}.{/if} Showing data from <Time
       at={connection.staleSince}
-    /> or earlier, and nothing can be changed.
+    /> or earlier. Changes are disabled.
     <a href={to`/help#recovery`}>How to recover</a>
   </Notice>
 {:else if connection.paused}
   <Notice tone="off" role="status">
     Paused at {clockTime(connection.now)}.
     {#snippet actions()}
-      <button onclick={togglePause}>Go live</button>
+      <button onclick={togglePause}>Resume updates</button>
     {/snippet}
   </Notice>
 {/if}

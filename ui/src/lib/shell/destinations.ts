@@ -7,7 +7,7 @@ import { session } from '$lib/api/session.svelte';
 import { preferences } from '$lib/preferences.svelte';
 import { sinkName } from '$lib/sinks/states';
 
-/** Returns the organisation that was visited last, or else the first one. */
+/** Returns the most recently visited organization, or else the first one. */
 export function chosenOrganization(): string | undefined {
   const ids = session.maySomewhere('organization:read')
     ? read('/orgs', {}).data?.map(({ org_id }) => org_id)
@@ -15,7 +15,7 @@ export function chosenOrganization(): string | undefined {
   return page.params.org_id ?? ids?.find((id) => id === preferences.organization.value) ?? ids?.[0];
 }
 
-/** Returns the menu's entries that the person may read. `key` follows `g`. */
+/** Returns the menu entries that the user can read. `key` is the shortcut key to press after `g`. */
 export function destinations() {
   const org_id = chosenOrganization();
   const ownAudit = org_id && session.may('audit:read', { org_id }) && to`/orgs/${org_id}/audit`;
@@ -31,7 +31,7 @@ export function destinations() {
         shown: session.maySomewhere('enrollment:read'),
       },
       {
-        name: 'Organisations',
+        name: 'Organizations',
         icon: 'organizations',
         key: 'o',
         href: alone ? to`/orgs/${org_id}` : to`/orgs`,
@@ -58,12 +58,12 @@ export function destinations() {
 }
 
 const TITLES: Record<string, string> = {
-  orgs: 'Organisations',
+  orgs: 'Organizations',
   certificates: 'Devices',
   idps: 'Identity providers',
   'policy-rules': 'Admission rules',
-  check: 'Try out',
-  'refused-devices': 'Refused devices',
+  check: 'Check access',
+  'refused-devices': 'Rejected devices',
 };
 
 function titleOf(segment: string): string {
@@ -76,7 +76,7 @@ function titleOf(segment: string): string {
   return members?.find(({ node_id }) => node_id === value)?.name ?? value;
 }
 
-/** Returns the way to the current page. */
+/** Returns the breadcrumb trail of the current page. */
 export function breadcrumbs() {
   const path = page.url.pathname.split('/');
   const crumbs = (page.route.id ?? '')

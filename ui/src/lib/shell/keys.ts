@@ -24,7 +24,7 @@ const SINGLE_KEYS: Record<string, (() => unknown) | undefined> = {
   p: togglePause,
 };
 
-/** Handles keys without modifiers, unless they are typed into a field or switched off. */
+/** Handles single-key shortcuts, unless the user is typing in a field or has disabled them. */
 export function handleSingleKey(event: KeyboardEvent, pages: { key: string; href: string }[]) {
   const typing =
     (event.target as Element).closest('input:not([type=checkbox]), textarea, select') ||

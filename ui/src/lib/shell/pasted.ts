@@ -18,7 +18,7 @@ export function pageOfPath(path: string, formation?: string | null): string {
   );
 }
 
-/** Returns the page for a pasted address of the API or the UI, whichever node the address names. */
+/** Returns the page for a pasted API or UI URL, regardless of its host. */
 export function pageOfPasted(text: string): string | undefined {
   const path = text
     .trim()

@@ -1,4 +1,4 @@
-<!-- @component Why a sink is not running: since when, what it holds up, what was changed just before, and what helps. -->
+<!-- @component Why a sink is not running: since when, what is blocked, the preceding change, and advice. -->
 <script lang="ts">
   import { page } from '$app/state';
   import { to } from '$lib/address';
@@ -51,31 +51,31 @@
   {#if status.reason}<p>{asSentence(status.reason)}</p>{/if}
   {#if status.dead_letters}
     <p>
-      It holds back {counted(status.dead_letters, 'event')} of {counted(
+      {counted(status.dead_letters, 'event')} dead-lettered for {counted(
         status.documents_waiting,
         'document',
-      )}. {status.state === 'refusing' ? 'All other documents go on.' : ''}
+      )}. {status.state === 'refusing' ? 'Delivery continues for all other documents.' : ''}
     </p>
   {/if}
   {#if status.next_try_at}
     <p>
-      Next try at {clockTime(status.next_try_at)}. {status.off_at
-        ? `Without success, it is switched off at ${clockTime(status.off_at)}.`
+      Next attempt at {clockTime(status.next_try_at)}. {status.off_at
+        ? `If no attempt succeeds, the sink is turned off at ${clockTime(status.off_at)}.`
         : ''}
     </p>
   {/if}
   {#if status.state === 'paused' && cursor}
     <p>
-      It would go on from event {amount(cursor.acknowledged + 1)}.
+      Delivery will resume from event {amount(cursor.acknowledged + 1)}.
     </p>
   {/if}
   {#if status.advice}<p>{asSentence(status.advice)}</p>{/if}
   {#if change}
     <p>
-      Just before, at {clockTime(change.timestamp_ms)}, {change.actor.principal}
+      Shortly before, at {clockTime(change.timestamp_ms)}, {change.actor.principal}
       {actionPhrase(change.action).replace(' a ', ' this ')}.
       <a href={to`/orgs/${sink.org_id}/sinks/${sink.sink_id}/history?open=${change.number}`}>
-        Show the change
+        View the change
       </a>
     </p>
   {/if}

@@ -31,10 +31,10 @@ const ROUTE = '/orgs/{org_id}/sinks/{sink_id}';
 const NAME: FieldSpec = { name: 'name', label: 'Name', half: true };
 const START: FieldSpec = {
   name: 'start',
-  label: 'Begin with',
+  label: 'Start from',
   choices: [
-    ['now', 'changes from now on'],
-    ['snapshot', 'every document as it is, then changes'],
+    ['now', 'new changes only'],
+    ['snapshot', 'a snapshot of every document, then changes'],
     ['earliest', 'the oldest event in the journal'],
   ],
 };
@@ -44,29 +44,29 @@ export const DELIVERY_FIELDS: FieldSpec[] = [
     name: 'app_ids',
     label: 'Formations',
     placeholder: 'all',
-    hint: 'Separate several with commas.',
+    hint: 'Comma-separated.',
     half: true,
   },
   { name: 'collections', label: 'Collections', placeholder: 'all', half: true },
   { name: 'key_prefixes', label: 'Key prefixes', placeholder: 'all', half: true, advanced: true },
   {
     name: 'kinds',
-    label: 'Kinds of events',
+    label: 'Event kinds',
     placeholder: 'change, snapshot, tombstone',
     half: true,
     advanced: true,
   },
   {
     name: 'order',
-    label: 'Order',
+    label: 'Ordering',
     choices: [
-      ['strict', 'strict: wait behind a refused event'],
-      ['relaxed', 'relaxed: pass a refused event'],
+      ['strict', 'strict: block on a rejected event'],
+      ['relaxed', 'relaxed: continue past a rejected event'],
     ],
     half: true,
     advanced: true,
   },
-  { name: 'attempts_max', label: 'Tries before a dead letter', half: true, advanced: true },
+  { name: 'attempts_max', label: 'Attempts before dead-lettering', half: true, advanced: true },
   { name: 'unwrap_value', label: "Unwrap the JSON in peat-node's documents", kind: 'check', advanced: true },
 ];
 
@@ -99,7 +99,7 @@ function bodyOf(form: Entered, stored?: Sink) {
 function findingOf({ delivered, answer, duration_ms }: Schemas['AttemptView']): Finding {
   return {
     ok: delivered,
-    text: `${delivered ? 'The destination took the test' : 'The test failed'} after ${amount(duration_ms)} ms: ${answer}`,
+    text: `${delivered ? 'Test event delivered in' : 'Test failed after'} ${amount(duration_ms)} ms: ${answer}`,
   };
 }
 
@@ -138,7 +138,7 @@ export function createSink({ org_id }: InOrganization, values: Values = {}): Act
         address: to`/orgs/${org_id}/sinks/${sink_id}`,
         secret: signingSecret(signing_secret),
         message: lost
-          ? 'The sink is created, but its signing secret was lost on the way. Set one under Change.'
+          ? 'The sink was created, but its signing secret was lost in transit. Edit the sink to set a new one.'
           : undefined,
       };
     },
@@ -155,16 +155,16 @@ export function changeSink(sink: Sink): Act {
   });
   const credentials = credentialFields(values.kind);
   return {
-    label: 'Change…',
+    label: 'Edit…',
     permission: 'sink:update',
     scope: sink,
     dialog: {
-      title: 'Change the sink',
+      title: 'Edit the sink',
       submit: 'Save',
       values,
       changedBy: sink.changed_by,
       text: credentials.length
-        ? 'Credentials stay unless you enter one; then enter all of them anew.'
+        ? 'Leave all credentials empty to keep them. To change one, enter all of them again.'
         : undefined,
       fields: [NAME, ...settingFields(values.kind), ...credentials, ...DELIVERY_FIELDS],
     },
@@ -211,10 +211,10 @@ export function testSink(sink: Sink): Act {
 export function seekSink(sink: Sink): Act {
   const choices: Choice[] = [
     ['beginning', 'the oldest event in the journal'],
-    ['snapshot', 'every document as it is'],
-    ['time', 'a time'],
-    ['sequence', 'a sequence'],
-    ['end', 'the end, skipping what is outstanding'],
+    ['snapshot', 'a snapshot of every document'],
+    ['time', 'a point in time'],
+    ['sequence', 'a sequence number'],
+    ['end', 'the end, skipping pending events'],
   ];
   const positions: FieldSpec[] = [
     { name: 'time', label: `Time (${zoneName()})`, kind: 'time', required: true },
@@ -233,9 +233,9 @@ export function seekSink(sink: Sink): Act {
     dialog: {
       title: `Seek ${sinkName(sink)}`,
       submit: 'Seek',
-      text: 'Going back delivers events again. Going forward skips them.',
+      text: 'Seeking backward redelivers events. Seeking forward skips them.',
       fields: (form) => [
-        { name: 'to', label: 'Go on from', choices },
+        { name: 'to', label: 'Resume from', choices },
         ...positions.filter(({ name }) => name === form.text('to')),
       ],
       command: (form) => commandLine('sink seek', [sink.sink_id], { org: sink.org_id, ...option(form) }),
@@ -252,7 +252,7 @@ export function seekSink(sink: Sink): Act {
         body: { to: position },
         revision: sink.revision,
       });
-      return { message: 'The sink goes on from there.' };
+      return { message: 'The sink continues from the new position.' };
     },
   };
 }
@@ -274,7 +274,7 @@ export function deleteSink(sink: Sink): Act {
     },
     async run(form) {
       await send('delete', ROUTE, sink, { revision: sink.revision, reason: form.text('reason') });
-      return { message: `${sinkName(sink)} is deleted.`, address: to`/orgs/${sink.org_id}/sinks` };
+      return { message: `Deleted ${sinkName(sink)}.`, address: to`/orgs/${sink.org_id}/sinks` };
     },
   };
 }

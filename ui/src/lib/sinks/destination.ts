@@ -1,4 +1,4 @@
-// The form of a destination, for sinks and for forwarding an audit log.
+// Form fields for a destination, shared by sinks and audit log forwarding.
 
 import type { Schemas } from '$lib/api/routes';
 import type { ShownOnce } from '$lib/forms/acts.svelte';
@@ -10,19 +10,19 @@ type Setting = FieldSpec & { unit?: 'integer' | 'bytes' | 'milliseconds' };
 
 const CREDENTIALS = {
   bearer_token: { label: 'Bearer token' },
-  headers: { label: 'Headers', kind: 'lines', hint: 'One “name: value” a line.' },
-  signing_secret: { label: 'Signing secret', hint: 'Left empty, the gateway makes or keeps one.' },
+  headers: { label: 'Headers', kind: 'lines', hint: 'One “name: value” pair per line.' },
+  signing_secret: { label: 'Signing secret', hint: 'Leave empty to generate one or keep the current one.' },
   previous_signing_secret: {
     label: 'Previous signing secret',
-    hint: 'Signs too, while receivers move over.',
+    hint: 'Also signs requests while receivers switch to the new secret.',
   },
   user: { label: 'User', secret: false, half: true, advanced: false },
   password: { label: 'Password', half: true, advanced: false },
   token: { label: 'Token' },
-  creds: { label: 'Text of a .creds file', kind: 'lines' },
-  ca: { label: "The server's authority, as PEM", kind: 'lines' },
-  client_certificate: { label: 'Client certificate, as PEM', kind: 'lines' },
-  client_key: { label: 'Client key, as PEM', kind: 'lines' },
+  creds: { label: 'Contents of a .creds file', kind: 'lines' },
+  ca: { label: 'Server CA certificate (PEM)', kind: 'lines' },
+  client_certificate: { label: 'Client certificate (PEM)', kind: 'lines' },
+  client_key: { label: 'Client key (PEM)', kind: 'lines' },
 } satisfies Record<keyof Schemas['Credentials'], Omit<FieldSpec, 'name'>>;
 
 const TLS = ['ca', 'client_certificate', 'client_key'] as const;
@@ -51,8 +51,8 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
           advanced: true,
           choices: [['', 'default'], 'plain', 'cloudevents', 'cloudevents_binary'],
         },
-        limit('batch_max', 'Events in a batch, at most'),
-        limit('requests_max', 'Requests at once, at most'),
+        limit('batch_max', 'Max events per batch'),
+        limit('requests_max', 'Max in-flight requests'),
       ],
       credentials: ['bearer_token', 'headers', 'signing_secret', 'previous_signing_secret', ...TLS],
     },
@@ -62,17 +62,17 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
           name: 'brokers',
           label: 'Brokers',
           placeholder: 'host:9092',
-          hint: 'Separate several with commas.',
+          hint: 'Comma-separated.',
           half: true,
         },
         {
           name: 'topic',
           label: 'Topic',
-          hint: 'With {app_id}, one for each formation.',
+          hint: 'Include {app_id} for one topic per formation.',
           half: true,
           required: true,
         },
-        { name: 'tls', label: 'The brokers speak TLS', kind: 'check' },
+        { name: 'tls', label: 'Connect with TLS', kind: 'check' },
         { name: 'sasl', label: 'SASL', choices: [['', 'none'], 'PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'] },
       ],
       credentials: ['user', 'password', ...TLS],
@@ -83,7 +83,7 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
         {
           name: 'subject_prefix',
           label: 'Subject prefix',
-          hint: 'Subjects are organisation.prefix.formation.document.',
+          hint: 'Subjects are organization.prefix.formation.document.',
           required: true,
         },
         { name: 'cloudevents', label: 'Send CloudEvents headers', kind: 'check', advanced: true },
@@ -94,8 +94,8 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
       settings: [
         url('redis://host:6379'),
         { name: 'stream', label: 'Stream', required: true },
-        { name: 'cluster', label: 'It is a Redis Cluster', kind: 'check' },
-        limit('maxlen', 'Entries kept, about'),
+        { name: 'cluster', label: 'Redis Cluster', kind: 'check' },
+        limit('maxlen', 'Max stream length (approximate)'),
       ],
       credentials: ['user', 'password', ...TLS],
     },
@@ -106,16 +106,16 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
           name: 'schema',
           label: 'Schema',
           placeholder: 'peat',
-          hint: 'The schema and its tables are created where they are missing.',
+          hint: "The schema and its tables are created if they don't exist.",
         },
       ],
       credentials: ['user', 'password', ...TLS],
     },
     File: {
       settings: [
-        { name: 'name', label: 'Directory', hint: 'A name below PEAT_FILE_SINK_DIR.', required: true },
-        limit('rotate_bytes', 'New file at size', 'bytes'),
-        limit('rotate_ms', 'New file at age', 'milliseconds'),
+        { name: 'name', label: 'Directory', hint: 'A subdirectory of PEAT_FILE_SINK_DIR.', required: true },
+        limit('rotate_bytes', 'Rotate at size', 'bytes'),
+        limit('rotate_ms', 'Rotate at age', 'milliseconds'),
       ],
       credentials: [],
     },
@@ -139,7 +139,7 @@ export function destinationSummary(type: SinkType): string {
     .join(' · ');
 }
 
-/** A setting's field is named `Kind/setting`, as in the pointers of the gateway's complaints. */
+/** A setting's field is named `Kind/setting`, to match the JSON pointers in validation errors. */
 export function settingFields(kind: string): Setting[] {
   return KINDS[kind]?.settings.map((setting) => ({ ...setting, name: `${kind}/${setting.name}` })) ?? [];
 }
@@ -173,7 +173,7 @@ export function destinationOf(form: Entered, stored?: SinkType): SinkType {
 }
 
 export function credentialsOf(form: Entered): Schemas['Credentials'] | undefined {
-  // Spaces around a password may be a part of it.
+  // Don't trim passwords: leading and trailing spaces may be significant.
   const given = credentialFields(form.text('kind'))
     .filter(({ name }) => form.text(name))
     .map(({ name }) => [
@@ -187,7 +187,7 @@ export function signingSecret(value?: string | null): ShownOnce | undefined {
   return value
     ? {
         title: 'Signing secret',
-        text: 'The receiver checks each request with it. This is the only time that it is shown.',
+        text: 'The receiver uses this secret to verify each request. It is shown only once.',
         value,
         file: 'webhook.secret',
       }

@@ -12,10 +12,10 @@ const REDRIVE = '/orgs/{org_id}/sinks/{sink_id}/dead-letters/redrive';
 const DISCARD = '/orgs/{org_id}/sinks/{sink_id}/dead-letters/discard';
 
 function command(verb: 'redrive' | 'discard', sink: Sink, which: Which, reason?: string): string {
-  // The command line has no option for a fixed time.
+  // The CLI has no option for an absolute time.
   if (which.from)
     return curlLine('POST', urlOf(verb === 'redrive' ? REDRIVE : DISCARD, sink), { which, reason });
-  return commandLine(`sink letters ${verb}`, [sink.sink_id, ...(which.sequences ?? []).map(String)], {
+  return commandLine(`sink dead-letters ${verb}`, [sink.sink_id, ...(which.sequences ?? []).map(String)], {
     org: sink.org_id,
     all: which.all,
     answer: which.answer ?? '',
@@ -24,10 +24,10 @@ function command(verb: 'redrive' | 'discard', sink: Sink, which: Which, reason?:
   });
 }
 
-/** Returns a destination's refusal with its headers, which nodes of an older build don't give. */
+/** Returns a destination's error response with its headers. Nodes with an older build omit the headers. */
 export function answerText({ answer, answer_headers = [] }: Schemas['OpenedLetterView']): string {
   const headers = answer_headers.map(
-    ({ name, value }) => `${name}: ${value ?? '(not kept: it may be a secret)'}`,
+    ({ name, value }) => `${name}: ${value ?? '(not stored: may contain a secret)'}`,
   );
   return [answer, '', ...headers].join('\n').trim();
 }
@@ -40,17 +40,17 @@ export function redriveLetters(sink: Sink, which: Which, label: string): Act {
     dialog: {
       title: 'Redrive dead letters',
       submit: 'Redrive',
-      text: "Each document's events keep their order. What is refused again becomes a dead letter again.",
+      text: "Each document's events stay in order. Events that are rejected again are dead-lettered again.",
       command: () => command('redrive', sink, which),
       preview: () =>
         send('post', REDRIVE, sink, { body: { which, dry_run: true } }).then(
           ({ letters }) =>
-            `${counted(letters, 'refused event')} will be sent again, followed by any that wait behind.`,
+            `${counted(letters, 'rejected event')} will be redelivered, followed by any events blocked behind them.`,
         ),
     },
     async run() {
       const { letters } = await send('post', REDRIVE, sink, { body: { which } });
-      return { message: `Redriving ${counted(letters, 'refused event')}.` };
+      return { message: `Redriving ${counted(letters, 'rejected event')}.` };
     },
   };
 }
@@ -69,7 +69,7 @@ export function discardLetters(sink: Sink, which: Which, label: string): Act {
       command: (form) => command('discard', sink, which, form.text('reason')),
       preview: () =>
         send('post', DISCARD, sink, { body: { which, reason: 'dry run', dry_run: true } }).then(
-          ({ letters }) => `${counted(letters, 'event')} will never reach this sink.`,
+          ({ letters }) => `${counted(letters, 'event')} will never be delivered to this sink.`,
         ),
     },
     async run(form) {

@@ -5,25 +5,25 @@ import { inWords } from '$lib/text/names';
 
 export type Sink = Schemas['SinkView'];
 
-const STATES: Record<string, { tone: Tone; phrase: string } | undefined> = {
-  running: { tone: 'well', phrase: 'is running' },
-  refusing: { tone: 'warn', phrase: 'refuses events' },
-  waiting: { tone: 'warn', phrase: 'waits for its destination' },
-  paused: { tone: 'off', phrase: 'is paused' },
-  suspended: { tone: 'bad', phrase: 'is suspended' },
-  off: { tone: 'bad', phrase: 'is switched off' },
+const STATES: Record<string, { tone: Tone; label: string; phrase: string } | undefined> = {
+  running: { tone: 'well', label: 'running', phrase: 'is running' },
+  refusing: { tone: 'warn', label: 'failing', phrase: 'is failing' },
+  waiting: { tone: 'warn', label: 'retrying', phrase: 'is retrying' },
+  paused: { tone: 'off', label: 'paused', phrase: 'is paused' },
+  suspended: { tone: 'bad', label: 'suspended', phrase: 'is suspended' },
+  off: { tone: 'bad', label: 'off', phrase: 'is turned off' },
 };
 
-/** A state that only a newer gateway knows is shown by its name. */
-export function sinkState(state: string): { tone: Tone; phrase: string } {
-  return STATES[state] ?? { tone: 'warn', phrase: `is ${inWords(state)}` };
+/** Returns how to display a state. An unknown state from a newer gateway is shown by its API name. */
+export function sinkState(state: string): { tone: Tone; label: string; phrase: string } {
+  return STATES[state] ?? { tone: 'warn', label: state, phrase: `is ${inWords(state)}` };
 }
 
 export function isTroubled({ state }: { state: string }): boolean {
   return ['warn', 'bad'].includes(sinkState(state).tone);
 }
 
-/** A sink without a name is called by its kind and the end of its id. */
+/** Returns a sink's name, or for an unnamed sink, its kind and the last characters of its ID. */
 export function sinkName(sink: {
   sink_id: string;
   name?: string | null;
@@ -34,7 +34,7 @@ export function sinkName(sink: {
   return sink.name ?? `${kind} ${sink.sink_id.slice(-4)}`;
 }
 
-/** Returns the lag of an organisation's slowest sink that is meant to run. */
+/** Returns the lag of an organization's slowest sink, ignoring paused sinks. */
 export function eventsBehind({ org_id }: InOrganization): number {
   return Math.max(
     0,

@@ -4,7 +4,7 @@ declare global {
   }
 }
 
-/** An integer beyond 2^53. It calculates approximately and prints exactly. */
+/** An integer beyond 2^53. Arithmetic on it is approximate, but it prints exactly. */
 class LargeInteger extends Number {
   #digits: string;
 
@@ -34,7 +34,7 @@ export function prettyJson(value: unknown): string {
   return JSON.stringify(value, null, 2);
 }
 
-/** Summarises what an event did to its document in one line. */
+/** Summarizes an event's changes to its document in one line. */
 export function patchSummary(patches: unknown): string {
   if (!Array.isArray(patches)) return '';
   return patches

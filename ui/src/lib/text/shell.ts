@@ -5,7 +5,7 @@ export function shellWord(value: string | number): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
-/** Builds a `peat-gateway` command line. Empty options are left out, and no value can become shell syntax or a flag. */
+/** Builds a `peat-gateway` command. Omits empty options. No value can become shell syntax or a flag. */
 export function commandLine(
   command: string,
   operands: string[] = [],
@@ -26,13 +26,13 @@ export function commandLine(
   return ['peat-gateway', command, ...rest].join(' ');
 }
 
-/** Writes a typed duration in one unit, as the command line needs it: `1 h 30 min` becomes `90min`. */
+/** Converts a duration to a single unit, as the CLI requires: `1 h 30 min` becomes `90min`. */
 export function periodOption(typed: string): string {
   const ms = parseQuantity(typed, TIME_UNITS);
   return ms ? exactQuantity(ms, TIME_UNITS).replace(' ', '') : typed;
 }
 
-/** Builds a request for curl, where the command line has no equivalent. */
+/** Builds a curl command, for requests that have no CLI equivalent. */
 export function curlLine(method: string, path: string, body?: object): string {
   const json = body ? ` --json ${shellWord(JSON.stringify(body))}` : '';
   return `curl -X ${method} -H "Authorization: Bearer $PEAT_ADMIN_TOKEN" ${shellWord(location.origin + path)}${json}`;

@@ -1,9 +1,9 @@
-// Times are shown and typed in one zone: the browser's, or UTC.
+// Times are displayed and entered in one time zone: the browser's, or UTC.
 
 import { preferences } from '$lib/preferences.svelte';
 import { duration } from '$lib/text/units';
 
-// Both formats get a day that is in the shown zone already.
+// Both formats receive a date that is already converted to the display time zone.
 const DAY = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short', timeZone: 'UTC' });
 const DAY_AND_YEAR = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium', timeZone: 'UTC' });
 
@@ -17,7 +17,7 @@ export function zoneName(at = Date.now()): string {
   return `UTC${offset > 0 ? '+' : '−'}${Math.floor(Math.abs(offset) / 60)}${minutes ? `:${minutes}` : ''}`;
 }
 
-/** Returns ISO 8601 in UTC, or the bare number for a time beyond the calendar. */
+/** Returns ISO 8601 in UTC, or the raw number if the time is out of range. */
 export function isoTime(at: number): string {
   return new Date(at).toJSON() ?? String(at);
 }
@@ -31,7 +31,7 @@ export function fromTimeInput(text: string): number {
   return Date.parse(inUtc() ? `${text}Z` : text);
 }
 
-/** Returns the time of day, with the date unless that is today's, and with the year unless that is this one. */
+/** Returns the time of day, plus the date if it isn't today, and the year if it isn't the current year. */
 export function clockTime(at: number, now = Date.now()): string {
   const [day, time] = toTimeInput(at).split('T');
   if (!/^\d{4}-/.test(day)) return isoTime(at);

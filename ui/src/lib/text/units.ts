@@ -27,7 +27,7 @@ const SPELLINGS: Record<string, string> = {
 };
 const NUMBERS = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
 
-/** Groups digits with narrow spaces, which no language mistakes for a decimal sign. */
+/** Groups digits with narrow spaces, which can't be mistaken for a decimal separator in any locale. */
 export function amount(value: number): string {
   return NUMBERS.format(value >= 100 ? Math.round(value) : value).replaceAll(',', '\u202f');
 }
@@ -36,7 +36,7 @@ export function counted(value: number, one: string, many = `${one}s`): string {
   return `${amount(value)} ${value === 1 ? one : many}`;
 }
 
-/** Says how many rows a filter finds, where the count may have stopped early. */
+/** Formats the number of rows that match a filter. The count may be a lower bound. */
 export function matches(count: number, exact: boolean): string {
   return `${exact ? '' : 'at least '}${counted(count, 'match', 'matches')}`;
 }
@@ -46,7 +46,7 @@ export function byteSize(value: number): string {
   return `${amount(value / size)} ${name}`;
 }
 
-/** Returns a duration in its largest unit, and in two units where one would be too coarse: `2 h 5 min`. */
+/** Formats a duration in its largest unit, or in two units if one would be too coarse: `2 h 5 min`. */
 export function duration(ms: number): string {
   const index = TIME_UNITS.findIndex(([, size]) => ms >= size);
   if (index < 0) return '0 s';
@@ -58,14 +58,14 @@ export function duration(ms: number): string {
   return rest ? `${whole} ${name} ${rest} ${smallName}` : `${whole} ${name}`;
 }
 
-/** Returns a quantity for a form: `parseQuantity` gives exactly the same value back. */
+/** Formats a quantity for a form, so that it round-trips exactly through `parseQuantity`. */
 export function exactQuantity(value: number | null | undefined, units: Units): string {
   if (!value) return String(value ?? '');
   const [name, size] = units.find(([, size]) => value % size === 0) ?? ['', 1];
   return `${value / size} ${name}`;
 }
 
-/** Reads `30 d`, `1h 30min` or `1.5 GiB`. Returns NaN for anything else; only zero needs no unit. */
+/** Parses `30 d`, `1h 30min` or `1.5 GiB`. Returns NaN for anything else. Only zero may omit the unit. */
 export function parseQuantity(text: string, units: Units): number {
   if (text.trim() === '0') return 0;
   let sum = 0;

@@ -1,7 +1,7 @@
 import { error, redirect } from '@sveltejs/kit';
 import { pageOfPath } from '$lib/shell/pasted';
 
-/** Leads from an API path without a page of its own to the page that shows it. */
+/** Redirects an API path that has no page of its own to the page that shows it. */
 export function load({ url }) {
   const address = pageOfPath(url.pathname.slice('/_'.length));
   if (address === url.pathname) error(404);

@@ -16,12 +16,12 @@
   const tab = (path: string) => urlOf(to`/access` + path, {}, pickParams('org_id'));
 </script>
 
-<Heading title="Access" about="Who may do what. Whatever no role allows is refused.">
+<Heading title="Access" about="Roles and permissions. Anything that no role allows is denied.">
   {#if organizations.length > 1}
     <Filter
       name="org_id"
-      label="Within"
-      choices={[['', session.may('access:read') ? 'the platform' : 'your organisation'], ...organizations]}
+      label="Scope"
+      choices={[['', session.may('access:read') ? 'the platform' : 'your organization'], ...organizations]}
     />
   {/if}
 </Heading>
@@ -33,7 +33,7 @@
     ['Sessions', tab('/sessions')],
     ['Roles', tab('/roles')],
     ['Identity providers', tab('/idps'), 'idp:read'],
-    ['Try out', tab('/check')],
+    ['Check access', tab('/check')],
   ]}
 />
 {@render children()}

@@ -17,8 +17,8 @@
 
 {#if read('/session/methods', {}, scope).data?.providers.length === 0}
   <Notice tone="off">
-    Only tokens sign in so far. <a href={urlOf(to`/access/idps`, {}, scope)}>Add an identity provider</a>
-    so that people sign in under their own names.
+    Only token sign-in is available. <a href={urlOf(to`/access/idps`, {}, scope)}>Add an identity provider</a>
+    so that people can sign in with their own identities.
   </Notice>
 {/if}
 <Part title="People and groups" offers={[grantRole(toValues(scope))]}>
@@ -26,8 +26,8 @@
     label="Roles granted"
     source={read('/access/bindings', {}, scope)}
     key={({ binding_id }) => binding_id}
-    columns={['Who', 'Role', 'Where', 'Granted by', 'When', '']}
-    empty="No role is granted yet."
+    columns={['Subject', 'Role', 'Scope', 'Granted by', 'Granted', '']}
+    empty="No roles granted yet."
   >
     {#snippet cells(binding)}
       <td>

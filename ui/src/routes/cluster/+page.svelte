@@ -25,20 +25,20 @@
 <Loaded source={read('/cluster', {})}>
   {#snippet children(cluster)}
     {#if !cluster.cluster_id}
-      <Empty text="This node belongs to no cluster yet.">
+      <Empty text="This node is not part of a cluster yet.">
         <div class="row"><ActButton act={initCluster()} /><ActButton act={joinCluster()} /></div>
       </Empty>
     {:else}
       {#if needs.length}<Needs {needs} />{/if}
-      {#if cluster.joint}<Notice tone="warn">A change of members is under way.</Notice>{/if}
+      {#if cluster.joint}<Notice tone="warn">A membership change is in progress.</Notice>{/if}
       <Part title="Nodes" offers={[addMember(cluster)]}>
         <Table
           label="Nodes"
           rows={membersByName(cluster)}
           key={({ node_id }) => node_id}
-          columns={['Node', 'Role', 'Stopping', 'Build', 'Applied', 'Behind', 'Disk free', 'Up for']}
-          numeric={['Applied', 'Behind', 'Disk free', 'Up for']}
-          empty="No member is known."
+          columns={['Node', 'Role', 'Shutdown', 'Build', 'Applied', 'Lag', 'Disk free', 'Uptime']}
+          numeric={['Applied', 'Lag', 'Disk free', 'Uptime']}
+          empty="No known members."
         >
           {#snippet cells(node)}
             {const vitals = $derived(allVitals.data?.find(({ node_id }) => node_id === node.node_id)?.vitals)}
@@ -61,10 +61,10 @@
                 <dl class="panel">
                   <dt>Delivered events</dt>
                   <dd>kept for {duration(value.journal_retention_ms)}</dd>
-                  <dt>Answers to retries</dt>
+                  <dt>Idempotency keys</dt>
                   <dd>kept for {duration(value.idempotency_retention_ms)}</dd>
                   <dt>Upgrades</dt>
-                  <dd>finished {value.upgrade === 'auto' ? 'automatically' : 'by an operator'}</dd>
+                  <dd>finished {value.upgrade === 'auto' ? 'automatically' : 'manually'}</dd>
                 </dl>
               {/snippet}
             </Loaded>
@@ -72,7 +72,7 @@
         {/if}
         <Part title="Identity">
           <dl class="panel">
-            <dt>Cluster id</dt>
+            <dt>Cluster ID</dt>
             <dd><Id value={cluster.cluster_id} /></dd>
             <dt>Restored</dt>
             <dd><Time at={cluster.restored?.restored_at} /></dd>

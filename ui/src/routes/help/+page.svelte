@@ -11,25 +11,25 @@
     ['j k', 'Next and previous row; Enter opens it'],
     ['a', 'Approve the open device in the inbox'],
     ['u', 'Switch between your time zone and UTC'],
-    ['p', 'Stop or resume live updates'],
+    ['p', 'Pause or resume live updates'],
     ['?', 'This page'],
   ];
   const WORDS = [
-    ['Organisation', 'A tenant. It owns formations and sinks, and has its own audit log.'],
+    ['Organization', 'A tenant. It owns formations and sinks, and has its own audit log.'],
     ['Formation', 'One mesh of devices, with its root of trust.'],
-    ['Journal', "All changes of an organisation's documents, in order."],
+    ['Journal', "The ordered log of all changes to an organization's documents."],
     ['Sink', 'Delivers the journal to another system.'],
-    ['Dead letter', 'An event that a sink refused, or that waits behind such an event.'],
-    ['Redrive', 'To send dead letters again.'],
-    ['Majority', 'More than half of the voting nodes. Every change needs one.'],
+    ['Dead letter', 'An event that a sink rejected, or that is blocked behind a rejected event.'],
+    ['Redrive', 'To retry the delivery of dead letters.'],
+    ['Quorum', 'More than half of the voting nodes. Every write requires a quorum.'],
   ];
 </script>
 
-<Heading title="Help" about="A page's address is /_ followed by the API path of what it shows.">
+<Heading title="Help" about="A page's URL is /_ followed by the API path of the resource that it shows.">
   <a class="button" href="/openapi.json" download>Download the OpenAPI document</a>
 </Heading>
 <div class="columns">
-  <Part title="Keys">
+  <Part title="Keyboard shortcuts">
     <dl class="panel">
       {#each [...KEYS, ...destinations()
           .filter(({ key }) => key !== '?')
@@ -42,10 +42,10 @@
     </dl>
     <p class="quiet">
       <a href={to`/session`}>Your preferences</a>
-      can switch single keys off.
+      can disable single-key shortcuts.
     </p>
   </Part>
-  <Part title="Words">
+  <Part title="Glossary">
     <dl class="panel">
       {#each WORDS as [word, meaning] (word)}
         <dt>{word}</dt>
@@ -55,20 +55,20 @@
   </Part>
 </div>
 <div id="recovery">
-  <Part title="When the majority is lost">
-    <p>Start the missing nodes with their disks. Nothing is lost, and the cluster goes on by itself.</p>
+  <Part title="Recovering from quorum loss">
+    <p>Start the missing nodes with their disks. No data is lost, and the cluster recovers automatically.</p>
     <p>
-      Only if they are lost for good, make a new cluster from a node that is left. The last acknowledged
+      Only if they are permanently lost, create a new cluster from a surviving node. The last acknowledged
       writes may be lost.
     </p>
     <ol>
-      <li>Stop all nodes that are left, and keep them stopped.</li>
-      <li>Run the command below on each. It changes nothing. Choose the node that keeps most.</li>
+      <li>Stop all surviving nodes, and keep them stopped.</li>
+      <li>Run the command below on each. It changes nothing. Choose the node that retains the most data.</li>
       <li>
-        There, run it again with <code>--i-accept-data-loss=HASH</code>
-        and the hash that it showed.
+        On that node, run it again with <code>--i-accept-data-loss=HASH</code>
+        and the hash that it printed.
       </li>
-      <li>Start that node, and let the others join with empty data directories.</li>
+      <li>Start that node, then join the others to it with empty data directories.</li>
     </ol>
     <Code label="On a stopped node" text="peat-gateway cluster recover --data-dir data" />
   </Part>

@@ -35,16 +35,16 @@
   );
 
   const tickListed: Act = {
-    label: 'Tick those on a list…',
+    label: 'Select by key…',
     dialog: {
-      title: 'Tick the devices on a list',
-      submit: 'Tick',
+      title: 'Select devices by key',
+      submit: 'Select',
       fields: [
         {
           name: 'list',
           label: 'Public keys',
           kind: 'lines',
-          hint: 'In any layout, such as cells copied from a spreadsheet. Only whole keys count.',
+          hint: 'In any format, such as cells copied from a spreadsheet. Only complete keys match.',
           required: true,
         },
       ],
@@ -54,12 +54,12 @@
       ticked.clear();
       for (const applicant of applicants)
         if (listHasKey(form.text('list'), applicant.public_key)) ticked.add(applicantKey(applicant));
-      return { message: `${ticked.size} of ${applicants.length} are on the list.` };
+      return { message: `Selected ${ticked.size} of ${applicants.length}.` };
     },
   };
 </script>
 
-<Heading title="Inbox" about="Devices that wait for an operator's approval, in all formations." />
+<Heading title="Inbox" about="Devices waiting for an operator's approval, across all formations." />
 <Tabs
   label="Inbox"
   current={denied ? '?state=denied' : to`/inbox`}
@@ -83,10 +83,10 @@
   {source}
   key={applicantKey}
   filters={['formation']}
-  columns={['Device', 'Formation', 'Asked', 'From', 'Key']}
+  columns={['Device', 'Formation', 'Requested', 'Source', 'Key']}
   empty={denied
-    ? 'No device was denied.'
-    : `No device waits. Devices of formations with the policy strict show here: ${formations.join(', ') || 'there is no such formation'}.`}
+    ? 'No denied devices.'
+    : `No devices are waiting. Requests appear here for formations with the strict policy: ${formations.join(', ') || 'none'}.`}
 >
   {#snippet cells(applicant)}
     {const key = $derived(applicantKey(applicant))}
@@ -96,7 +96,7 @@
         {#if !denied}
           <input
             type="checkbox"
-            aria-label="Tick {withMarks(applicant.node_id)}"
+            aria-label="Select {withMarks(applicant.node_id)}"
             bind:checked={() => ticked.has(key), (on) => (on ? ticked.add(key) : ticked.delete(key))}
           />
         {/if}
@@ -113,7 +113,7 @@
     {#if denied}
       <div class="row">
         <p class="grow">
-          Denied: {applicant.denied || 'no reason given'}. Forgotten <Time
+          Denied: {applicant.denied || 'no reason given'}. Expires <Time
             at={applicant.forgotten_at}
             only="age"
           />.

@@ -1,4 +1,4 @@
-<!-- @component Reached only when signed in: before that, the root layout shows the sign-in at every address. -->
+<!-- @component Rendered only after sign-in. Until then, the root layout shows the sign-in at every URL. -->
 <script lang="ts">
   import { goto } from '$app/navigation';
   import { onMount } from 'svelte';

@@ -6,7 +6,7 @@
   import { createOrganization } from '$lib/organizations/acts';
 </script>
 
-<Heading title="Organisations" about="Each has its own formations, sinks, quotas and audit log.">
+<Heading title="Organizations" about="Each has its own formations, sinks, quotas and audit log.">
   <ActButton act={createOrganization()} primary />
 </Heading>
 <OrganizationTable source={read('/orgs', {})} />

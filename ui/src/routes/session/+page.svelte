@@ -26,7 +26,7 @@
     title={me.name}
     about={anonymous
       ? undefined
-      : `Signed in by ${me.provider ?? inWords(me.method)}${me.expires_at ? `, until ${clockTime(me.expires_at)} at most` : ''}`}
+      : `Signed in with ${me.provider ?? inWords(me.method)}${me.expires_at ? `; expires by ${clockTime(me.expires_at)}` : ''}`}
   >
     {#if !anonymous}
       <ActButton act={signOut('Sign out', false)} /><ActButton act={signOut('Sign out everywhere', true)} />
@@ -34,18 +34,21 @@
   </Heading>
   {#if anonymous}
     <Notice tone="off">
-      There is no sign-in: this gateway has no administrator's token, and serves {me.method === 'open'
-        ? 'everybody who reaches it'
-        : 'its own machine only'}. Set PEAT_ADMIN_TOKEN to change that.
+      Authentication is disabled: this gateway has no admin token, and serves {me.method === 'open'
+        ? 'anyone who can reach it'
+        : 'local clients only'}. Set PEAT_ADMIN_TOKEN to enable it.
     </Notice>
   {/if}
-  <Part title="What you may do" about={me.groups.length ? `Your groups: ${me.groups.join(', ')}` : undefined}>
+  <Part
+    title="Your permissions"
+    about={me.groups.length ? `Your groups: ${me.groups.join(', ')}` : undefined}
+  >
     <Table
       label="Your roles"
       rows={me.grants}
       key={(grant) => `${grant.role} ${scopeName(grant)}`}
-      columns={['Role', 'Where']}
-      empty="You have no role yet."
+      columns={['Role', 'Scope']}
+      empty="You have no roles yet."
     >
       {#snippet cells(grant)}
         <td>{grant.role}</td>
@@ -58,15 +61,15 @@
       {/snippet}
     </Table>
   </Part>
-  {#if !anonymous}<Part title="Where you are signed in"><Sessions query={{ mine: true }} /></Part>{/if}
+  {#if !anonymous}<Part title="Your sessions"><Sessions query={{ mine: true }} /></Part>{/if}
 {/if}
-<Part title="Preferences" about="Kept in this browser.">
+<Part title="Preferences" about="Stored in this browser.">
   <div class="figures">
     <Field
       field={{
         name: 'theme',
         label: 'Theme',
-        choices: [['system', "the system's"], 'light', 'dark', ['contrast', 'more contrast']],
+        choices: [['system', 'system'], 'light', 'dark', ['contrast', 'high contrast']],
       }}
       bind:value={preferences.theme.value}
     />
@@ -75,7 +78,7 @@
         name: 'zone',
         label: 'Time zone',
         choices: [
-          ['local', "this browser's"],
+          ['local', 'local'],
           ['utc', 'UTC'],
         ],
       }}

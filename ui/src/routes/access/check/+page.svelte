@@ -14,7 +14,7 @@
   const fields = $derived<FieldSpec[]>([
     { name: 'name', label: 'Person', half: true },
     providerField(values.org_id),
-    { name: 'groups', label: 'In the groups', placeholder: 'none', half: true },
+    { name: 'groups', label: 'Groups', placeholder: 'none', half: true },
     {
       name: 'permission',
       label: 'Permission',
@@ -42,7 +42,7 @@
     );
 </script>
 
-<Part title="May this person do that?">
+<Part title="Check access">
   <Question {fields} bind:values ask={check}>
     {#snippet children(answer)}
       {const fitting = $derived(roles.filter(({ role }) => answer.roles.includes(role)))}
@@ -51,10 +51,12 @@
       )}
       <Notice tone={answer.allowed ? 'well' : 'warn'} role="status">
         <p>
-          <strong>{answer.allowed ? 'Yes.' : 'No.'}</strong>
+          <strong>{answer.allowed ? 'Allowed.' : 'Denied.'}</strong>
           {asSentence(answer.reason)}
         </p>
-        {#if !answer.allowed && smallest}<p>The smallest role that allows it is {smallest.role}.</p>{/if}
+        {#if !answer.allowed && smallest}<p>
+            The least privileged role that allows it is {smallest.role}.
+          </p>{/if}
         {#snippet actions()}
           {#if !answer.allowed && smallest}
             <ActButton act={grantRole({ ...values, role: smallest.role })} />

@@ -8,8 +8,8 @@
   label="Roles"
   source={read('/access/roles', {})}
   key={({ role }) => role}
-  columns={['Role', 'Scope', 'Purpose']}
-  empty="The gateway knows no roles."
+  columns={['Role', 'Scope', 'Description']}
+  empty="No roles."
 >
   {#snippet cells({ role, scope, description })}
     <td class="clip">{role}</td>

@@ -14,8 +14,8 @@
     label="API tokens"
     source={read('/access/tokens', {}, accessScope())}
     key={({ api_token_id }) => api_token_id}
-    columns={['Token', 'Role', 'Where', 'From', 'Last used', 'Ends', '']}
-    empty="No API token yet. Give each script its own, with the smallest role that does the job."
+    columns={['Token', 'Role', 'Scope', 'Networks', 'Last used', 'Expires', '']}
+    empty="No API tokens yet. Give each script its own token, with the least privileged role that it needs."
   >
     {#snippet cells(token)}
       <td><Name text={token.name} /></td>

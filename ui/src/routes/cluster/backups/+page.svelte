@@ -17,7 +17,7 @@
   {#snippet children(nodes)}
     {const configured = $derived(nodes.some(({ backups }) => backups))}
     <div class="row">
-      <p class="grow quiet">A snapshot holds the whole state. Restoring one needs the sealing key.</p>
+      <p class="grow quiet">A snapshot contains the full state. Restoring one requires the encryption key.</p>
       {#if session.may('cluster:save-snapshot')}
         <a
           class="button"
@@ -33,9 +33,9 @@
       label="Backups"
       rows={configured ? nodes.toSorted((one, other) => one.name.localeCompare(other.name)) : []}
       key={({ node_id }) => node_id}
-      columns={['Node', 'State', 'Last', 'Next', 'Kept']}
-      numeric={['Kept']}
-      empty="No node saves snapshots by itself. Set PEAT_BACKUP_DIR to a directory outside the data directory, and restart the node."
+      columns={['Node', 'State', 'Last', 'Next', 'Retained']}
+      numeric={['Retained']}
+      empty="Scheduled backups are not configured on any node. Set PEAT_BACKUP_DIR to a directory outside the data directory, and restart the node."
       command={commandLine('snapshot save', ['today.snapshot'])}
     >
       {#snippet cells({ name, problem, backups })}
@@ -63,7 +63,7 @@
             · {byteSize(snapshot.bytes)} · <Time at={snapshot.saved_at} />
           </p>
         {:else}
-          <p class="quiet">No snapshot yet.</p>
+          <p class="quiet">No snapshots yet.</p>
         {/each}
       {/snippet}
     </Table>

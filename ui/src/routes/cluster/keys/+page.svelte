@@ -16,52 +16,54 @@
     {#each problems as problem (problem)}
       <Notice tone="bad">
         <p>{asSentence(problem)}</p>
-        <p>Meshes and sinks that run go on. What needs a new secret sealed waits for the provider.</p>
+        <p>
+          Running meshes and sinks continue. Operations that encrypt a new secret wait for the key provider.
+        </p>
       </Notice>
     {/each}
     {#if rewrap?.failure}
       <Notice tone="bad">
-        {counted(rewrap.failed, 'secret')} could not be re-wrapped: {rewrap.failure}
+        Failed to rewrap {counted(rewrap.failed, 'secret')}: {rewrap.failure}
       </Notice>
     {/if}
-    <Part title="Sealing key" offers={[moveSecrets('rewrap', sealing), moveSecrets('rotate', configured)]}>
+    <Part title="Encryption key" offers={[moveSecrets('rewrap', sealing), moveSecrets('rotate', configured)]}>
       <dl class="panel">
-        <dt>Seals now</dt>
+        <dt>Active</dt>
         <dd><code>{sealing}</code></dd>
         <dt>Configured</dt>
         <dd>
           <code>{configured}</code>
-          {#if configured !== sealing}<State tone="warn" text="seals once you rotate" />{/if}
+          {#if configured !== sealing}<State tone="warn" text="becomes active after rotation" />{/if}
         </dd>
-        <dt>Last re-wrap</dt>
+        <dt>Last rewrap</dt>
         <dd>
           <Time at={rewrap?.began_at} />
           {#if rewrap}
             <p>
-              {rewrap.state}, {amount(rewrap.looked_at)} of {amount(rewrap.total)} looked at
+              {rewrap.state}, {amount(rewrap.looked_at)} of {amount(rewrap.total)} processed
             </p>
             {#if !rewrap.finished_at}
-              <progress aria-label="Re-wrap" value={rewrap.looked_at} max={rewrap.total}></progress>
+              <progress aria-label="Rewrap" value={rewrap.looked_at} max={rewrap.total}></progress>
             {/if}
           {/if}
         </dd>
       </dl>
     </Part>
-    <Part title="Keys of each node">
+    <Part title="Keys by node">
       <Table
-        label="Keys of each node"
+        label="Keys by node"
         rows={nodes.toSorted((one, other) => one.name.localeCompare(other.name))}
         key={({ node_id }) => node_id}
-        columns={['Node', 'Sealing key', 'Keys']}
-        empty="No member is known."
+        columns={['Node', 'Active key', 'Keys']}
+        empty="No known members."
       >
         {#snippet cells({ name, keys })}
           <td>{name}</td>
           <td>
             {#if keys.includes(sealing)}
-              <State tone="well" text="has it" />
+              <State tone="well" text="present" />
             {:else}
-              <State tone="warn" text={keys.length ? 'lacks it' : 'has not said yet'} />
+              <State tone="warn" text={keys.length ? 'missing' : 'not reported yet'} />
             {/if}
           </td>
           <td><code>{keys.join(', ')}</code></td>
@@ -77,7 +79,7 @@
             key={([key]) => key}
             columns={['Key', 'Secrets']}
             numeric={['Secrets']}
-            empty="Nothing is sealed yet."
+            empty="No encrypted secrets yet."
           >
             {#snippet cells([key, count])}
               <td><code>{key}</code></td>

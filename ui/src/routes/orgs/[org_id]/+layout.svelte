@@ -18,7 +18,7 @@
 {:else}
   <Loaded source={read('/orgs/{org_id}', params)}>
     {#snippet children(organization)}
-      <Heading title={organization.display_name} about="Organisation {organization.org_id}">
+      <Heading title={organization.display_name} about="Organization {organization.org_id}">
         {#if page.url.pathname === base}
           <ActButton act={changeOrganization(organization)} /><ActButton
             act={deleteOrganization(organization)}
@@ -26,7 +26,7 @@
         {/if}
       </Heading>
       <Tabs
-        label="Organisation"
+        label="Organization"
         tabs={[
           ['Formations', base],
           ['Sinks', `${base}/sinks`, 'sink:read'],

@@ -22,7 +22,7 @@
     key={({ app_id }) => app_id}
     columns={['Formation', 'State', 'Policy', 'Mesh', 'Connected', 'Devices', 'Documents']}
     numeric={['Connected', 'Devices', 'Documents']}
-    empty="No formation yet. A formation is one mesh of devices."
+    empty="No formations yet. A formation is one mesh of devices."
     command={commandLine('formation create', ['field'], { org: params.org_id })}
   >
     {#snippet cells(formation)}
@@ -43,7 +43,7 @@
     {#snippet children(use)}
       <div class="figures">
         <Figure label="Formations" {...use.formations} /><Figure label="Sinks" {...use.sinks} /><Figure
-          label="Enrolments this hour"
+          label="Enrollments this hour"
           {...use.enrollments_last_hour}
         /><Figure label="Undelivered journal" {...use.journal_bytes} format={byteSize} />
       </div>

@@ -50,10 +50,10 @@
       {#if node.reachable}
         <div class="figures">
           <Figure label="Applied index" used={node.applied_index} /><Figure
-            label="Behind the leader"
+            label="Replication lag"
             used={node.lag ?? undefined}
             note="entries"
-          /><Figure label="Up for" used={vitals?.uptime_ms} format={duration} /><Figure
+          /><Figure label="Uptime" used={vitals?.uptime_ms} format={duration} /><Figure
             label="Disk"
             used={vitals ? vitals.disk_total_bytes - vitals.disk_free_bytes : undefined}
             allowed={vitals?.disk_total_bytes}
@@ -62,11 +62,11 @@
         </div>
       {/if}
       <div class="columns">
-        <Part title="In the cluster">
+        <Part title="Membership">
           <dl class="panel">
             <dt>Role</dt>
             <dd><State tone={memberTone(node)} text={node.role} /></dd>
-            <dt>Node id</dt>
+            <dt>Node ID</dt>
             <dd><Id value={node.node_id} /></dd>
             <dt>Peer address</dt>
             <dd>{node.peer_address}</dd>
@@ -79,7 +79,7 @@
           </dl>
         </Part>
         {#if vitals}
-          <Part title="On its machine">
+          <Part title="Host">
             <dl class="panel">
               <dt>Build</dt>
               <dd>{node.build_version}</dd>
@@ -91,10 +91,10 @@
                   ? `${amount(vitals.clock_offset_ms)} ms`
                   : 'not measured'}
               </dd>
-              <dt>Peer certificate ends</dt>
-              <dd><Time at={vitals.peer_certificate_expires_at} absent="has none" /></dd>
-              <dt>API certificate ends</dt>
-              <dd><Time at={vitals.api_certificate_expires_at} absent="has none" /></dd>
+              <dt>Peer certificate expires</dt>
+              <dd><Time at={vitals.peer_certificate_expires_at} absent="no certificate" /></dd>
+              <dt>API certificate expires</dt>
+              <dd><Time at={vitals.api_certificate_expires_at} absent="no certificate" /></dd>
             </dl>
           </Part>
         {/if}
@@ -106,7 +106,7 @@
           ? `This node was removed at ${clockTime(removed.removed_at)}.`
           : 'The cluster has no such node.'}
       >
-        <a href={to`/cluster/audit?action=remove_member`}>Show removals in the audit log</a>
+        <a href={to`/cluster/audit?action=remove_member`}>View removals in the audit log</a>
       </Empty>
     {/if}
   {/snippet}

@@ -21,9 +21,9 @@
 <Loaded source={read('/orgs/{org_id}/two-person-rule', params)}>
   {#snippet children({ enabled })}
     <Notice tone={enabled ? 'well' : 'off'}>
-      <strong>The two-person rule is {enabled ? 'on' : 'off'}.</strong>
-      With it, deleting the organisation, showing mesh credentials and ejecting a device each need another person's
-      approval.
+      <strong>The two-person rule is {enabled ? 'enabled' : 'disabled'}.</strong>
+      When it is enabled, deleting the organization, viewing mesh credentials and ejecting a device each require
+      another person's approval.
       {#snippet actions()}<ActButton act={switchTwoPersonRule(params.org_id, !enabled)} />{/snippet}
     </Notice>
   {/snippet}
@@ -32,8 +32,8 @@
   label="Approvals"
   source={read('/orgs/{org_id}/approvals', params)}
   key={({ approval_id }) => approval_id}
-  columns={['Act', 'Asked by', 'Reason', 'State', 'Ends', '']}
-  empty="Nobody has asked for an approval."
+  columns={['Action', 'Requested by', 'Reason', 'State', 'Expires', '']}
+  empty="No approval requests."
 >
   {#snippet cells(approval)}
     <td><Name text={guardedActName(approval.act)} /></td>
@@ -42,7 +42,7 @@
     <td>
       <State
         tone={approval.approved_by ? 'well' : 'warn'}
-        text={approval.approved_by ? `approved by ${approval.approved_by}` : 'waits'}
+        text={approval.approved_by ? `approved by ${approval.approved_by}` : 'pending'}
       />
     </td>
     <td><Time at={approval.expires_at} only="age" /></td>

@@ -18,7 +18,7 @@
   import { patchSummary, prettyJson } from '$lib/text/json';
   import { amount } from '$lib/text/units';
 
-  /** How far back the page begins. A filter looks further, since most events won't match. */
+  /** Number of past events to load. With a filter, more are loaded because most won't match. */
   const LOOK_BACK_EVENTS = { plain: 50, filtered: 2000 };
   let { params } = $props();
   const tail = new JournalTail();
@@ -43,7 +43,7 @@
 </script>
 
 <div class="row filters">
-  <Filter name="key" label="Key begins with" /><Filter name="collection" label="Collection" /><Filter
+  <Filter name="key" label="Key prefix" /><Filter name="collection" label="Collection" /><Filter
     name="app_id"
     label="Formation"
   />
@@ -53,7 +53,7 @@
     <ActButton
       act={{
         ...createSink(params, { app_ids: app_id, collections: collection, key_prefixes: key }),
-        label: 'Follow into a sink…',
+        label: 'Create sink from filter…',
       }}
     />
   </div>
@@ -69,7 +69,7 @@
     filters={['app_id', 'collection', 'key']}
     columns={['Document', 'Formation', 'Change', 'Time', 'Sequence']}
     numeric={['Sequence']}
-    empty="No event yet. Each change of a document appears here as it happens."
+    empty="No events yet. Document changes appear here as they happen."
   >
     {#snippet cells(event)}
       <td class="document">
@@ -85,7 +85,7 @@
 {/if}
 {#if tail.trimmedThrough}
   <Notice tone="off">
-    Events up to {amount(tail.trimmedThrough)} are gone by retention.
+    Events up to {amount(tail.trimmedThrough)} were removed by the retention policy.
   </Notice>
 {/if}
 

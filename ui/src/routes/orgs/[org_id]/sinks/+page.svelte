@@ -21,16 +21,16 @@
     label="Sinks"
     source={read('/orgs/{org_id}/sinks', params)}
     key={({ sink_id }) => sink_id}
-    columns={['Sink', 'State', 'Destination', 'Behind', 'Dead letters']}
-    numeric={['Behind', 'Dead letters']}
-    empty="No sink yet. A sink delivers every change to Kafka, NATS, Redis, Postgres, a webhook or files."
+    columns={['Sink', 'State', 'Destination', 'Lag', 'Dead letters']}
+    numeric={['Lag', 'Dead letters']}
+    empty="No sinks yet. A sink delivers every change to Kafka, NATS, Redis, Postgres, a webhook or files."
     command={commandLine('sink create', [], { org: params.org_id, file: 'stream' })}
   >
     {#snippet cells(sink)}
       {const live = $derived(flow.latest[sink.org_id]?.sinks[sink.sink_id])}
       <td><a href={to`/orgs/${sink.org_id}/sinks/${sink.sink_id}`}><Name text={sinkName(sink)} /></a></td>
       <td>
-        {#if live}<State tone={sinkState(live.state).tone} text={live.state} />{/if}
+        {#if live}<State tone={sinkState(live.state).tone} text={sinkState(live.state).label} />{/if}
       </td>
       <td><Name text={destinationSummary(sink.sink_type)} /></td>
       <td>{live && amount(live.behind)}</td>

@@ -5,4 +5,4 @@
   let { params } = $props();
 </script>
 
-<Part title="Refused devices"><AuditLog org_id={params.org_id} query={{}} refusedDevices /></Part>
+<Part title="Rejected devices"><AuditLog org_id={params.org_id} query={{}} refusedDevices /></Part>

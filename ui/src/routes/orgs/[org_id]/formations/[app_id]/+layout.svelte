@@ -19,7 +19,7 @@
 {:else}
   <Loaded source={read('/orgs/{org_id}/formations/{app_id}', params)}>
     {#snippet children(formation)}
-      <Heading title={formation.app_id} about="Formation of {formation.org_id} · mesh {formation.mesh_id}">
+      <Heading title={formation.app_id} about="Formation in {formation.org_id} · mesh {formation.mesh_id}">
         {#if page.url.pathname === base}
           <ActButton act={toggleFormation(formation)} /><ActButton
             act={showCredentials(formation)}
@@ -39,7 +39,7 @@
       />
       {#if formation.status === 'suspended'}
         <Notice tone="warn">
-          Suspended: no changes come from this mesh. Last changed <Time
+          Suspended: no changes are received from this mesh. Last changed <Time
             at={formation.changed_at}
             absent="before the last upgrade"
           />.

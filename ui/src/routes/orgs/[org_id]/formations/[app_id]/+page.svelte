@@ -37,37 +37,37 @@
       <dl>
         <dt>Policy</dt>
         <dd>{POLICIES[formation.enrollment_policy] ?? formation.enrollment_policy}</dd>
-        <dt>Changes from</dt>
+        <dt>Accepts changes from</dt>
         <dd>{MESH_ACCESS[mesh_access] ?? mesh_access}</dd>
         <dt>Certificates</dt>
-        <dd>valid for {certificate_validity_ms ? duration(certificate_validity_ms) : 'ever'}</dd>
+        <dd>{certificate_validity_ms ? `valid for ${duration(certificate_validity_ms)}` : 'never expire'}</dd>
         <dt>Secret</dt>
-        <dd>{shares_secret ? 'given to enrolled devices' : 'kept by the gateway'}</dd>
+        <dd>{shares_secret ? 'shared with enrolled devices' : 'kept by the gateway'}</dd>
       </dl>
       <dl>
-        <dt>Reached at</dt>
+        <dt>Address</dt>
         <dd>
           {formation.mesh_addresses.join(', ') ||
             (formation.mesh_port ? `UDP port ${formation.mesh_port}` : 'no fixed port; see PEAT_MESH_BIND')}
         </dd>
-        <dt>Dials</dt>
-        <dd>{formation.static_peers.join(', ') || 'nobody'}</dd>
+        <dt>Static peers</dt>
+        <dd>{formation.static_peers.join(', ') || 'none'}</dd>
         <dt>Created</dt>
         <dd><Time at={formation.created_at} /></dd>
         <dt>Changed by</dt>
-        <dd>{formation.changed_by ?? 'not known'}</dd>
+        <dd>{formation.changed_by ?? 'unknown'}</dd>
       </dl>
     </div>
   </Part>
 {/if}
-<Part title="Peers">
+<Part title="Device connections">
   <Table
-    label="Peers"
+    label="Device connections"
     source={read('/orgs/{org_id}/formations/{app_id}/peers', params)}
     key={({ endpoint_id }) => endpoint_id}
-    columns={['Peer', 'State', 'Since', 'Address', 'Documents behind']}
-    numeric={['Documents behind']}
-    empty="No mesh node has connected yet."
+    columns={['Device', 'State', 'Since', 'Address', 'Lag (documents)']}
+    numeric={['Lag (documents)']}
+    empty="No devices have connected yet."
     command={startNode}
   >
     {#snippet cells(peer)}
@@ -80,7 +80,9 @@
           <Id value={peer.endpoint_id} />
         {/if}
       </td>
-      <td><State tone={peer.connected ? 'well' : 'off'} text={peer.connected ? 'connected' : 'away'} /></td>
+      <td>
+        <State tone={peer.connected ? 'well' : 'off'} text={peer.connected ? 'connected' : 'offline'} />
+      </td>
       <td><Time at={peer.connected_since ?? peer.last_seen} /></td>
       <td>{peer.addresses.join(', ')}</td>
       <td>{peer.documents_behind ?? '–'}</td>

@@ -35,7 +35,7 @@
     {#if status && status.state !== 'running'}<Cause {sink} {status} />{/if}
     {#if status?.catching_up}
       <Notice tone="off">
-        Catching up: the sink gets each document as it is, then goes on with the journal.
+        Catching up: the sink receives a snapshot of each document, then continues with the journal.
       </Notice>
     {/if}
     <Jobs kind="redrive" title="Redrive" {org_id} {sink_id} />
@@ -43,13 +43,13 @@
       <dl class="panel">
         <dt>State</dt>
         <dd>
-          {#if status}<State tone={sinkState(status.state).tone} text={status.state} />{/if}
+          {#if status}<State tone={sinkState(status.state).tone} text={sinkState(status.state).label} />{/if}
         </dd>
-        <dt>Reached event</dt>
+        <dt>Offset</dt>
         <dd>{cursor && amount(cursor.acknowledged)}</dd>
-        <dt>Newest event</dt>
+        <dt>Journal head</dt>
         <dd>{cursor && amount(cursor.head)}</dd>
-        <dt>Behind</dt>
+        <dt>Lag</dt>
         <dd>
           {cursor && counted(cursor.lag, 'event')}{status?.behind_seconds
             ? `, ${duration(status.behind_seconds * 1000)}`

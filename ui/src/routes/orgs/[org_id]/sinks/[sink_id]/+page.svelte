@@ -30,7 +30,7 @@
 
 {#if sink && total}
   <div class="row filters">
-    <Filter name="answer" label="Answer contains" /><Filter name="document_id" label="Document" /><Filter
+    <Filter name="answer" label="Response contains" /><Filter name="document_id" label="Document" /><Filter
       name="from"
       label="Since"
       time
@@ -52,9 +52,9 @@
   {source}
   key={({ sequence }) => sequence}
   filters={Object.keys(filter)}
-  columns={['Document', 'Set aside', 'Answer', 'Tries', 'Sequence']}
-  numeric={['Tries', 'Sequence']}
-  empty="No dead letters. Events that the destination refuses are kept here."
+  columns={['Document', 'Failed at', 'Response', 'Attempts', 'Sequence']}
+  numeric={['Attempts', 'Sequence']}
+  empty="No dead letters. Events that the destination rejects are kept here."
 >
   {#snippet cells(letter)}
     <td><Name text={letter.document_id} /></td>
@@ -63,7 +63,7 @@
       {#if letter.attempts}
         <code>{letter.answer}</code>
       {:else}
-        <span class="quiet">waits behind an earlier event</span>
+        <span class="quiet">blocked by an earlier event</span>
       {/if}
     </td>
     <td>{letter.attempts}</td>
@@ -89,8 +89,8 @@
           {/if}
         </div>
         <div class="columns">
-          <Code label="The event" text={prettyJson(letter.event)} />
-          {#if letter.attempts}<Code label="The last answer" text={answerText(letter)} />{/if}
+          <Code label="Event" text={prettyJson(letter.event)} />
+          {#if letter.attempts}<Code label="Last response" text={answerText(letter)} />{/if}
         </div>
       {/snippet}
     </Loaded>

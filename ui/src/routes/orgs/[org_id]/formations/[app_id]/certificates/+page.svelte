@@ -33,12 +33,12 @@
 </script>
 
 <div class="row filters">
-  <Filter name="name" label="Name begins with" /><Filter
+  <Filter name="name" label="Name prefix" /><Filter
     name="show"
     label="Show"
     choices={[
       ['', 'all'],
-      ['ending', 'ends this week'],
+      ['ending', 'expiring within a week'],
     ]}
   />
   <span class="grow wide-only"></span>
@@ -51,8 +51,8 @@
   {source}
   key={({ node_id }) => node_id}
   filters={['name', 'show']}
-  columns={['Device', 'Certificate', 'Seen', 'Tier', 'Issued by', 'Ends']}
-  empty="No device has a certificate yet. Devices get one when they enrol."
+  columns={['Device', 'Certificate', 'Last seen', 'Tier', 'Issued by', 'Expires']}
+  empty="No devices have a certificate yet. Devices get one when they enroll."
 >
   {#snippet cells(device)}
     <td><a href={devicePage(params, device.node_id)}><Name text={device.node_id} /></a></td>

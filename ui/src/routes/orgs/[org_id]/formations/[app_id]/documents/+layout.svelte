@@ -32,13 +32,13 @@
 </script>
 
 <div class={['row filters', { aside: chosen }]}>
-  <Filter name="prefix" label="Key begins with" /><Filter
+  <Filter name="prefix" label="Key prefix" /><Filter
     name="collection"
     label="Collection"
     choices={[['', 'all'], ...collections]}
   /><Filter
     name="order"
-    label="Order"
+    label="Sort"
     choices={[
       ['', 'by key'],
       ['newest', 'newest first'],
@@ -73,7 +73,7 @@
       filters={['collection', 'prefix', 'diverged']}
       columns={['Document', 'Changed']}
       numeric={['Changed']}
-      empty="No document yet. Documents appear when a mesh node connects and shares them."
+      empty="No documents yet. Documents appear when a device connects and syncs them."
     >
       {#snippet cells({ doc_id, deleted, diverged, last_modified })}
         <td>

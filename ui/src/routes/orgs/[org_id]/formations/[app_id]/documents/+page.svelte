@@ -2,4 +2,4 @@
   import Empty from '$lib/components/Empty.svelte';
 </script>
 
-<Empty text="Choose a document to see what it says, who wrote each field, and what it said before." />
+<Empty text="Select a document to see its content, who wrote each field, and its history." />

@@ -15,7 +15,7 @@
   source={read('/orgs/{org_id}/formations/{app_id}/revocations', params)}
   key={({ public_key }) => public_key}
   columns={['Device', 'Revoked', 'By', 'Reason', 'Key', '']}
-  empty="No certificate was revoked."
+  empty="No revoked certificates."
 >
   {#snippet cells(revocation)}
     <td><Name text={revocation.node_id} /></td>

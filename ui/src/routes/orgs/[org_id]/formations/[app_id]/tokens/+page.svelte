@@ -19,16 +19,16 @@
   );
 </script>
 
-<Part title="Enrolment tokens" offers={[createToken(params)]}>
+<Part title="Enrollment tokens" offers={[createToken(params)]}>
   <Table
     label="Tokens"
     source={read('/orgs/{org_id}/formations/{app_id}/tokens', params)}
     key={({ token_id }) => token_id}
-    columns={['Token', 'State', 'Made by', 'Ends', 'Uses left', '']}
+    columns={['Token', 'State', 'Created by', 'Expires', 'Uses left', '']}
     numeric={['Uses left']}
     empty={open
-      ? 'The policy is open, so devices need no token.'
-      : 'No token yet. A device shows one to get its certificate.'}
+      ? "The policy is open, so devices don't need a token."
+      : 'No tokens yet. A device presents a token to get its certificate.'}
     command={open
       ? undefined
       : commandLine('token create', [params.app_id], { org: params.org_id, label: 'drones', uses: '20' })}
@@ -39,21 +39,19 @@
       <td><Name text={token.created_by} /></td>
       <td><Time at={token.expires_at} only="age" /></td>
       <td>
-        {token.max_uses
-          ? `${amount(token.max_uses - token.uses)} of ${amount(token.max_uses)}`
-          : 'any number'}
+        {token.max_uses ? `${amount(token.max_uses - token.uses)} of ${amount(token.max_uses)}` : 'unlimited'}
       </td>
       <td><ActButton act={retireToken(token)} inRow /></td>
     {/snippet}
     {#snippet details(token)}
       <dl>
-        <dt>Id</dt>
+        <dt>ID</dt>
         <dd><Id value={token.token_id} /></dd>
-        <dt>Made</dt>
+        <dt>Created</dt>
         <dd><Time at={token.created_at} /></dd>
-        <dt>Admits as</dt>
+        <dt>Grants</dt>
         <dd>{rightsSummary(token)}</dd>
-        <dt>Has admitted</dt>
+        <dt>Used by</dt>
         <dd>{counted(token.uses, 'device')}</dd>
       </dl>
     {/snippet}

@@ -14,9 +14,9 @@
   sliding
   source={read('/orgs/{org_id}/sinks/{sink_id}/attempts', params)}
   key={({ ended_at, sequence }) => `${ended_at}-${sequence}`}
-  columns={['Time', 'Result', 'Answer', 'Events', 'Took']}
-  numeric={['Events', 'Took']}
-  empty="The current leader has not tried to deliver anything yet."
+  columns={['Time', 'Result', 'Response', 'Events', 'Duration']}
+  numeric={['Events', 'Duration']}
+  empty="The current leader has made no delivery attempts yet."
 >
   {#snippet cells(attempt)}
     <td><Time at={attempt.ended_at} only="clock" /></td>

@@ -17,7 +17,7 @@
     {const values = $derived(sinkValues(sink))}
     <Part title="Settings" offers={[seekSink(sink), deleteSink(sink)]}>
       <dl class="panel">
-        <dt>Id</dt>
+        <dt>ID</dt>
         <dd><Id value={sink.sink_id} /></dd>
         {#each [...settingFields(values.kind), ...DELIVERY_FIELDS] as { name, label, kind } (name)}
           <dt>
@@ -40,7 +40,7 @@
           {/if}
         </dd>
         <dt>Changed</dt>
-        <dd><Time at={sink.changed_at} absent="not known" /> {sink.changed_by && `by ${sink.changed_by}`}</dd>
+        <dd><Time at={sink.changed_at} absent="unknown" /> {sink.changed_by && `by ${sink.changed_by}`}</dd>
       </dl>
     </Part>
   {/snippet}

@@ -27,7 +27,7 @@
   );
 </script>
 
-<Heading title={node_id} about="Device of {formationName(params)}">
+<Heading title={node_id} about="Device in {formationName(params)}">
   {#if source.data}
     {#if !source.data.revoked}
       <ActButton act={revokeCertificate(params, source.data)} />
@@ -39,7 +39,7 @@
   {#snippet children(device)}
     {#if device.revoked}
       <Notice tone="bad">
-        Revoked at <Time at={device.revoked_at} />. Its key is never certified again.
+        Revoked at <Time at={device.revoked_at} />. Its key can never be certified again.
       </Notice>
     {/if}
     <div class="panel columns">
@@ -54,7 +54,7 @@
         <dd>{rightsSummary(device)}</dd>
         <dt>Issued</dt>
         <dd><Time at={device.issued_at} /></dd>
-        <dt>Ends</dt>
+        <dt>Expires</dt>
         <dd><Time at={device.valid_until} /></dd>
       </dl>
       <dl>

@@ -81,8 +81,8 @@
         label="Changes"
         source={read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}/changes', params)}
         key={({ hash }) => hash}
-        columns={['Change', 'What']}
-        empty="No change is stored."
+        columns={['Change', 'Summary']}
+        empty="No changes stored."
       >
         {#snippet cells(row)}
           <td>
