@@ -1,4 +1,4 @@
-//! Promise 1, seen from the kernel: no acknowledgement before a quorum's `fdatasync` (INV-1).
+//! Checks from system call traces that no write is acknowledged before a quorum's `fdatasync` (INV-1).
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,18 +11,18 @@ use crate::support::random::Random;
 use crate::support::trace::{self, Trace, marker};
 use crate::support::{self, wait_for};
 
-/// Writes with all nodes, and again with only a quorum of them.
+/// Number of writes with all nodes running, and again with only a quorum.
 const WRITES: usize = 300;
-/// Clients that write at the same time.
+/// Number of concurrent clients.
 const CLIENTS: usize = 6;
-/// Delays one node's syncs, as on a slow disk. An acknowledgement that doesn't wait for a sync then
-/// shows long before the sync ends.
+/// Delays one node's syncs to simulate a slow disk. An acknowledgment that doesn't wait for the sync
+/// then appears long before the sync completes.
 const SLOW: [&str; 2] = ["-e", "inject=fdatasync:delay_enter=15000"];
 /// Makes syncs report success without syncing.
 const LIE: [&str; 2] = ["-e", "inject=fdatasync:retval=0"];
 
 #[test]
-fn no_acknowledgement_leaves_before_a_quorum_has_synced_it() {
+fn no_write_is_acknowledged_before_a_quorum_has_synced_it() {
     let mut random = Random::announced("acknowledgements");
     let slow = random.between(0, 3) as usize;
     let more = |node| if node == slow { &SLOW[..] } else { &[] };
@@ -31,32 +31,32 @@ fn no_acknowledgement_leaves_before_a_quorum_has_synced_it() {
     support::runtime().block_on(async {
         traced.start().await;
         let written = traced.write(0, &mut random).await;
-        // With two of three nodes each of them is needed, the slow one too.
+        // With two of three nodes running, the quorum must include the slow one.
         let leader = traced.cluster.leader().await;
         let dies = (0..3).find(|node| *node != slow && *node != leader).expect("one of three");
-        println!("node {slow} is slow, node {leader} leads, node {dies} dies");
+        println!("node {slow} is slow, node {leader} is the leader, killing node {dies}");
         traced.cluster.nodes[dies].kill();
         let written = written + traced.write(WRITES, &mut random).await;
-        let checked = traced.check().expect("no acknowledgement before a quorum's fdatasync");
-        assert_eq!(checked, written, "an acknowledgement was not seen in the traces");
-        println!("{checked} acknowledgements, each after fdatasync on two of three nodes");
+        let checked = traced.check().expect("no acknowledgment before a quorum's fdatasync");
+        assert_eq!(checked, written, "an acknowledgment is missing from the traces");
+        println!("{checked} acknowledgments, each after fdatasync on two of three nodes");
     });
 }
 
 #[test]
-fn a_node_whose_syncs_do_nothing_is_found_by_its_acknowledgements() {
+fn trace_check_detects_a_node_whose_syncs_do_nothing() {
     let mut random = Random::announced("syncs that do nothing");
     let Some(mut traced) = Traced::prepare(|_| &LIE[..]) else { return };
     let _alone = support::alone();
     support::runtime().block_on(async {
         traced.start().await;
         traced.write(0, &mut random).await;
-        let early = traced.check().expect_err("nothing was synced, and it was acknowledged");
+        let early = traced.check().expect_err("writes were acknowledged without a sync");
         assert!(early.len() >= WRITES / 2, "only {}: {:?}", early.len(), early.first());
     });
 }
 
-/// Three nodes, each under a tracer of its own.
+/// Three nodes, each running under its own tracer.
 struct Traced {
     cluster: Cluster,
     traces: Vec<PathBuf>,
@@ -73,10 +73,10 @@ impl Traced {
         let problem = match ran {
             Ok(output) if output.status.success() => None,
             Ok(output) => Some(String::from_utf8_lossy(&output.stderr).into_owned()),
-            Err(error) => Some(format!("strace can't be run: {error}")),
+            Err(error) => Some(format!("failed to run strace: {error}")),
         };
         if let Some(reason) = problem {
-            support::not_run("traces of system calls", &reason);
+            support::not_run("system call tracing", &reason);
             return None;
         }
         let mut cluster = Cluster::prepare(3);
@@ -98,8 +98,8 @@ impl Traced {
             .await;
     }
 
-    /// Writes values with the markers from `first` on, through all nodes that run; returns how many were
-    /// acknowledged.
+    /// Writes values with markers starting at `first`, through all running nodes. Returns the number of
+    /// acknowledged writes.
     async fn write(&self, first: usize, random: &mut Random) -> usize {
         let running = self.cluster.nodes.iter().filter(|node| node.runs());
         let apis: Vec<_> = running.map(|node| Api::new(vec![node.url()])).collect();
@@ -110,8 +110,8 @@ impl Traced {
                 let mut acknowledged = 0;
                 for number in (first..first + WRITES).filter(|number| number % CLIENTS == client) {
                     let api = &apis[random.between(0, apis.len() as u64) as usize];
-                    // The marker stands twice, because the reader of the trace must find it in one
-                    // piece.
+                    // The marker appears twice because the trace parser needs at least one copy that isn't
+                    // split.
                     let text = format!("{0} and again {0}", marker(number));
                     let body = json!({ "display_name": text });
                     let done = api.patch_once("/orgs/traced", &body).await == Written::Done;
@@ -128,7 +128,7 @@ impl Traced {
         total
     }
 
-    /// Ends the nodes, and checks what their tracers saw.
+    /// Kills the nodes and checks their traces.
     fn check(&mut self) -> Result<usize, Vec<String>> {
         for node in &mut self.cluster.nodes {
             node.kill();
@@ -140,7 +140,7 @@ impl Traced {
     }
 }
 
-/// The tracer writes the end of its trace after the traced process has ended.
+/// Waits for the complete trace, which the tracer finishes after the traced process has exited.
 fn read_whole(path: &std::path::Path) -> Trace {
     let runtime = tokio::runtime::Handle::current();
     let text = tokio::task::block_in_place(|| {

@@ -1,4 +1,4 @@
-//! The HTTP API over TLS: what an operator, a device and a load balancer need of it (INV-7).
+//! The HTTP API over TLS, as used by operators, devices and load balancers (INV-7).
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,13 +22,13 @@ use crate::support::cli::{Ended, finish, text};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster, command};
 use crate::support::{self, wait_for};
 
-/// How long a node may take to start, and a changed file to be seen, on a busy machine.
+/// Timeout for a node to start or to detect a changed file, sized for a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A node whose API has a certificate.
 struct Site {
     cluster: Cluster,
-    /// Where the certificate's files are, and its authority.
+    /// The directory that contains the certificate, its key and its CA.
     files: PathBuf,
 }
 
@@ -54,7 +54,7 @@ impl Site {
         format!("https://{}", self.address())
     }
 
-    /// Runs the command line as an operator who has the authority's file.
+    /// Runs the CLI with the CA file configured.
     fn run(&self, line: &str) -> Ended {
         self.run_at(&self.url(), line)
     }
@@ -70,7 +70,7 @@ impl Site {
         finish(command)
     }
 
-    /// Connects as a client that speaks one protocol, and believes the authority in the file.
+    /// Connects as a client that offers a single ALPN protocol and trusts the CA file.
     async fn connect(&self, protocol: &[u8]) -> Result<TlsStream<TcpStream>, String> {
         let client = believing(&self.files.join(CA), protocol);
         let stream = TcpStream::connect(self.address()).await.map_err(|error| error.to_string())?;
@@ -85,7 +85,7 @@ impl Site {
 fn believing(authority: &Path, protocol: &[u8]) -> ClientConfig {
     let mut roots = RootCertStore::empty();
     let authority = CertificateDer::from_pem_file(authority).expect("a certificate");
-    roots.add(authority).expect("an authority");
+    roots.add(authority).expect("a CA certificate");
     let mut client = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
     client.alpn_protocols = vec![protocol.to_vec()];
     client
@@ -101,7 +101,7 @@ async fn body(answer: Response<Incoming>) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// Waits until an answer over a connection that is open has this text.
+/// Waits until a response on an existing connection contains `expected`.
 async fn wait_shown(client: &http2::SendRequest<Empty<Bytes>>, path: &str, expected: &str) {
     wait_for(expected, LIMIT, || {
         let asked = client.clone().send_request(get(path));
@@ -120,7 +120,7 @@ fn operators_and_devices_are_served_over_tls_while_its_certificate_is_replaced()
         let (old, new) = (Authority::new("old"), Authority::new("new"));
         let mut site = Site::prepare(&old);
         site.cluster.start_all();
-        wait_for("an organisation over https", LIMIT, || async {
+        wait_for("an organization over HTTPS", LIMIT, || async {
             let made = site.run("org create acme --display-name Acme");
             if made.code == 0 { Ok(()) } else { Err(made) }
         })
@@ -133,7 +133,7 @@ fn operators_and_devices_are_served_over_tls_while_its_certificate_is_replaced()
         let enrolled = site.run(&format!("{asks} {}", text(&device))).json();
         assert!(enrolled["formation_secret"].is_string(), "{enrolled}");
 
-        // A client that speaks plain HTTP to that port, or lacks the authority, isn't served.
+        // A client that uses plain HTTP on that port, or doesn't trust the CA, fails.
         site.run_at(&site.url().replace("https", "http"), "org list").failed(6);
         certificates::write(&site.files, CA, &new.pem);
         site.run("org list").failed(6);
@@ -165,7 +165,7 @@ fn operators_and_devices_are_served_over_tls_while_its_certificate_is_replaced()
 }
 
 #[test]
-fn a_certificate_without_its_key_ends_the_start_and_names_the_file() {
+fn a_certificate_without_its_key_fails_startup_and_names_the_file() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut site = Site::prepare(&Authority::new("one"));

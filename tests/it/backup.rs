@@ -18,9 +18,9 @@ use crate::support::random::Random;
 use crate::support::webhook::Receiver;
 use crate::support::{self, wait_for};
 
-/// By how much a restore raises every number.
+/// The offset that a restore adds to every counter.
 const RAISE: u64 = 1_000_000_000;
-/// Changes that the mesh node writes before the backup, and again after the restore.
+/// Number of changes that the device writes before the backup, and again after the restore.
 const CHANGES: usize = 400;
 const DOCUMENTS: usize = 40;
 const LIMIT: Duration = Duration::from_secs(120);
@@ -39,10 +39,10 @@ fn lower(value: &mut Value) {
     }
 }
 
-/// Returns the API's answers, by path, about all records that must survive a restore.
+/// Returns the API responses, by path, for all records that must survive a restore.
 async fn everything(api: &Api) -> BTreeMap<String, Value> {
     let mut paths = vec!["/orgs".to_owned(), "/cluster/settings".to_owned()];
-    let orgs = wait_for("organisations", LIMIT, || api.get_json("/orgs?limit=1000")).await;
+    let orgs = wait_for("organizations", LIMIT, || api.get_json("/orgs?limit=1000")).await;
     for org in orgs.as_array().expect("a list") {
         let org = org["org_id"].as_str().expect("an id");
         for what in ["", "/formations", "/sinks", "/audit?limit=1000", "/journal?limit=1000"] {
@@ -51,7 +51,7 @@ async fn everything(api: &Api) -> BTreeMap<String, Value> {
     }
     let formation = format!("/orgs/acme/formations/{FORMATION}");
     paths.push(format!("{formation}/documents?limit=1000"));
-    // Only with the key can the genesis be opened.
+    // Decrypting the genesis requires the key.
     paths.push(format!("{formation}/credentials"));
     for number in 0..DOCUMENTS {
         paths.push(format!("{formation}/documents/sensors%3Aunit-0-{number}"));
@@ -60,7 +60,7 @@ async fn everything(api: &Api) -> BTreeMap<String, Value> {
     for path in paths {
         let mut shown = wait_for(&path, LIMIT, || api.get_json(&path)).await;
         if let (true, Some(entries)) = (path.contains("/audit"), shown.as_array_mut()) {
-            // Reading credentials, documents and the journal leaves entries.
+            // Reading credentials, documents and the journal adds audit entries.
             entries.retain(|entry| !support::api::records_a_read(entry));
         }
         if let (true, Some(formations)) = (path.ends_with("/formations"), shown.as_array_mut()) {
@@ -94,7 +94,7 @@ async fn wait_delivered(api: &Api, sinks: &[String], at_least: u64) {
     .await;
 }
 
-/// A prepared node that will run on a data directory made elsewhere.
+/// Prepares a node that will run on an existing data directory.
 fn one_node_on(data: &Path) -> Cluster {
     let data = data.to_owned();
     Cluster::prepare_with(1, move |_, _| data.clone())
@@ -108,7 +108,7 @@ fn organizations_of(file: &Path) -> u64 {
 }
 
 #[test]
-fn a_backup_becomes_a_new_cluster_in_which_everything_goes_on() {
+fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let receiver = Receiver::start().await;
@@ -175,7 +175,7 @@ fn a_backup_becomes_a_new_cluster_in_which_everything_goes_on() {
             assert_eq!(cursor(&api, sink).await, (RAISE + CHANGES as u64, RAISE + CHANGES as u64));
         }
 
-        // Until an operator releases the restored cluster, nothing is delivered and no mesh node is dialled.
+        // Until an operator releases the restored cluster, nothing is delivered and no device is dialed.
         assert_eq!(shown["restored"]["held"], true);
         assert!(shown["restored"]["unknown"].to_string().contains("2 enabled sinks"), "{shown}");
         let token = token["token_id"].as_str().expect("an id");
@@ -191,7 +191,7 @@ fn a_backup_becomes_a_new_cluster_in_which_everything_goes_on() {
         let released = run(&["cluster", "release", "--url", &new.nodes[0].url()]);
         assert_eq!(released.code, 0, "{released:?}");
 
-        // The mesh goes on, and so do the sinks.
+        // Mesh sync and sink delivery resume.
         field.begin_writing();
         field.finish_writing().await;
         wait_delivered(&api, &sinks, RAISE + 2 * CHANGES as u64).await;
@@ -225,7 +225,7 @@ fn a_backup_becomes_a_new_cluster_in_which_everything_goes_on() {
 }
 
 #[test]
-fn a_snapshot_under_load_holds_what_was_acknowledged_before_it() {
+fn a_snapshot_under_load_contains_all_previously_acknowledged_writes() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let folder = tempfile::tempdir().expect("a folder");
@@ -243,7 +243,7 @@ fn a_snapshot_under_load_holds_what_was_acknowledged_before_it() {
         let floors = load.floors();
         let url: Vec<_> = cluster.nodes.iter().map(|node| node.url()).collect();
         let (target, urls) = (file.clone(), url.join(","));
-        // The writers go on while the command runs.
+        // The writers keep running during the command.
         let saving = tokio::task::spawn_blocking(move || {
             run(&["snapshot", "save", text(&target), "--url", &urls])
         });
@@ -273,7 +273,7 @@ fn a_snapshot_under_load_holds_what_was_acknowledged_before_it() {
 }
 
 #[test]
-fn the_old_cluster_and_the_restored_one_refuse_each_other_and_say_what_to_do() {
+fn the_old_and_the_restored_cluster_reject_each_other_and_log_the_remedy() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let folder = tempfile::tempdir().expect("a folder");
@@ -284,7 +284,7 @@ fn the_old_cluster_and_the_restored_one_refuse_each_other_and_say_what_to_do() {
         let url = cluster.nodes[0].url();
         assert_eq!(run(&["snapshot", "save", text(&file), "--url", &url]).code, 0);
         let old_id = any.read("/cluster").await["cluster_id"].clone();
-        // The third node's place is taken by a restored one: the same addresses, token and peers.
+        // A restored node replaces the third node, with the same addresses, token and peers.
         cluster.nodes[2].stop();
         let data = folder.path().join("restored");
         let made = run(&["snapshot", "restore", text(&file), "--data-dir", text(&data)]);
@@ -301,12 +301,12 @@ fn the_old_cluster_and_the_restored_one_refuse_each_other_and_say_what_to_do() {
                     let texts = logs.iter().map(|log| std::fs::read_to_string(log).expect("a log"));
                     let all = texts.collect::<String>();
                     let line = all.lines().find(|line| line.contains(what)).map(str::to_owned);
-                    line.ok_or("not said yet")
+                    line.ok_or("not logged yet")
                 })
                 .await
             }
         };
-        // One of the first two leads the old cluster and calls the third member's address.
+        // One of the first two nodes leads the old cluster and calls the third member's address.
         for line in [
             says(0..2, "belongs to another cluster and refuses").await,
             says(2..3, "refused a call from a node of another cluster").await,
@@ -314,7 +314,7 @@ fn the_old_cluster_and_the_restored_one_refuse_each_other_and_say_what_to_do() {
             assert!(line.contains("peat-gateway cluster join"), "{line}");
             assert!(line.contains(old_id.as_str().expect("an id")), "{line}");
         }
-        // Both clusters take writes, and neither sees the other's.
+        // Both clusters accept writes, and neither sees the other's.
         old.create("/orgs", &json!({ "org_id": "old", "display_name": "Old" })).await;
         wait_for("the restored node", LIMIT, || new.get_json("/cluster/settings")).await;
         new.create("/orgs", &json!({ "org_id": "new", "display_name": "New" })).await;
@@ -327,7 +327,7 @@ fn the_old_cluster_and_the_restored_one_refuse_each_other_and_say_what_to_do() {
         let shown = new.read("/cluster").await;
         assert_ne!(shown["cluster_id"], old_id);
         assert_eq!(shown["nodes"].as_array().map(Vec::len), Some(1));
-        // The old node's own directory still is one of the old cluster, and comes back into it.
+        // The original data directory still belongs to the old cluster, so the node rejoins it.
         cluster.nodes[2].stop();
         cluster.nodes[2].set("PEAT_GATEWAY_DATA_DIR", text(&old_data));
         cluster.nodes[2].start();
@@ -340,7 +340,7 @@ fn the_old_cluster_and_the_restored_one_refuse_each_other_and_say_what_to_do() {
 }
 
 #[test]
-fn two_of_three_disks_are_lost_and_the_third_goes_on_as_a_new_cluster() {
+fn two_of_three_disks_are_lost_and_the_third_is_recovered_as_a_new_cluster() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
@@ -358,14 +358,14 @@ fn two_of_three_disks_are_lost_and_the_third_goes_on_as_a_new_cluster() {
         let old = any.read("/cluster").await;
         cluster.nodes.iter_mut().for_each(support::cluster::NodeProcess::kill);
         for lost in 0..2 {
-            std::fs::remove_dir_all(&cluster.nodes[lost].data).expect("the disk can be lost");
+            std::fs::remove_dir_all(&cluster.nodes[lost].data).expect("the data is removed");
         }
         let data = cluster.nodes[2].data.clone();
         let recover = |more: &[&str]| {
             let arguments = ["cluster", "recover", "--data-dir", text(&data), "-o", "json"];
             run(&[&arguments, more].concat())
         };
-        // The survey shows what the recovery will do; nothing happens until the loss is accepted.
+        // The preview shows what recovery would do. Nothing changes until the data loss is accepted.
         let looked = recover(&["--keep-unconfirmed-entries"]);
         let survey: Value = serde_json::from_str(&looked.stdout).expect(&looked.stderr);
         assert_eq!(survey["cluster_id"], old["cluster_id"]);
@@ -390,8 +390,8 @@ fn two_of_three_disks_are_lost_and_the_third_goes_on_as_a_new_cluster() {
         api.create("/orgs", &json!({ "org_id": "after", "display_name": "After" })).await;
         let shown = api.read("/cluster").await;
         assert_eq!(shown["cluster_id"], made["cluster_id"]);
-        // No node starts on the data that the recovery put aside.
-        let retired = made["retired"].as_str().expect("where the old data is");
+        // A node must not start on the directory that recovery retired.
+        let retired = made["retired"].as_str().expect("the retired directory");
         let mut aside = one_node_on(Path::new(retired));
         aside.start_all();
         let status = aside.nodes[0].wait_exit(LIMIT).await;
@@ -403,7 +403,7 @@ fn two_of_three_disks_are_lost_and_the_third_goes_on_as_a_new_cluster() {
 }
 
 #[test]
-fn a_restore_that_was_killed_is_no_half_cluster_and_is_done_again() {
+fn a_killed_restore_leaves_no_partial_cluster_and_can_be_rerun() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut random = Random::announced("killed restores");
@@ -426,13 +426,13 @@ fn a_restore_that_was_killed_is_no_half_cluster_and_is_done_again() {
             restoring.args(["snapshot", "restore", text(&file), "--data-dir", text(&data)]);
             restoring.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::null());
             let mut child = restoring.spawn().expect("the restore starts");
-            // The mark exists while the restore works. On a busy machine, a round may miss the mark.
+            // The marker file exists while the restore runs. On a busy machine, a round may miss it.
             while !data.join("UNFINISHED").exists() && matches!(child.try_wait(), Ok(None)) {
                 std::thread::yield_now();
             }
             std::thread::sleep(Duration::from_micros(round * random.between(0, 10_000)));
             child.kill().expect("it can be killed");
-            let ended = child.wait().expect("the restore ends");
+            let ended = child.wait().expect("the restore exits");
             assert!(matches!(ended.code(), None | Some(0)), "round {round}: {ended}");
             if data.join("UNFINISHED").exists() {
                 interrupted += 1;
@@ -454,13 +454,13 @@ fn a_restore_that_was_killed_is_no_half_cluster_and_is_done_again() {
             let orgs = wait_for("orgs", LIMIT, || api.get_json("/orgs?limit=1000")).await;
             assert_eq!(orgs.as_array().map(Vec::len), Some(50));
         }
-        println!("{interrupted} of 8 restores were killed at work");
-        assert!(interrupted > 0, "no restore was killed at work");
+        println!("{interrupted} of 8 restores were interrupted");
+        assert!(interrupted > 0, "no restore was interrupted");
     });
 }
 
 #[test]
-fn the_commands_refuse_what_they_can_not_use_and_change_nothing() {
+fn the_commands_reject_unusable_input_and_change_nothing() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let folder = tempfile::tempdir().expect("a folder");
@@ -489,7 +489,7 @@ fn the_commands_refuse_what_they_can_not_use_and_change_nothing() {
             run(&["snapshot", "restore", text(file), "--data-dir", text(data)])
         };
         assert!(restore(&damaged, &data).failed(4).contains("damaged"));
-        assert!(!data.exists(), "a refused restore makes nothing");
+        assert!(!data.exists(), "a rejected restore creates nothing");
         let used = restore(&file, &cluster.nodes[0].data).failed(4);
         assert!(used.contains("another process uses it"), "{used}");
         let none = run(&["cluster", "recover", "--data-dir", text(&data)]).failed(4);

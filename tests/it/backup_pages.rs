@@ -1,4 +1,4 @@
-//! The pages on backing up, restoring and recovering: their commands are run as they are written.
+//! Runs the commands in the backup, restore and recovery pages verbatim.
 
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -13,7 +13,7 @@ use crate::support::{self, ports, wait_for};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// The blocks of a page that are marked as commands of a shell.
+/// Returns a page's `sh` code blocks.
 fn blocks(page: &str) -> Vec<String> {
     let path = support::root().join("docs/operations").join(page);
     let page = std::fs::read_to_string(path).expect("the page");
@@ -30,11 +30,11 @@ fn blocks(page: &str) -> Vec<String> {
             None => {}
         }
     }
-    assert!(open.is_none(), "a block has no end");
+    assert!(open.is_none(), "a code block is not closed");
     blocks
 }
 
-/// Where an operator sits: a folder, the binary in the path, the cluster's URL, token and key.
+/// An operator's shell: a working directory, the binary on `PATH`, and the cluster's URL, token and key.
 struct Desk {
     folder: PathBuf,
     url: String,
@@ -45,7 +45,7 @@ impl Desk {
     fn shell(&self, commands: &str) -> Command {
         let binary = PathBuf::from(env!("CARGO_BIN_EXE_peat-gateway"));
         let path = std::env::var("PATH").unwrap_or_default();
-        // The shell gets the same clean environment as every other command of these tests.
+        // The shell gets the same clean environment as every other command in these tests.
         let clean = command();
         let mut shell = Command::new("sh");
         for (name, _) in clean.get_envs() {
@@ -69,8 +69,8 @@ impl Desk {
         ended
     }
 
-    /// Runs all code blocks of a page. A block that starts a node keeps running beside the later
-    /// blocks.
+    /// Runs all code blocks of a page. A block that starts a node keeps running while the later blocks
+    /// execute.
     async fn run_page(&self, page: &str) -> Vec<Running> {
         let mut running = Vec::new();
         for block in blocks(page) {
@@ -78,12 +78,12 @@ impl Desk {
                 self.run(&block);
                 continue;
             }
-            // `exec`: the process that is ended later is the node, not the shell around it.
+            // Use `exec` so that the process killed later is the node, not its parent shell.
             let mut node = self.shell(&format!("exec {block}"));
             node.stdout(Stdio::null());
             running.push(Running(node.spawn().expect("the node starts")));
             let api = Api::new(vec![self.url.clone()]);
-            wait_for("the node of the page", LIMIT, || async {
+            wait_for("the page's node", LIMIT, || async {
                 let answer = api.get("/readyz").await?;
                 if answer.status == 200 { Ok(()) } else { Err(answer.body) }
             })
@@ -93,7 +93,7 @@ impl Desk {
     }
 }
 
-/// A node that a page started; ended with the test.
+/// A node started by a page. Killed on drop.
 struct Running(Child);
 
 impl Drop for Running {
@@ -117,7 +117,7 @@ fn the_pages_on_backing_up_restoring_and_recovering_run_as_written() {
         let shown = at(cluster.nodes[1].url()).run(&blocks("back-up.md").concat());
         assert!(shown.stdout.contains("organization "), "{shown:?}");
 
-        // The old cluster is gone; the pages begin with its remains.
+        // The pages assume that the old cluster is down and only its files remain.
         cluster.nodes.iter_mut().for_each(|node| {
             node.stop();
         });
@@ -131,7 +131,7 @@ fn the_pages_on_backing_up_restoring_and_recovering_run_as_written() {
             }
             let running = at(new.clone()).run_page(page).await;
             assert_eq!(running.len(), 1, "{page} starts one node");
-            let orgs = wait_for("organisations", LIMIT, || api.get_json("/orgs")).await;
+            let orgs = wait_for("organizations", LIMIT, || api.get_json("/orgs")).await;
             assert_eq!(ids(orgs), "acme", "{page}");
         }
     });

@@ -1,4 +1,4 @@
-//! Snapshots that nodes save by themselves: whole, few, and never at the node's cost.
+//! Scheduled snapshots are complete, limited in number, and never affect the node's availability.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,7 +17,7 @@ async fn metric(api: &Api, name: &str) -> Result<f64, String> {
     let text = api.get("/metrics").await?.body;
     let line = text.lines().find(|line| line.split(' ').next() == Some(name));
     let value = line.and_then(|line| line.rsplit(' ').next()?.parse().ok());
-    value.ok_or_else(|| format!("there is no {name}"))
+    value.ok_or_else(|| format!("metric {name} is missing"))
 }
 
 async fn wait_metric(api: &Api, name: &str, above: f64) -> f64 {
@@ -108,7 +108,7 @@ fn every_node_with_the_directory_set_saves_its_own_and_keeps_the_newest() {
 }
 
 #[test]
-fn a_full_backup_disk_is_said_and_counted_and_the_node_goes_on() {
+fn a_full_backup_disk_is_logged_and_counted_and_the_node_keeps_running() {
     let _alone = support::alone();
     if let Err(reason) = disks::available(FileSystem::Ext4) {
         println!("NOT RUN: {reason}");
@@ -135,7 +135,7 @@ fn a_full_backup_disk_is_said_and_counted_and_the_node_goes_on() {
         let failures = wait_metric(&api, "peat_snapshot_failures_total", 0.0).await;
         cluster.nodes[0].wait_logged("is full").await;
         cluster.nodes[0].wait_logged("PEAT_BACKUP_KEEP").await;
-        // The node works, the old snapshots are there, and nothing half-done is beside them.
+        // The node still works, the old snapshots are intact, and no partial snapshot is left.
         rename(&api, "still while it is full").await;
         assert_eq!(api.get("/readyz").await.expect("an answer").status, 200);
         let left = snapshots(&disk.mount);
@@ -144,7 +144,7 @@ fn a_full_backup_disk_is_said_and_counted_and_the_node_goes_on() {
             run(&["snapshot", "inspect", text(file), "-o", "json"]).json();
         }
 
-        std::fs::remove_file(&filler).expect("room again");
+        std::fs::remove_file(&filler).expect("the space is freed");
         let saved = metric(&api, "peat_snapshot_saved_total").await.expect("a number");
         wait_metric(&api, "peat_snapshot_saved_total", saved).await;
         println!("{failures} attempts failed while the disk was full");
@@ -153,7 +153,7 @@ fn a_full_backup_disk_is_said_and_counted_and_the_node_goes_on() {
     });
 }
 
-/// Takes all room but a little, without writing it.
+/// Allocates almost all free space, without writing any data.
 fn fill(path: &Path) {
     let file = std::fs::File::create(path).expect("a file");
     let mut taken = 0;

@@ -1,4 +1,4 @@
-//! Promise 11: bad input gets a 4xx with a reason and changes nothing.
+//! Guarantee 11: bad input gets a 4xx with a reason and changes nothing.
 
 use std::time::Duration;
 
@@ -83,7 +83,7 @@ fn bad_requests_get_a_problem_document_and_change_nothing() {
 }
 
 #[test]
-fn wrong_and_missing_tokens_are_refused_and_audited() {
+fn wrong_and_missing_tokens_are_rejected_and_audited() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;
@@ -93,7 +93,7 @@ fn wrong_and_missing_tokens_are_refused_and_audited() {
             let answer = api.send(Method::GET, "/orgs", None, &headers).await.expect("an answer");
             assert_eq!(answer.status, 401, "{}", answer.body);
         }
-        support::wait_for("audited refusals", Duration::from_secs(90), || async {
+        support::wait_for("audited rejections", Duration::from_secs(90), || async {
             let entries = api.get_json("/cluster/audit").await?;
             let found = entries
                 .as_array()
@@ -105,7 +105,7 @@ fn wrong_and_missing_tokens_are_refused_and_audited() {
 }
 
 #[test]
-fn a_bad_configuration_names_every_problem_and_ends_the_start() {
+fn a_bad_configuration_reports_every_problem_and_fails_startup() {
     let output = command()
         .arg("serve")
         .env("PEAT_GATEWAY_BIND", "nowhere")
@@ -122,7 +122,7 @@ fn a_bad_configuration_names_every_problem_and_ends_the_start() {
 }
 
 #[test]
-fn an_open_bind_without_credentials_is_refused() {
+fn an_open_bind_without_credentials_is_rejected() {
     let data = tempfile::tempdir().expect("a temporary directory");
     let output = command()
         .arg("serve")
@@ -136,7 +136,7 @@ fn an_open_bind_without_credentials_is_refused() {
 }
 
 #[test]
-fn a_wrong_key_ends_the_start_with_a_clear_error() {
+fn a_wrong_key_fails_startup_with_a_clear_error() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(1).await;
@@ -154,7 +154,7 @@ fn a_wrong_key_ends_the_start_with_a_clear_error() {
 }
 
 #[test]
-fn foreign_and_newer_data_directories_are_refused() {
+fn foreign_and_newer_data_directories_are_rejected() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(1);
@@ -176,8 +176,8 @@ fn a_node_of_another_cluster_is_not_served() {
         let mut second = Cluster::start(1).await;
         second.any().create("/orgs", &json!({ "org_id": "theirs", "display_name": "T" })).await;
         second.nodes[0].stop();
-        // The second cluster's node comes back with the first one's peer address among its own: its
-        // data directory already belongs to a cluster, so the list is not used and nothing mixes.
+        // The second cluster's node restarts with the first cluster's address in its initial peers. Its data
+        // directory already belongs to a cluster, so the list is ignored and the clusters stay separate.
         let peers = format!(
             "127.0.0.1:{},127.0.0.1:{}",
             first.nodes[0].peer_port, second.nodes[0].peer_port

@@ -1,10 +1,10 @@
-//! `peat-gateway bench`: the whole suite, small, so that it can't rot unseen.
+//! Runs the whole `peat-gateway bench` suite at a small scale, so that it doesn't break unnoticed.
 
 use serde_json::Value;
 
 use super::support::{alone, cluster::command};
 
-/// Every row that a run without options has.
+/// The rows that a run with default options produces.
 const ROWS: [&str; 17] = [
     "write/256-clients",
     "write/64-clients",
@@ -26,7 +26,7 @@ const ROWS: [&str; 17] = [
 ];
 
 #[test]
-fn a_quick_benchmark_measures_every_row_and_meets_none_without_its_opponent() {
+fn a_quick_benchmark_measures_every_row_and_meets_no_target_without_its_baseline() {
     let _alone = alone();
     let directory = tempfile::tempdir().expect("a directory");
     let docs = directory.path().join("docs");
@@ -45,7 +45,7 @@ fn a_quick_benchmark_measures_every_row_and_meets_none_without_its_opponent() {
     println!("{said}");
     assert!(output.status.success(), "the benchmark failed: {said}");
 
-    let text = std::fs::read_to_string(&json).expect("the file of rows");
+    let text = std::fs::read_to_string(&json).expect("the results file");
     let run: Value = serde_json::from_str(&text).expect("JSON");
     assert_eq!(run["commit"], "abc123");
     let rows = run["rows"].as_array().expect("rows");
@@ -59,7 +59,7 @@ fn a_quick_benchmark_measures_every_row_and_meets_none_without_its_opponent() {
         }
         let alone = ["write/", "read/", "failover", "journal/"];
         if alone.iter().any(|beginning| name.starts_with(beginning)) {
-            assert_ne!(row["met"], true, "{name} has nobody to be compared with: {row}");
+            assert_ne!(row["met"], true, "{name} has no baseline: {row}");
             assert_ne!(row["missing"].as_array().map(Vec::len), Some(0), "{row}");
         }
     }
@@ -76,7 +76,7 @@ fn a_quick_benchmark_measures_every_row_and_meets_none_without_its_opponent() {
     assert!(docs.join("core.json").is_file());
 }
 
-/// Runs a suite of its own on small amounts; returns its rows.
+/// Runs a single suite at a small scale and returns its rows.
 fn quick_rows(suite: &str) -> Vec<Value> {
     rows_of(command(), suite)
 }
@@ -91,13 +91,13 @@ fn rows_of(mut gateway: std::process::Command, suite: &str) -> Vec<Value> {
         .output()
         .expect("the benchmark starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let text = std::fs::read_to_string(&json).expect("the file of rows");
+    let text = std::fs::read_to_string(&json).expect("the results file");
     let run: Value = serde_json::from_str(&text).expect("JSON");
     run["rows"].as_array().expect("rows").clone()
 }
 
 #[test]
-fn a_quick_benchmark_of_enrolments_enrols_at_every_size() {
+fn a_quick_enrollment_benchmark_enrolls_at_every_size() {
     let _alone = alone();
     let rows = quick_rows("enrollment");
     assert_eq!(rows.len(), 2 + usize::from(cfg!(feature = "oidc")));
@@ -133,8 +133,8 @@ fn a_quick_benchmark_of_delivery_measures_every_kind_of_sink() {
     for kind in ["kafka", "nats", "redis", "postgres", "webhook-batches", "webhook-singly", "file"]
     {
         let Some(row) = rows.iter().find(|row| row["name"] == format!("delivery/{kind}")) else {
-            assert_eq!(kind, "kafka", "only Kafka comes from a registry that a machine may lack");
-            crate::support::not_run("the benchmark of the Kafka sink", "there is no broker");
+            assert_eq!(kind, "kafka", "only Kafka comes from a registry that may be unreachable");
+            crate::support::not_run("the Kafka sink benchmark", "no broker is available");
             continue;
         };
         for figure in ["ours", "theirs", "live_p99_ms"] {

@@ -1,5 +1,5 @@
-//! The life of certificates: validity by formation, renewal by devices, and metrics of coming
-//! expiries.
+//! The certificate lifecycle: per-formation validity, renewal by devices, and metrics for upcoming
+//! expirations.
 
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
@@ -11,11 +11,11 @@ use crate::support::device::Device;
 use crate::support::{self, cli, wait_for};
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
-/// How long the metric may take: nodes count expiring certificates once a minute.
+/// Timeout for the metric to update. Nodes count expiring certificates once a minute.
 const COUNT_LIMIT: Duration = Duration::from_secs(90);
 
 #[test]
-fn a_device_renews_its_certificate_and_keeps_the_rest_of_its_answer() {
+fn a_device_renews_its_certificate_and_keeps_the_rest_of_its_enrollment_response() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;
@@ -39,8 +39,8 @@ fn a_device_renews_its_certificate_and_keeps_the_rest_of_its_answer() {
         };
         assert_eq!(made["enrollment"], settings(3));
 
-        // So short that renewal is due at once, because a certificate's validity is backdated by a
-        // minute.
+        // A certificate's validity is backdated by a minute, so one this short is immediately due for
+        // renewal.
         let short = json!({"certificate_validity_ms": 25_000, "shares_secret": false});
         let patch = json!({ "enrollment": short });
         let api = cluster.any();
@@ -48,27 +48,27 @@ fn a_device_renews_its_certificate_and_keeps_the_rest_of_its_answer() {
         let (key, kept) = (file("drone-1.key"), file("drone-1.json"));
         let ours = format!("--org acme --formation field --key-file {}", cli::text(&key));
         let answer = run(&format!("enrollment request drone-1 {ours}"));
-        std::fs::write(&kept, &answer.stdout).expect("the answer is written");
+        std::fs::write(&kept, &answer.stdout).expect("the response is written");
         let before = answer.json();
         assert_eq!(before["formation_secret"], Value::Null);
 
-        // An update keeps the settings that it doesn't name.
+        // An update preserves the settings that it doesn't specify.
         let updated = run("formation update field --org acme --valid-for 30").json();
         assert_eq!(updated["enrollment"], settings(30));
 
         let renew = format!("enrollment renew --certificate-file {}", cli::text(&kept));
         let renewed = run(&format!("{renew} {ours}")).json();
         assert_eq!((&renewed["peer_id"], &renewed["generation"]), (&json!("drone-1"), &json!(2)));
-        let text = std::fs::read_to_string(&kept).expect("it is there");
+        let text = std::fs::read_to_string(&kept).expect("the file exists");
         let after: Value = serde_json::from_str(&text).expect("JSON");
         assert_eq!(after["certificate"], renewed["certificate"]);
         assert_ne!(after["certificate"], before["certificate"]);
         assert!(after["expires_at"].as_u64() > before["expires_at"].as_u64().map(|at| at + DAY_MS));
         assert_eq!(after["authority_public_key"], before["authority_public_key"]);
-        let mode = std::fs::metadata(&kept).expect("it is there").permissions().mode();
-        assert_eq!(mode & 0o777, 0o600, "it may hold the formation's secret");
+        let mode = std::fs::metadata(&kept).expect("the file exists").permissions().mode();
+        assert_eq!(mode & 0o777, 0o600, "the file may contain the formation secret");
 
-        // Only the holder of the certified key gets another one, and no key is made for this.
+        // Only the holder of the certified key can renew, and renewal never generates a key.
         let other = file("other.key");
         let theirs = format!("--org acme --formation field --key-file {}", cli::text(&other));
         assert!(run(&format!("{renew} {theirs}")).failed(2).contains("there is no device key"));
@@ -109,11 +109,11 @@ fn certificates_that_expire_soon_are_counted() {
             });
             api.create("/orgs/acme/formations/field/certificates", &certificate).await;
         }
-        // A node also counts when it starts.
+        // A node also counts them at startup.
         cluster.nodes[0].stop();
         cluster.nodes[0].start();
         cluster.wait_ready().await;
-        wait_for("the one that expires soon to be counted", COUNT_LIMIT, || async {
+        wait_for("the expiring certificate to be counted", COUNT_LIMIT, || async {
             let text = api.get("/metrics").await?.body;
             let shown = text.lines().find(|line| line.starts_with("peat_certificates_expiring "));
             match shown {

@@ -1,4 +1,4 @@
-//! Data directories of earlier builds, opened by this one (INV-1).
+//! This build can open the data directories of earlier builds (INV-1).
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,18 +12,18 @@ use crate::support::api::Api;
 use crate::support::cluster::Cluster;
 use crate::support::{self, wait_for};
 
-/// The key that the directories were sealed with; `tests/fixtures/compat/make` has it too.
+/// The KEK that the fixtures were encrypted with. Must match `tests/fixtures/compat/make`.
 const KEK: &str = "5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a";
-/// How long nodes may take to start and to join on a busy machine.
+/// Timeout for nodes to start and join, sized for a busy machine.
 const JOIN_LIMIT: Duration = Duration::from_secs(90);
-/// The directories' cluster token.
+/// The fixtures' cluster token.
 const TOKEN: &str = "token-of-the-compat-fixture";
 
-/// Paths whose answers differ once new nodes have joined, because this test changed the records or
+/// Paths whose responses differ after new nodes have joined, because this test changed the records or
 /// the records expired.
 const CHANGED: [&str; 4] = ["/orgs", "/cluster/settings", "/certificates", "/enrollments"];
 
-/// Folders of `tests/fixtures/compat`, one per build whose formats have changed since.
+/// Returns the directories in `tests/fixtures/compat`, one for each build whose formats have since changed.
 fn fixtures() -> Vec<PathBuf> {
     let root = support::root().join("tests/fixtures/compat");
     let entries = fs::read_dir(root).expect("the fixtures").map(|entry| entry.expect("one").path());
@@ -32,13 +32,13 @@ fn fixtures() -> Vec<PathBuf> {
     found
 }
 
-/// The cluster version of the build that made a fixture: its folder is called `v<version>`.
+/// Returns the cluster version of the build that generated a fixture, from its directory name `v<version>`.
 fn version_of(fixture: &Path) -> u16 {
     let name = fixture.file_name().and_then(|name| name.to_str()).expect("a folder");
     name.strip_prefix('v').and_then(|number| number.parse().ok()).expect("it names a version")
 }
 
-/// Checks that `found` has everything that `expected` has; this build may show more.
+/// Checks that `found` contains everything in `expected`. This build may return additional fields.
 fn has_all_of(path: &str, expected: &Value, found: &Value) {
     match (expected, found) {
         (Value::Object(expected), Value::Object(found)) => {
@@ -68,13 +68,13 @@ async fn is_unchanged(api: &Api, path: &str, expected: &Value) {
     }
 }
 
-/// Returns variables that set a process's clock to a minute after the newest event of these answers.
+/// Returns environment variables that set a process's clock to a minute after the newest recorded event.
 fn clock_of(answers: &Map<String, Value>) -> [(&'static str, String); 3] {
     let events = answers["/orgs/acme/journal?limit=1000"].as_array().expect("events");
     let newest = events.iter().filter_map(|event| event["timestamp_ms"].as_u64()).max();
     let newest = Duration::from_millis(newest.expect("an event has a time"));
     let ago =
-        SystemTime::now().duration_since(UNIX_EPOCH + newest).expect("it was observed before");
+        SystemTime::now().duration_since(UNIX_EPOCH + newest).expect("the event is in the past");
     [
         ("LD_PRELOAD", "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1".to_owned()),
         ("FAKETIME", format!("-{}", ago.as_secs().saturating_sub(60))),
@@ -109,10 +109,10 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             cluster.set("PEAT_CLUSTER_TOKEN", TOKEN);
             cluster.set("PEAT_PROMOTE_AFTER_MS", "1000");
             let member = format!("127.0.0.1:{}", cluster.nodes[0].peer_port);
-            let answers = fs::read_to_string(fixture.join("answers.json")).expect("the answers");
+            let answers = fs::read_to_string(fixture.join("answers.json")).expect("the responses");
             let answers: Value = serde_json::from_str(&answers).expect("JSON");
-            let answers = answers.as_object().expect("answers by path");
-            // Events are kept for an hour, so the node's clock is set back to their time.
+            let answers = answers.as_object().expect("responses by path");
+            // Events are retained for an hour, so rewind the node's clock to when they were recorded.
             for (name, value) in clock_of(answers) {
                 cluster.nodes[0].set(name, &value);
             }
@@ -120,7 +120,7 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             let api = cluster.api(0);
             ready(&api).await;
 
-            assert!(answers.len() > 20, "only {} answers", answers.len());
+            assert!(answers.len() > 20, "only {} responses", answers.len());
             // Reading credentials writes an audit entry, so they are read once, at the end.
             let is_silent = |path: &str| !path.ends_with("/credentials");
             for (path, expected) in answers.iter().filter(|(path, _)| is_silent(path)) {
@@ -132,12 +132,12 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             assert_eq!(admission["grounds"], "token");
             assert!(admission["admitted_by"].is_string(), "{admission}");
 
-            // From here on clocks are right again, and events stay all the same.
+            // Extend retention so that the events survive once the nodes use the real clock again.
             let ten_years = json!({ "journal_retention_ms": 315_360_000_000_u64 });
             api.patch("/cluster/settings", &ten_years).await;
 
-            // The cluster has its old version until an operator finishes the upgrade, and is used
-            // as before.
+            // The cluster keeps its old version until an operator finishes the upgrade, and remains fully
+            // usable.
             let version = version_of(&fixture);
             let shown = api.read("/cluster").await;
             let upgrade = (&shown["version"], &shown["upgrade"]["to"]);
@@ -157,7 +157,7 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
                 .await;
             assert_eq!(raised, json!({ "from": version, "to": VERSION }));
 
-            // The raised state, from the log and from a snapshot, is what the next start finds.
+            // After a restart, the node recovers the upgraded state from the log and a snapshot.
             cluster.nodes[0].kill();
             for (name, _) in clock_of(answers) {
                 cluster.nodes[0].unset(name);

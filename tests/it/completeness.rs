@@ -1,4 +1,4 @@
-//! Input that the gateway skips shows in the formation's completeness on every node, until its cause is gone.
+//! Every node reports skipped input in the formation's completeness status until the cause is resolved.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;

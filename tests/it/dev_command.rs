@@ -1,4 +1,4 @@
-//! README command one: three processes, a mesh node and a sink, driven as a person would.
+//! The README's first command, driven interactively: three processes, a device and a sink.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -14,7 +14,7 @@ use crate::support::cluster::command;
 use crate::support::port_range::PortRange;
 use crate::support::sink_servers::{Kind, Server};
 
-/// `dev --plain` with its lines.
+/// A running `dev --plain` and its output lines.
 struct Dev {
     child: Child,
     stdin: ChildStdin,
@@ -64,12 +64,12 @@ impl Dev {
         writeln!(self.stdin, "{key}").expect("dev reads its stdin");
     }
 
-    /// Presses `k`, and again while `dev` answers that it knows no leader.
+    /// Presses `k`, retrying while `dev` reports that there is no leader.
     fn kill_leader(&mut self) {
         let limit = Instant::now() + Duration::from_secs(60);
         loop {
             self.say("k");
-            let answer = self.wait_line("the answer to k", |line| {
+            let answer = self.wait_line("the response to k", |line| {
                 line.starts_with("killed ") || line.starts_with("nobody leads")
             });
             if answer.starts_with("killed ") {
@@ -82,16 +82,16 @@ impl Dev {
 
     fn signal(&self, signal: Signal) {
         let pid = Pid::from_raw(self.child.id() as i32).expect("a process id");
-        rustix::process::kill_process(pid, signal).expect("dev can be signalled");
+        rustix::process::kill_process(pid, signal).expect("dev can be signaled");
     }
 
     fn wait_exit(&mut self) -> std::process::ExitStatus {
         let limit = Instant::now() + Duration::from_secs(40);
         loop {
-            if let Some(status) = self.child.try_wait().expect("dev can be asked") {
+            if let Some(status) = self.child.try_wait().expect("dev's exit status") {
                 return status;
             }
-            assert!(Instant::now() < limit, "dev doesn't end:\n{}", self.seen.join("\n"));
+            assert!(Instant::now() < limit, "dev didn't exit:\n{}", self.seen.join("\n"));
             std::thread::sleep(support::POLL_INTERVAL);
         }
     }
@@ -117,7 +117,7 @@ fn dev_command(data: &Path, port: u16) -> Command {
     command
 }
 
-/// Lines in the sink's files.
+/// Counts the lines in the sink's files.
 fn delivered(sink: &Path) -> usize {
     let mut total = 0;
     let mut open = vec![sink.to_path_buf()];
@@ -146,7 +146,7 @@ fn wait_delivered(sink: &Path, goal: usize) -> usize {
     }
 }
 
-/// The node's process id; `None` while it has no pid file.
+/// Returns the node's PID, or `None` if it has no pid file.
 fn pid_of(data: &Path, node: usize) -> Option<i32> {
     std::fs::read_to_string(data.join(format!("node-{node}/pid"))).ok()?.trim().parse().ok()
 }
@@ -206,7 +206,7 @@ fn dev_runs_three_processes_survives_the_leader_and_continues_on_the_same_direct
 }
 
 #[test]
-fn dev_says_plainly_that_a_port_is_taken() {
+fn dev_reports_clearly_that_a_port_is_in_use() {
     let root = tempfile::tempdir().expect("a temporary directory");
     let ports = PortRange::claim();
     let port = ports.first;
@@ -218,7 +218,7 @@ fn dev_says_plainly_that_a_port_is_taken() {
 }
 
 #[test]
-fn dev_delivers_to_a_server_that_it_is_given_and_shows_how_far_it_is() {
+fn dev_delivers_to_a_given_server_and_shows_its_progress() {
     let _alone = support::alone();
     let Some(redis) = support::runtime().block_on(Server::prepare(Kind::Redis).started("")) else {
         return;

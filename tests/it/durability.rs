@@ -1,4 +1,4 @@
-//! Promise 1: an acknowledged write survives, whatever is cut (INV-1, INV-10).
+//! Acknowledged writes survive crashes and power cuts (INV-1, INV-10).
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use crate::support::load::Load;
 use crate::support::random::Random;
 use crate::support::{self, wait_for};
 
-/// Power cuts in one run on each file system; `PEAT_TEST_POWER_CUTS` asks for more.
+/// Number of power cuts per run on each file system. `PEAT_TEST_POWER_CUTS` overrides it.
 const POWER_CUTS: u64 = 5;
-/// Whole-cluster kills in one run.
+/// Number of whole-cluster kills per run.
 const KILLS: u64 = 5;
-/// Writers while the cluster is abused.
+/// Number of concurrent writers while faults are injected.
 const WRITERS: usize = 8;
 
 #[test]
@@ -86,7 +86,7 @@ fn power_cuts(kind: FileSystem) {
             cluster.start_all();
             cluster.wait_ready().await;
             load.check(&cluster.any()).await;
-            println!("power cut {cut}: {} acknowledged writes are there", load.acknowledged());
+            println!("power cut {cut}: {} acknowledged writes survived", load.acknowledged());
         }
         let total = load.stop().await;
         cluster.wait_equal().await;
@@ -107,7 +107,7 @@ fn a_retry_after_an_unknown_outcome_with_the_same_key_has_one_effect() {
         assert_eq!(first.expect("an answer").status, 201);
         let leader = cluster.leader().await;
         cluster.nodes[leader].kill();
-        let again = wait_for("the retried answer", Duration::from_secs(20), || async {
+        let again = wait_for("the retry's response", Duration::from_secs(20), || async {
             let answer = any.send(reqwest::Method::POST, "/orgs", Some(&body), &key).await?;
             if answer.status == 201 { Ok(answer) } else { Err(format!("{answer:?}")) }
         })
@@ -120,7 +120,7 @@ fn a_retry_after_an_unknown_outcome_with_the_same_key_has_one_effect() {
             Err(_) => any
                 .send(reqwest::Method::POST, "/orgs", Some(&other), &key)
                 .await
-                .expect("the next node answers"),
+                .expect("the next node responds"),
         };
         assert_eq!(
             (reused.status, &reused.json()["code"]),
@@ -130,13 +130,13 @@ fn a_retry_after_an_unknown_outcome_with_the_same_key_has_one_effect() {
 }
 
 #[test]
-fn a_write_with_a_key_is_answered_once_though_the_leader_that_it_was_sent_to_falls_silent() {
+fn a_write_with_an_idempotency_key_is_applied_once_even_if_its_leader_freezes() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let cluster = Cluster::start(3).await;
         let leader = cluster.leader().await;
         let follower = cluster.api((leader + 1) % 3);
-        // This write opens the stream to the leader, so that the next writes are sent and not refused.
+        // This write opens the stream to the leader, so that the following writes are sent, not rejected.
         follower.create("/orgs", &json!({ "org_id": "first", "display_name": "First" })).await;
         cluster.nodes[leader].freeze();
         let requests = (0..10).map(|number| {
@@ -160,7 +160,7 @@ fn a_write_with_a_key_is_answered_once_though_the_leader_that_it_was_sent_to_fal
     });
 }
 
-/// Waits until some more writes were acknowledged, a random number of them.
+/// Waits until a random number of additional writes have been acknowledged.
 async fn some_progress(load: &Load, random: &mut Random) {
     let goal = load.acknowledged() + random.between(50, 400);
     wait_for("acknowledged writes", Duration::from_secs(60), || async {

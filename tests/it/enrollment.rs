@@ -1,4 +1,4 @@
-//! Enrolment against a real cluster: a token's uses are counted once, whatever fails (INV-6).
+//! Enrollment against a real cluster: each use of a token is counted exactly once, despite failures (INV-6).
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -14,27 +14,27 @@ use crate::support::device::Device;
 use crate::support::random::Random;
 use crate::support::{self, cli, wait_for};
 
-/// Devices that try each token at once.
+/// Number of devices that try each token concurrently.
 const DEVICES: u8 = 40;
-/// Tokens, one after another; the leader is killed while each is tried.
+/// Number of tokens, tested sequentially. The leader is killed while each is in use.
 const TOKENS: u8 = 5;
-/// How long a device tries.
+/// How long a device keeps retrying.
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// What a device was told in the end.
+/// The final outcome for a device.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Told {
     Enrolled(String),
     Refused(String),
 }
 
-/// Asks, at all nodes in turn, until there is an answer that stands.
+/// Sends the enrollment request to each node in turn until it gets a definitive response.
 async fn ask(urls: Vec<String>, number: u8, device: Device, token: String) -> Told {
-    // Each device has an address of its own, as devices have.
+    // Each device has its own source address, like a real one.
     let source = IpAddr::V4(Ipv4Addr::new(127, 0, 1, number));
     let api = Api::from_address(urls, source);
     let path = "/orgs/acme/formations/field/enroll";
-    wait_for("an answer to a device", PATIENCE, || async {
+    wait_for("a response to a device", PATIENCE, || async {
         let body = device.request("acme/field", Some(&token));
         let nobody = [("authorization", "")];
         let answer = api.send(Method::POST, path, Some(&body), &nobody).await?;
@@ -48,7 +48,7 @@ async fn ask(urls: Vec<String>, number: u8, device: Device, token: String) -> To
 }
 
 #[test]
-fn a_token_for_one_enrols_one_of_forty_devices_while_the_leader_is_killed() {
+fn a_single_use_token_enrolls_one_of_forty_devices_while_the_leader_is_killed() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut random = Random::announced("one of forty");
@@ -96,7 +96,7 @@ fn page_on_enrolling_runs_as_written() {
 }
 
 #[test]
-fn an_operator_enrols_devices_from_the_command_line() {
+fn an_operator_enrolls_devices_from_the_command_line() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;

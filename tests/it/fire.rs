@@ -1,5 +1,6 @@
-//! The whole job under fire: mesh nodes write, the leader is killed again and again, servers crash, answers are lost,
-//! and every change is in the journal exactly once and in every sink (INV-3, INV-4, INV-5, INV-8, INV-10).
+//! End-to-end test under faults: devices write while the leader is killed repeatedly, servers crash and
+//! responses are lost. Every change must appear in the journal exactly once, and in every sink (INV-3, INV-4,
+//! INV-5, INV-8, INV-10).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,19 +19,19 @@ use crate::support::sink_servers::{Kind, Server};
 use crate::support::webhook::Receiver;
 use crate::support::{self, ports, wait_for};
 
-/// Changes that all mesh nodes write together.
+/// Total number of changes written by all devices.
 const CHANGES: usize = 100_000;
-/// The number of documents that the mesh nodes write into.
+/// Number of documents that the devices write to.
 const DOCUMENTS: usize = 2_000;
-/// Times that the leader is killed.
+/// Number of times the leader is killed.
 const KILLS: usize = 12;
-/// The number of mesh nodes that write at once.
+/// Number of devices that write concurrently.
 const MESH_NODES: usize = 4;
-/// How long the stream may take to drain once the nodes have stopped writing.
+/// Timeout for the stream to drain after the devices stop writing.
 const DRAIN_LIMIT: Duration = Duration::from_secs(300);
 
 #[test]
-fn every_change_arrives_while_the_leader_is_killed_again_and_again() {
+fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut random = Random::announced("under fire");
@@ -60,7 +61,7 @@ fn every_change_arrives_while_the_leader_is_killed_again_and_again() {
                 server.restart().await;
             }
             let goal = journalled(&any).await + random.between(1_000, 6_000);
-            wait_for("journalled changes", DRAIN_LIMIT, || async {
+            wait_for("journaled changes", DRAIN_LIMIT, || async {
                 match journalled(&any).await {
                     now if now >= goal.min(CHANGES as u64 - 1) => Ok(()),
                     now => Err(format!("{now} of {goal}")),
@@ -108,23 +109,23 @@ fn every_change_arrives_while_the_leader_is_killed_again_and_again() {
         let mut bodies = BTreeMap::new();
         for (name, events) in [("file", &file), ("webhook", &webhook)] {
             check_sink(name, events, &expected, &mut bodies);
-            println!("{name}: {} repetitions", events.len() - CHANGES);
+            println!("{name}: {} duplicates", events.len() - CHANGES);
         }
         for (server, cutter, _) in &servers {
             let (name, events) = (server.kind.word(), server.events().await);
-            // A row is no copy of the event's bytes.
+            // A Postgres row is not a byte-for-byte copy of the event.
             let bodies =
                 if server.kind == Kind::Postgres { &mut BTreeMap::new() } else { &mut bodies };
             check_sink(&name, &events, &expected, bodies);
             println!(
-                "{name}: {} repetitions, {} lost answers",
+                "{name}: {} duplicates, {} lost responses",
                 events.len() - CHANGES,
                 cutter.cuts()
             );
-            assert!(cutter.cuts() > 0, "{name} lost no answer");
+            assert!(cutter.cuts() > 0, "no response from {name} was dropped");
             assert!(
                 server.kind == Kind::Kafka || events.len() == CHANGES,
-                "{name} shows repetitions"
+                "{name} contains duplicates"
             );
         }
         assert_eq!(receiver.rejected(), Vec::<String>::new(), "bad signatures");
@@ -133,7 +134,7 @@ fn every_change_arrives_while_the_leader_is_killed_again_and_again() {
 }
 
 #[test]
-fn nothing_of_a_mesh_node_that_dies_right_after_its_answer_is_missing() {
+fn no_acknowledged_change_is_lost_when_a_device_dies_right_after_the_ack() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut random = Random::announced("last words");
@@ -143,7 +144,7 @@ fn nothing_of_a_mesh_node_that_dies_right_after_its_answer_is_missing() {
             let mut field = Field::start_named(&any, &format!("fleet-{round}"), 1, 200, 20).await;
             field.begin_writing();
             let wanted = random.between(20, 150) as usize;
-            let answered = wait_for("answers", Duration::from_secs(90), || async {
+            let answered = wait_for("acks", Duration::from_secs(90), || async {
                 let answered = field.acknowledged();
                 let count: usize = answered.values().map(BTreeSet::len).sum();
                 if count >= wanted { Ok(answered) } else { Err(format!("{count} of {wanted}")) }
@@ -161,7 +162,7 @@ fn nothing_of_a_mesh_node_that_dies_right_after_its_answer_is_missing() {
             for (document, hashes) in &answered {
                 for hash in hashes {
                     let change = (document.clone(), hash.clone());
-                    assert!(have.contains(&change), "round {round}: {change:?} was answered");
+                    assert!(have.contains(&change), "round {round}: acked {change:?} is missing");
                 }
             }
             cluster.nodes[leader].start();
@@ -171,7 +172,7 @@ fn nothing_of_a_mesh_node_that_dies_right_after_its_answer_is_missing() {
     });
 }
 
-/// Starts a server of each kind behind a relay that loses answers, and returns the relay's port too.
+/// Starts a server of each kind behind a proxy that drops responses, and also returns the proxy's port.
 async fn start_servers() -> Vec<(Server, Cutter, u16)> {
     let mut servers = Vec::new();
     for kind in Kind::ALL {
@@ -192,7 +193,7 @@ async fn start_servers() -> Vec<(Server, Cutter, u16)> {
     servers
 }
 
-/// Creates a sink of every kind; returns their ids by name.
+/// Creates a sink of every kind, and returns their IDs by name.
 async fn create_sinks(
     any: &Api,
     receiver: &Receiver,
@@ -203,7 +204,7 @@ async fn create_sinks(
     let mut sinks: BTreeMap<_, _> = sinks.map(|(name, id)| (name.to_owned(), id)).collect();
     for (server, _, port) in servers {
         let sink_type = match server.kind {
-            // The nodes' configuration names these two servers.
+            // The addresses of these two servers come from the nodes' configuration.
             Kind::Kafka => json!({ "Kafka": { "topic": "peat.field" } }),
             Kind::Nats => json!({ "Nats": { "subject_prefix": "peat" } }),
             kind => kind.sink_type(*port),
@@ -214,9 +215,9 @@ async fn create_sinks(
     sinks
 }
 
-/// Sequence of the newest journalled event.
+/// Returns the sequence number of the newest journaled event.
 async fn journalled(any: &Api) -> u64 {
-    wait_for("the journal's end", Duration::from_secs(60), || async {
+    wait_for("the journal's head", Duration::from_secs(60), || async {
         let sinks = any.get_json("/orgs/acme/sinks").await?;
         let sink = sinks[0]["sink_id"].as_str().ok_or("no sink")?.to_owned();
         let cursor = any.get_json(&format!("/orgs/acme/sinks/{sink}/cursor")).await?;

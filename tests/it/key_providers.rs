@@ -1,4 +1,4 @@
-//! Real key providers: a sealed secret opens only in its own record (INV-7), and an outage stops
+//! Real key providers: a secret can only be decrypted in its own record (INV-7), and an outage blocks
 //! only work that needs a new data key.
 
 use std::time::{Duration, Instant};
@@ -35,7 +35,7 @@ fn binding() -> Binding<'static> {
     }
 }
 
-/// A ring that logs in at Vault with a token and has one of its keys.
+/// Returns a keyring that uses one Vault key and logs in with a token.
 fn vault_ring(vault: &key_servers::Vault, key: &str) -> Keyring {
     let settings = VaultSettings {
         address: vault.url.clone(),
@@ -46,40 +46,41 @@ fn vault_ring(vault: &key_servers::Vault, key: &str) -> Keyring {
             file: None,
         }),
     };
-    let vault = std::sync::Arc::new(Vault::new(settings).expect("the client is made"));
+    let vault = std::sync::Arc::new(Vault::new(settings).expect("a Vault client"));
     Keyring::new(vec![KeySource::Vault(TransitKey::new(vault, "transit", key))])
 }
 
-/// Checks the promises of every provider. `ring` makes a keyring with no cached data key; `wrong` has another key.
+/// Checks the guarantees that every provider must give. `ring` creates a keyring with no cached data key, and
+/// `wrong` has a different key.
 async fn keeps_its_promises(ring: &dyn Fn() -> Keyring, wrong: &Keyring) {
     let here = binding();
-    let sealed = ring().seal(&here, SECRET).await.expect("it is sealed");
+    let sealed = ring().seal(&here, SECRET).await.expect("it is encrypted");
     assert!(!sealed.windows(SECRET.len()).any(|window| window == SECRET));
-    assert_eq!(ring().open(&here, &sealed).await.expect("it opens").as_slice(), SECRET);
+    assert_eq!(ring().open(&here, &sealed).await.expect("it decrypts").as_slice(), SECRET);
     let refused = |what: String, opened: Result<Zeroizing<Vec<u8>>, KeyError>| match opened {
         Err(KeyError::Refused { .. } | KeyError::WrongKey { .. }) => {}
-        // The emulator says `AccessDenied` where AWS says `IncorrectKeyException`.
+        // The emulator returns `AccessDenied` instead of AWS's `IncorrectKeyException`.
         Err(KeyError::Unavailable(reason)) if reason.starts_with("AccessDenied") => {}
         Err(error) => panic!("{what}: {error}"),
-        Ok(_) => panic!("{what} was opened"),
+        Ok(_) => panic!("{what} was decrypted"),
     };
 
     let elsewhere = [
         ("rolled back", Binding { version: 3, ..here }),
         ("moved to another record", Binding { record: "beta", ..here }),
-        ("moved to another organisation", Binding { org: "other", ..here }),
+        ("moved to another organization", Binding { org: "other", ..here }),
         ("moved to another kind", Binding { kind: SecretKind::SinkCredentials, ..here }),
         ("taken to another cluster", Binding { seal_domain: [2; 16], ..here }),
     ];
     for (what, place) in elsewhere {
         refused(what.to_owned(), ring().open(&place, &sealed).await);
-        // A keyring that has cached the secret's data key must refuse too.
+        // A keyring that has cached the secret's data key must also reject it.
         let warm = ring();
-        warm.open(&here, &sealed).await.expect("it opens");
-        refused(format!("{what}, data key at hand"), warm.open(&place, &sealed).await);
+        warm.open(&here, &sealed).await.expect("it decrypts");
+        refused(format!("{what}, data key cached"), warm.open(&place, &sealed).await);
     }
     refused("wrong key".to_owned(), wrong.open(&here, &sealed).await);
-    // The header is in front, the tag at the end; each request costs the real provider's time.
+    // Sample lengths from the header through the trailing tag, because requests to a real provider are slow.
     let warm = ring();
     for at in (0..sealed.len()).filter(|at| at % 13 == 0 || *at > sealed.len() - 4) {
         refused(format!("first {at} bytes"), warm.open(&here, &sealed[..at]).await);
@@ -89,16 +90,16 @@ async fn keeps_its_promises(ring: &dyn Fn() -> Keyring, wrong: &Keyring) {
         damaged[at] ^= 1;
         refused(format!("flipped byte {at}"), warm.open(&here, &damaged).await);
     }
-    // Downgrades: to the version that is bound to nothing, and to none at all.
+    // Downgrade attempts: to the format version that has no binding, and to plaintext.
     let mut version_1 = sealed.clone();
     version_1[4] = 1;
     refused("version 1".to_owned(), ring().open(&here, &version_1).await);
-    let clear = Keyring::plaintext().seal(&here, SECRET).await.expect("it is written in clear");
-    refused("in clear".to_owned(), ring().open(&here, &clear).await);
+    let clear = Keyring::plaintext().seal(&here, SECRET).await.expect("it is stored in plaintext");
+    refused("plaintext".to_owned(), ring().open(&here, &clear).await);
 }
 
 #[test]
-fn a_key_on_the_node_keeps_the_promises_of_key_providers() {
+fn a_local_key_meets_the_key_provider_guarantees() {
     support::runtime().block_on(async {
         let ring = |byte: u8| Keyring::local(Kek::from_bytes(&[byte; 32]));
         keeps_its_promises(&|| ring(1), &ring(2)).await;
@@ -106,7 +107,7 @@ fn a_key_on_the_node_keeps_the_promises_of_key_providers() {
 }
 
 #[test]
-fn vault_transit_keeps_the_promises_of_key_providers() {
+fn vault_transit_meets_the_key_provider_guarantees() {
     support::runtime().block_on(async {
         let what = "the key provider vault, against a real server";
         let Some(vault) = key_servers::Vault::start(what).await else { return };
@@ -115,8 +116,8 @@ fn vault_transit_keeps_the_promises_of_key_providers() {
         }
         keeps_its_promises(&|| vault_ring(&vault, "one"), &vault_ring(&vault, "two")).await;
 
-        // A version that the server no longer decrypts is gone, although the key is there.
-        let sealed = vault_ring(&vault, "one").seal(&binding(), SECRET).await.expect("sealed");
+        // A key version that the server no longer decrypts is unusable, even though the key exists.
+        let sealed = vault_ring(&vault, "one").seal(&binding(), SECRET).await.expect("encrypted");
         vault.call(Method::POST, "transit/keys/one/rotate", json!({})).await;
         let minimum = json!({ "min_decryption_version": 2 });
         vault.call(Method::POST, "transit/keys/one/config", minimum).await;
@@ -125,7 +126,7 @@ fn vault_transit_keeps_the_promises_of_key_providers() {
 
         // A deleted key must not count as an outage, during which cached data keys stay in use for a day.
         let ring = vault_ring(&vault, "two");
-        let sealed = ring.seal(&binding(), SECRET).await.expect("sealed");
+        let sealed = ring.seal(&binding(), SECRET).await.expect("encrypted");
         let allowed = json!({ "deletion_allowed": true });
         vault.call(Method::POST, "transit/keys/two/config", allowed).await;
         vault.call(Method::DELETE, "transit/keys/two", json!({})).await;
@@ -142,7 +143,7 @@ fn vault_transit_keeps_the_promises_of_key_providers() {
     });
 }
 
-/// ARNs of two keys; set in the process that uses them.
+/// The variable that passes the ARNs of two keys to the child process.
 #[cfg(feature = "aws-kms")]
 const KMS_KEYS: &str = "PEAT_TEST_KMS_KEYS";
 
@@ -159,7 +160,7 @@ fn aws_kms_keeps_the_promises_of_key_providers() {
         let what = "the key provider aws-kms, against an emulator that encrypts";
         let Some(kms) = key_servers::Kms::start(what).await else { return };
         let keys = format!("{},{}", kms.make_key().await, kms.make_key().await);
-        // AWS' library reads the variables of the process, which tests may share, so this test runs in a child.
+        // The AWS SDK reads the process environment, which tests may share, so this test runs in a child process.
         let name = "key_providers::aws_kms_keeps_the_promises_of_key_providers";
         let mut test = std::process::Command::new(std::env::current_exe().expect("this test"));
         test.args(["--exact", name, "--nocapture"]).env(KMS_KEYS, keys).envs(kms.variables());
@@ -168,18 +169,18 @@ fn aws_kms_keeps_the_promises_of_key_providers() {
     });
 }
 
-/// The data key under which the earlier gateway sealed the genesis of [`imported`].
+/// The data key with which the legacy gateway encrypted the genesis in [`imported`].
 const OLD_DATA_KEY: [u8; 32] = [6; 32];
 
-/// Seals a genesis as the earlier single-node gateway did, with `wrapped_key` as its wrapped data key, and imports it
-/// into a node with these variables.
+/// Encrypts a genesis like the legacy single-node gateway, with `wrapped_key` as its wrapped data key, and
+/// imports it into a node started with these variables.
 async fn imported(wrapped_key: &[u8], variables: Vec<(&str, String)>) {
     let genesis = Genesis::create("field", Policy::Controlled, 5, Zeroizing::new([7; 32]));
     let genesis = genesis.expect("a genesis");
     let nonce = [9; 12];
     let sealed = Aes256Gcm::new((&OLD_DATA_KEY).into())
         .encrypt(&Nonce::from(nonce), genesis.encode().as_slice())
-        .expect("it is sealed");
+        .expect("it is encrypted");
     let wrapped_bytes = u16::try_from(wrapped_key.len()).expect("a short one").to_le_bytes();
     let stored = [b"PENV\x01".as_slice(), &wrapped_bytes, wrapped_key, &nonce, &sealed].concat();
 
@@ -196,17 +197,17 @@ async fn imported(wrapped_key: &[u8], variables: Vec<(&str, String)>) {
     let create = ["formation", "create", "field", "--org", "acme", "--genesis-file", file];
     let made = support::cli::run(&[&create[..], &["--url", &url, "-o", "json"]].concat()).json();
     assert_eq!(made["mesh_id"], genesis.mesh_id());
-    // The genesis is under the cluster's own key now, and opens.
+    // The genesis has been re-encrypted with the cluster's own key, and can be decrypted.
     api.read("/orgs/acme/formations/field/credentials").await;
 }
 
 #[test]
-fn a_genesis_that_the_earlier_gateway_sealed_with_vault_is_taken_over() {
+fn a_genesis_that_the_legacy_gateway_encrypted_with_vault_is_imported() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let what = "taking over a genesis that Vault's Transit engine sealed";
+        let what = "importing a genesis encrypted with Vault's Transit engine";
         let Some(vault) = key_servers::Vault::start(what).await else { return };
-        // The earlier gateway's key isn't derived, so the key can open but not seal here.
+        // The legacy gateway's key isn't derived, so this gateway can use it to decrypt but not to encrypt.
         vault.call(Method::POST, "transit/keys/peat-gateway", json!({})).await;
         vault.make_key("peat-gateway-2").await;
         let plaintext = json!({ "plaintext": STANDARD.encode(OLD_DATA_KEY) });
@@ -226,10 +227,10 @@ fn a_genesis_that_the_earlier_gateway_sealed_with_vault_is_taken_over() {
 
 #[test]
 #[cfg(feature = "aws-kms")]
-fn a_genesis_that_the_earlier_gateway_sealed_with_aws_kms_is_taken_over() {
+fn a_genesis_that_the_legacy_gateway_encrypted_with_aws_kms_is_imported() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let what = "taking over a genesis that AWS KMS sealed, against an emulator that encrypts";
+        let what = "importing a genesis encrypted with AWS KMS, against an emulator";
         let Some(kms) = key_servers::Kms::start(what).await else { return };
         let arn = kms.make_key().await;
         let plaintext = json!({ "KeyId": arn, "Plaintext": STANDARD.encode(OLD_DATA_KEY) });
@@ -242,22 +243,22 @@ fn a_genesis_that_the_earlier_gateway_sealed_with_aws_kms_is_taken_over() {
     });
 }
 
-/// Creates a formation once.
+/// Sends one request to create a formation, without retrying.
 async fn create_formation(api: &Api, app: &str) -> (u16, Value) {
     let body = json!({ "app_id": app });
     let answer = api.send(Method::POST, "/orgs/acme/formations", Some(&body), &[]).await;
-    let answer = answer.expect("the node answers");
+    let answer = answer.expect("the node responds");
     (answer.status, answer.json())
 }
 
 #[test]
-fn an_outage_of_vault_stops_only_what_needs_a_new_key_and_no_failover() {
+fn a_vault_outage_blocks_only_work_that_needs_a_new_key_and_not_failover() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let what = "an outage of the key provider under three nodes";
+        let what = "a key provider outage in a three-node cluster";
         let Some(vault) = key_servers::Vault::start(what).await else { return };
         vault.make_key("peat-gateway").await;
-        // Short enough to be renewed several times meanwhile.
+        // Short enough that the token is renewed several times during the test.
         let (role, secret) = vault.make_role("9s").await;
         let mut cluster = Cluster::prepare(3);
         for node in &mut cluster.nodes {
@@ -276,7 +277,7 @@ fn an_outage_of_vault_stops_only_what_needs_a_new_key_and_no_failover() {
             "credentials": { "bearer_token": "very-secret-token" }
         });
         any.create("/orgs/acme/sinks", &sink).await;
-        // Every node gets the data keys that a leader needs, without being asked for them.
+        // Every node prefetches the data keys that it would need as the leader.
         for position in 0..3 {
             let api = cluster.api(position);
             wait_for("data keys on every node", LIMIT, || async {
@@ -290,7 +291,7 @@ fn an_outage_of_vault_stops_only_what_needs_a_new_key_and_no_failover() {
         }
 
         vault.freeze();
-        // The first request waits for the provider, the following ones don't.
+        // The first request waits for the provider, and later ones fail fast.
         let began = Instant::now();
         for number in 0..20 {
             let (status, problem) =
@@ -299,8 +300,8 @@ fn an_outage_of_vault_stops_only_what_needs_a_new_key_and_no_failover() {
         }
         assert!(began.elapsed() < Duration::from_secs(20), "every request waited for the provider");
         let formations = any.read("/orgs/acme/formations").await;
-        assert_eq!(formations.as_array().map(Vec::len), Some(1), "nothing happened");
-        // Writes that need no key, and secrets whose data key is at hand, go on.
+        assert_eq!(formations.as_array().map(Vec::len), Some(1), "no formation was created");
+        // Writes that need no key still work, and so do secrets whose data key is cached.
         let renamed = json!({ "display_name": "Acme Rescue" });
         assert_eq!(any.patch_once("/orgs/acme", &renamed).await, support::api::Written::Done);
         any.read("/orgs/acme/formations/alpha/credentials").await;
@@ -311,7 +312,7 @@ fn an_outage_of_vault_stops_only_what_needs_a_new_key_and_no_failover() {
         let down = "peat_key_provider_available{key=\"vault:transit/peat-gateway\"} 0";
         assert!(metrics.contains(down), "{metrics}");
 
-        // The next leader has cached the data keys, and so observes and delivers.
+        // The next leader has the data keys cached, so it can observe and deliver.
         let leader = cluster.leader().await;
         cluster.nodes[leader].kill();
         let next = cluster.leader().await;
@@ -336,7 +337,7 @@ fn an_outage_of_vault_stops_only_what_needs_a_new_key_and_no_failover() {
 }
 
 #[test]
-fn a_configuration_that_needs_a_provider_s_server_says_what_is_missing() {
+fn a_configuration_that_needs_a_provider_s_server_reports_what_is_missing() {
     let mut check = command();
     check.args(["config", "check"]).env("PEAT_KEY_PROVIDER", "vault");
     let ended = support::cli::finish(check);

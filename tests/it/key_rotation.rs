@@ -1,4 +1,4 @@
-//! All secrets move to another key while the cluster runs; nothing is unreadable in between (INV-7).
+//! All secrets are rewrapped with a new key while the cluster runs, and stay readable throughout (INV-7).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -15,10 +15,10 @@ use crate::support::{self, wait_for};
 
 const LIMIT: Duration = Duration::from_secs(90);
 const NEW_KEK: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
-/// Formations whose genesis moves.
+/// Number of formations whose genesis is rewrapped.
 const FORMATIONS: usize = 60;
 
-/// Restarts the nodes one after another, each with what `change` sets.
+/// Performs a rolling restart, applying `change` to each node.
 async fn roll(cluster: &mut Cluster, change: impl Fn(&mut support::cluster::NodeProcess)) {
     for position in 0..cluster.nodes.len() {
         let node = &mut cluster.nodes[position];
@@ -40,7 +40,7 @@ fn urls(cluster: &Cluster) -> String {
     cluster.nodes.iter().map(|node| node.url()).collect::<Vec<_>>().join(",")
 }
 
-/// Reads secrets without a pause, and counts.
+/// Reads secrets continuously and counts the successes.
 struct Readers {
     stop: Arc<AtomicBool>,
     opened: Arc<AtomicUsize>,
@@ -48,7 +48,7 @@ struct Readers {
 }
 
 impl Readers {
-    /// Starts a reader at each node. A node may be down or without a leader; a secret that doesn't open is a failure.
+    /// Starts a reader for each node. A node may be down or leaderless, but a decryption error fails the test.
     fn start(cluster: &Cluster) -> Self {
         let (stop, opened) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
         let tasks = (0..cluster.nodes.len()).map(|position| {
@@ -79,9 +79,9 @@ impl Readers {
     async fn stop(self) {
         self.stop.store(true, Ordering::Relaxed);
         for task in self.tasks {
-            task.await.expect("every secret could be read at every moment");
+            task.await.expect("every secret stayed readable");
         }
-        assert!(self.opened.load(Ordering::Relaxed) > FORMATIONS, "hardly anything was read");
+        assert!(self.opened.load(Ordering::Relaxed) > FORMATIONS, "too few reads succeeded");
     }
 }
 
@@ -109,10 +109,10 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
         }
         let before = any.read("/cluster/keys").await;
         let urls = urls(&cluster);
-        // Nobody has another key yet.
+        // No node has a second key yet.
         assert!(run(&urls, &["keys", "rotate"]).failed(4).contains("PEAT_KEK_PREVIOUS"));
 
-        // Only one node has the new key, so sealing goes on with the old key.
+        // Only one node has the new key, so the cluster keeps encrypting with the old key.
         let both = |node: &mut support::cluster::NodeProcess| {
             node.set("PEAT_KEK", NEW_KEK);
             node.set("PEAT_KEK_PREVIOUS", KEK);
@@ -134,7 +134,7 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
         .await;
         assert_eq!(any.read("/cluster/keys").await["sealing"], before["sealing"]);
 
-        // A node that has lost the old key too early must not run, let alone lead, while secrets need it.
+        // A node whose old key was removed too early must not run, let alone lead, while secrets still need it.
         let early = (cluster.leader().await + 1) % 3;
         let begun =
             run(&urls, &["keys", "rotate", "--rate", "5", "--no-wait", "-o", "json"]).json();
@@ -151,26 +151,26 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
         cluster.wait_ready().await;
 
         let readers = Readers::start(&cluster);
-        wait_for("a part to be moved", LIMIT, || async {
+        wait_for("some secrets to be rewrapped", LIMIT, || async {
             let moved = rewrap(&any).await?["rewrapped"].as_u64();
             if moved > Some(0) { Ok(()) } else { Err(format!("{moved:?}")) }
         })
         .await;
         let leader = cluster.leader().await;
         cluster.nodes[leader].kill();
-        let after = wait_for("the next leader to go on", LIMIT, || async {
+        let after = wait_for("the next leader to resume", LIMIT, || async {
             let left = Api::new(vec![cluster.nodes[(leader + 1) % 3].url()]);
             let now = rewrap(&left).await?;
             let done = now["rewrapped"].as_u64() == Some(FORMATIONS as u64);
             if done { Ok(now) } else { Err(now.to_string()) }
         })
         .await;
-        assert_eq!(after["began_at"], begun["began_at"], "it went on, it didn't begin again");
+        assert_eq!(after["began_at"], begun["began_at"], "the rewrap must resume, not restart");
         cluster.nodes[leader].start();
-        // A formation that is created now is sealed with the new key.
+        // A formation created at this point is encrypted with the new key.
         any.create("/orgs", &json!({ "org_id": "late", "display_name": "Late" })).await;
         any.create("/orgs/late/formations", &json!({ "app_id": "late" })).await;
-        let finished = wait_for("its end", LIMIT, || async {
+        let finished = wait_for("the rewrap to finish", LIMIT, || async {
             let now = rewrap(&any).await?;
             if now["state"] == "finished" { Ok(now) } else { Err(now.to_string()) }
         })
@@ -194,9 +194,9 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
     });
 }
 
-/// One node that moves from provider to provider, with `migrate-keys` and a restart before each.
+/// One node migrates through the providers, with a restart and `migrate-keys` for each.
 #[test]
-fn secrets_move_between_providers_and_each_former_one_can_be_taken_away() {
+fn secrets_move_between_providers_and_each_previous_one_can_be_removed() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let what = "moving secrets between providers";
@@ -267,7 +267,7 @@ fn secrets_move_between_providers_and_each_former_one_can_be_taken_away() {
             let sealing = api.read("/cluster/keys").await["sealing"].clone();
             assert!(sealing.as_str().is_some_and(|key| key.starts_with(expected)), "{sealing}");
 
-            // The former provider goes away.
+            // Remove the previous provider.
             let node = &mut cluster.nodes[0];
             node.stop();
             former.iter().for_each(|name| node.unset(name));

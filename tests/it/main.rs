@@ -1,11 +1,11 @@
-//! Whole-gateway tests: real processes, a real broker, real mesh nodes over real QUIC, on loopback.
+//! End-to-end tests on loopback: real processes, a real broker, and real devices over real QUIC.
 //!
-//! A file per behaviour. `cargo-nextest` runs several tests at once, each in its own process, so a test must claim every
-//! port that its servers bind. Under `cargo test`, heavy scenarios take turns by [`support::alone`].
-//! `docs/testing.md` says which servers are real.
+//! There is one file per behavior. `cargo-nextest` runs tests concurrently, each in its own process, so a test
+//! must reserve every port that its servers bind. Under `cargo test`, heavy scenarios are serialized by
+//! [`support::alone`]. `docs/testing.md` lists which servers are real.
 
-#![expect(unreachable_pub, reason = "one crate: `pub` says what scenarios use of the support")]
-#![expect(clippy::print_stdout, reason = "seeds and progress belong into the output of a test run")]
+#![expect(unreachable_pub, reason = "`pub` marks the support items that scenarios use")]
+#![expect(clippy::print_stdout, reason = "seeds and progress belong in the test output")]
 
 mod access;
 mod acknowledgement;

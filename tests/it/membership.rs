@@ -1,4 +1,4 @@
-//! Growing, shrinking and repairing a cluster of real processes, and the pages that say how.
+//! Growing, shrinking and repairing a cluster of real processes, and the pages that document it.
 
 use std::path::Path;
 use std::process::Command;
@@ -12,10 +12,10 @@ use crate::support::cluster::{Cluster, command};
 use crate::support::load::Load;
 use crate::support::{self, wait_for};
 
-/// How long a change of members may take on a busy machine.
+/// Timeout for a membership change, sized for a busy machine.
 const CHANGE_LIMIT: Duration = Duration::from_secs(60);
 
-/// Waits until a node that answers sees so many voters, all reachable, and a leader.
+/// Waits until a responding node reports a leader and exactly `count` members, all reachable voters.
 async fn wait_voters(api: &support::api::Api, count: usize) -> Value {
     wait_for(&format!("{count} voters"), CHANGE_LIMIT, || async {
         let cluster = api.get_json("/cluster").await?;
@@ -72,7 +72,7 @@ fn three_grow_to_five_and_shrink_again_under_load_and_nothing_acknowledged_is_lo
             assert_eq!(again.code(), Some(78), "{}", cluster.nodes[place].log_tail());
         }
         let before = load.acknowledged();
-        wait_for("writes to go on", CHANGE_LIMIT, || async {
+        wait_for("writes to continue", CHANGE_LIMIT, || async {
             if load.acknowledged() > before { Ok(()) } else { Err(before) }
         })
         .await;
@@ -121,7 +121,7 @@ fn restored_cluster_of_one_grows_by_joins_and_every_new_node_has_everything() {
             wait_voters(&restored, place + 1).await;
         }
         cluster.wait_equal().await;
-        // The new nodes are a quorum without the node that was restored.
+        // The new nodes form a quorum without the restored node.
         cluster.nodes[0].kill();
         let joined = support::api::Api::new(vec![cluster.nodes[1].url(), cluster.nodes[2].url()]);
         assert_eq!(joined.read("/orgs").await, before);
@@ -130,7 +130,7 @@ fn restored_cluster_of_one_grows_by_joins_and_every_new_node_has_everything() {
 }
 
 #[test]
-fn order_with_an_old_tag_gets_412_and_changes_nothing() {
+fn membership_change_with_a_stale_etag_gets_412_and_changes_nothing() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let cluster = Cluster::start_calm(3).await;
@@ -151,7 +151,7 @@ fn order_with_an_old_tag_gets_412_and_changes_nothing() {
 }
 
 #[test]
-fn page_on_making_a_cluster_runs_as_written() {
+fn page_on_bootstrapping_a_cluster_runs_as_written() {
     run_page("bootstrap.md");
 }
 
@@ -170,20 +170,20 @@ fn page_on_replacing_a_node_runs_as_written() {
     run_page("replace.md");
 }
 
-/// Runs the commands of a page's console blocks in one shell, in a network namespace of their own.
+/// Runs the commands in a page's console blocks in one shell, in a separate network namespace.
 fn run_page(page: &str) {
     let directory = tempfile::tempdir().expect("a directory");
     run_page_in(page, directory.path(), &[("PEAT_PROMOTE_AFTER_MS", "1000")]);
 }
 
-/// Runs a page's commands in a directory that holds what the page takes for granted, with these
-/// variables.
+/// Runs a page's commands with these environment variables, in a directory that contains the page's
+/// prerequisites.
 pub fn run_page_in(page: &str, directory: &Path, environment: &[(&str, &str)]) {
     let _alone = support::alone();
     let path = support::root().join("docs/operations").join(page);
     let text = std::fs::read_to_string(path).expect("the page");
     let commands = commands_of(&text);
-    assert!(commands.lines().count() > 10, "only few commands were found in {page}:\n{commands}");
+    assert!(commands.lines().count() > 10, "too few commands were found in {page}:\n{commands}");
     let script = format!(
         "set -eu -o pipefail\nip link set lo up\ntrap 'kill $(jobs -p) 2>/dev/null || true; wait || true' EXIT\nset -x\n{commands}"
     );
@@ -215,7 +215,7 @@ pub fn run_page_in(page: &str, directory: &Path, environment: &[(&str, &str)]) {
     };
     assert!(
         ended.status.success(),
-        "{page} ended with {}:\n{}\n{}\n{}",
+        "{page} exited with {}:\n{}\n{}\n{}",
         ended.status,
         String::from_utf8_lossy(&ended.stdout),
         String::from_utf8_lossy(&ended.stderr),
@@ -223,7 +223,7 @@ pub fn run_page_in(page: &str, directory: &Path, environment: &[(&str, &str)]) {
     );
 }
 
-/// The lines after `$ ` and `> ` of all console blocks.
+/// Returns the lines that start with `$ ` or `> ` in all console blocks, without that prefix.
 fn commands_of(page: &str) -> String {
     let mut inside = false;
     let mut commands = String::new();
@@ -242,7 +242,7 @@ fn commands_of(page: &str) -> String {
 }
 
 #[test]
-fn command_verbs_name_nodes_and_end_with_codes_that_say_what_happened() {
+fn cluster_commands_accept_node_names_and_exit_with_specific_codes() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let cluster = Cluster::start_calm(3).await;

@@ -1,5 +1,5 @@
-//! Enrolment over the mesh's own protocol: a device without any secret gets into a mesh through whichever
-//! gateway node leads, and syncs.
+//! Enrollment over the mesh protocol: a device without the formation secret joins a mesh through whichever
+//! gateway node is the leader, and syncs.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -19,9 +19,9 @@ use crate::support::cli::{self, text};
 use crate::support::cluster::{Cluster, command};
 use crate::support::{self, now_ms, ports, wait_for};
 
-/// For this many ms after a revocation, changes that were under way may still be stored.
+/// In-flight changes may still be stored for this many milliseconds after a revocation.
 const CUT_OFF_WITHIN_MS: u64 = 1_000;
-/// How long a device may take to be in the mesh, a change of leader included.
+/// Timeout for a device to join the mesh, including a leader change.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A `mesh-node` process, which is killed when this value is dropped.
@@ -30,7 +30,7 @@ struct Device {
 }
 
 impl Device {
-    /// Starts `mesh-node` as a person would, with a token and without credentials. It also dials `peer`.
+    /// Starts `mesh-node` as a user would, with a token and without credentials. It also dials `peer`.
     fn start(
         name: &str,
         enroll: &[String],
@@ -50,17 +50,17 @@ impl Device {
         Self { process: spawn(command) }
     }
 
-    /// Ends the device as an operator does, and returns whether it ended well.
+    /// Stops the device with SIGTERM, and returns whether it exited successfully.
     fn stop(mut self) -> bool {
         let process = Pid::from_child(&self.process);
-        kill_process(process, Signal::TERM).expect("the device is told to end");
-        self.process.wait().expect("the device ends").success()
+        kill_process(process, Signal::TERM).expect("SIGTERM is sent");
+        self.process.wait().expect("the device exits").success()
     }
 }
 
 impl Drop for Device {
     fn drop(&mut self) {
-        // The process may have ended by itself.
+        // The process may have already exited.
         drop(self.process.kill());
         drop(self.process.wait());
     }
@@ -70,7 +70,7 @@ fn spawn(mut command: Command) -> Child {
     command.stdout(Stdio::null()).stdin(Stdio::null()).spawn().expect("the device starts")
 }
 
-/// Waits until a write of the device reaches a mesh node that demands one of these certificates.
+/// Waits until one of the device's writes reaches a peer that requires one of these certificates.
 async fn is_let_in(
     device: &str,
     certified: CertificateBundle,
@@ -88,7 +88,7 @@ async fn is_let_in(
     strict.stop().await;
 }
 
-/// Waits until the gateway has something that this device wrote after a time, Unix ms.
+/// Waits until the gateway has a write from this device that is later than `after` (Unix ms).
 async fn has_synced(api: &Api, device: &str, after: u64) {
     let path = "/orgs/acme/formations/field/documents?limit=1000";
     wait_for("a document of the device", PATIENCE, || async {
@@ -104,7 +104,7 @@ async fn has_synced(api: &Api, device: &str, after: u64) {
 }
 
 #[test]
-fn a_device_enrols_over_the_mesh_with_a_token_and_syncs_whoever_leads() {
+fn a_device_enrolls_over_the_mesh_with_a_token_and_syncs_with_any_leader() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
@@ -118,7 +118,7 @@ fn a_device_enrols_over_the_mesh_with_a_token_and_syncs_whoever_leads() {
         let directory = tempfile::tempdir().expect("a directory");
         let token_file = directory.path().join("token");
         std::fs::write(&token_file, token["token"].as_str().expect("a token")).expect("written");
-        // All nodes have one endpoint id in the mesh; the leader answers.
+        // All nodes share one endpoint ID in the mesh, and only the leader responds.
         let url = cluster.nodes[0].url();
         let id = cli::run(&["formation", "gateway", "field", "--org", "acme", "--url", &url]);
         let addresses: Vec<String> = cluster
@@ -142,7 +142,7 @@ fn a_device_enrols_over_the_mesh_with_a_token_and_syncs_whoever_leads() {
         let mut bundle = CertificateBundle::new([issuer]);
         bundle.add(certificate, now).expect("mesh nodes trust it");
         let trusted = bundle.validate_node_id("unit-1", now).expect("it is valid");
-        // The token decides, not the device.
+        // The token determines the claims, not the device.
         assert_eq!(trusted.claims().tier, Tier::Regional);
         assert_eq!(trusted.claims().permissions, Permissions::default());
         let secret = std::fs::read(directory.path().join("unit-1/formation.secret"));
@@ -154,15 +154,15 @@ fn a_device_enrols_over_the_mesh_with_a_token_and_syncs_whoever_leads() {
         let second = start("unit-2");
         has_synced(&api, "unit-2", 0).await;
 
-        // The token is used up: a third device is refused and says so.
+        // The token is used up, so a third device is rejected and exits with an error.
         let mut third = start("unit-3");
-        let ended = wait_for("the refusal", PATIENCE, || {
-            let ended = third.process.try_wait().expect("it is asked").ok_or("it runs");
+        let ended = wait_for("the rejection", PATIENCE, || {
+            let ended = third.process.try_wait().expect("its status").ok_or("still running");
             async move { ended }
         });
         assert_eq!(ended.await.code(), Some(5));
 
-        // A restarted device keeps its enrolment without asking a gateway.
+        // A restarted device keeps its enrollment without contacting a gateway.
         assert!(first.stop());
         let (stopped, again) = (now_ms(), start("unit-1"));
         has_synced(&api, "unit-1", stopped).await;
@@ -172,7 +172,7 @@ fn a_device_enrols_over_the_mesh_with_a_token_and_syncs_whoever_leads() {
     });
 }
 
-/// When the gateway last took something that this device wrote, Unix ms.
+/// Returns when the gateway last accepted a write from this device, in Unix ms.
 async fn last_taken(api: &Api, device: &str) -> u64 {
     let documents = api.read("/orgs/acme/formations/field/documents?limit=1000").await;
     let documents = documents.as_array().expect("a list").iter();
@@ -182,7 +182,7 @@ async fn last_taken(api: &Api, device: &str) -> u64 {
 }
 
 #[test]
-fn a_revoked_device_is_cut_off_whoever_leads_and_nodes_without_certificates_need_a_setting() {
+fn a_revoked_device_is_cut_off_under_any_leader_and_uncertified_devices_need_a_setting() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
@@ -202,7 +202,7 @@ fn a_revoked_device_is_cut_off_whoever_leads_and_nodes_without_certificates_need
             .collect();
         let directory = tempfile::tempdir().expect("a directory");
 
-        // An older node, which has the formation's secret and no certificate.
+        // An existing device that has the formation secret but no certificate.
         let secret = directory.path().join("credentials");
         let shown = credentials["credentials"].as_str().expect("credentials");
         std::fs::write(&secret, shown).expect("written");
@@ -226,7 +226,7 @@ fn a_revoked_device_is_cut_off_whoever_leads_and_nodes_without_certificates_need
             Device::start("lost", &addresses, &addresses[0], mesh, directory.path(), &token_file);
         has_synced(&api, "lost", 0).await;
 
-        // Now the formation has certificates. The older node stays, and a new one without is rejected.
+        // The formation now has certificates. The existing device stays, but a new uncertified one is rejected.
         has_synced(&api, "older", now_ms() + 2 * CUT_OFF_WITHIN_MS).await;
         let newer = uncertified("newer");
         wait_for("the rejection of the new node", PATIENCE, || async {
@@ -240,14 +240,14 @@ fn a_revoked_device_is_cut_off_whoever_leads_and_nodes_without_certificates_need
         api.patch(field, &changed).await;
         let shown = api.read(field).await;
         assert_eq!(shown["enrollment"]["mesh_access"], "secret");
-        assert_eq!(shown["enrollment"]["shares_secret"], true, "what isn't named stays");
+        assert_eq!(shown["enrollment"]["shares_secret"], true, "omitted settings are preserved");
         has_synced(&api, "newer", 0).await;
 
         let revocation = json!({"reason": "not returned"});
         api.create(&format!("{field}/certificates/lost/revoke"), &revocation).await;
         let revoked = now_ms();
         for is_new_leader in [false, true] {
-            // Once later changes of the older node have arrived, changes of the revoked device would have too.
+            // Once later changes from the existing device arrive, any from the revoked device would have too.
             has_synced(&api, "older", now_ms() + 2 * CUT_OFF_WITHIN_MS).await;
             let last = last_taken(&api, "lost").await;
             assert!(last <= revoked + CUT_OFF_WITHIN_MS, "{} ms later", last - revoked);

@@ -1,5 +1,5 @@
-//! Overload: a flooding organisation is refused while other organisations are served, and a slow
-//! follower slows no client (INV-11).
+//! Overload: a flooding organization is throttled while other organizations are served, and a slow
+//! follower doesn't slow down clients (INV-11).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +13,7 @@ use crate::support::cluster::Cluster;
 use crate::support::steady::Steady;
 use crate::support::{self, wait_for};
 
-/// What one organisation's writers saw.
+/// The results seen by one organization's writers.
 #[derive(Default)]
 struct Outcomes {
     accepted: Vec<Duration>,
@@ -36,7 +36,7 @@ impl Outcomes {
     }
 }
 
-/// Writes to one organisation until told to stop; a refusal is followed by a short pause.
+/// Writes to one organization until stopped, pausing briefly after each 429.
 async fn write(api: Api, org: &'static str, running: Arc<AtomicBool>) -> Outcomes {
     let (path, mut outcomes) = (format!("/orgs/{org}"), Outcomes::default());
     let mut number = 0;
@@ -58,7 +58,7 @@ async fn write(api: Api, org: &'static str, running: Arc<AtomicBool>) -> Outcome
     outcomes
 }
 
-/// Runs that many writers of an organisation until `running` ends.
+/// Runs `count` writers for an organization until `running` is cleared.
 async fn writers(
     api: &Api,
     org: &'static str,
@@ -75,7 +75,7 @@ async fn writers(
 }
 
 #[test]
-fn an_organization_that_floods_is_refused_its_excess_and_another_is_served_meanwhile() {
+fn a_flooding_organization_is_throttled_while_another_is_served() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(3);
@@ -104,7 +104,7 @@ fn an_organization_that_floods_is_refused_its_excess_and_another_is_served_meanw
         let (_, mut alone) = run(0, Duration::from_secs(3)).await;
         let (mut flood, mut quiet) = run(200, Duration::from_secs(8)).await;
         println!(
-            "quiet alone: {} at a median of {:?}; beside the flood: {} at {:?}; flood: {} at {:?}, {} refused",
+            "quiet alone: {} at a median of {:?}; during the flood: {} at {:?}; flood: {} at {:?}, {} rejected",
             alone.accepted.len(),
             alone.median(),
             quiet.accepted.len(),
@@ -115,10 +115,10 @@ fn an_organization_that_floods_is_refused_its_excess_and_another_is_served_meanw
         );
         assert!(quiet.refused == 0 && quiet.other.is_empty(), "{:?}", quiet.other);
         assert!(flood.other.is_empty(), "{:?}", flood.other);
-        assert!(flood.refused > 0, "200 writers are more than 12 places and 100 that wait");
+        assert!(flood.refused > 0, "200 writers exceed 12 permits plus 100 queue slots");
         assert_eq!(flood.without_retry_after, 0);
-        assert!(!flood.accepted.is_empty(), "what is left is the flood's");
-        // Each write of the flood stands in its own queue; the quiet organisation passes it.
+        assert!(!flood.accepted.is_empty(), "the flood gets the remaining capacity");
+        // The flood's writes wait in their organization's queue, which the quiet organization bypasses.
         assert!(
             quiet.median() * 2 < flood.median(),
             "quiet {:?}, flood {:?}",
@@ -130,15 +130,15 @@ fn an_organization_that_floods_is_refused_its_excess_and_another_is_served_meanw
     });
 }
 
-/// Resident memory of a process, KiB.
+/// Returns a process's resident memory, in KiB.
 fn resident_kib(process: u32) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).expect("it runs");
     let line = status.lines().find(|line| line.starts_with("VmRSS:")).expect("a resident size");
     line.split_whitespace().nth(1).and_then(|kib| kib.parse().ok()).expect("a number")
 }
 
-/// Most that a leader may grow by while a follower is away, KiB. Buffers to it are a few MiB; the rest is the
-/// store's own caches filling up.
+/// Maximum growth of the leader's memory while a follower is frozen, in KiB. Replication buffers account for
+/// a few MiB; the rest is the store's caches filling up.
 const GROWTH_KIB_MAX: u64 = 200 << 10;
 
 #[test]

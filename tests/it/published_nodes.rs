@@ -1,4 +1,4 @@
-//! Mesh nodes with the habits of published ones, and a cluster whose leaders come and go.
+//! Devices that behave like released peat-mesh versions, against a cluster whose leader changes.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -20,22 +20,22 @@ use serde_json::{Value, json};
 use crate::support::cluster::Cluster;
 use crate::support::{self, deliveries, ports, wait_for};
 
-/// How long anything may take, a change of leader and a dead connection included.
+/// Timeout for any step, including a leader change and the expiry of a dead connection.
 const PATIENCE: Duration = Duration::from_secs(90);
-/// How long the node believes in a dead connection: long enough for the next leader to link first. Published ones take
-/// twice as long.
+/// How long the device keeps a dead connection: long enough for the next leader to connect first. Released
+/// versions wait twice as long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
-/// The longest pause in delivery when a node drops the new leader's connection.
+/// Maximum pause in delivery when a device drops the new leader's connection.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
-/// The name under which gateways join meshes unless they are told another.
+/// The default name under which gateways join meshes.
 const GATEWAY_NAME: &str = "peat-gateway";
 
 fn put(node: &MeshNode, key: &str) {
     let Value::Object(fields) = json!({ "name": key }) else { unreachable!("an object") };
-    node.write(&Change::Put { key: key.to_owned(), fields }).expect("the node takes its change");
+    node.write(&Change::Put { key: key.to_owned(), fields }).expect("the write succeeds");
 }
 
-/// Waits until an event of a document is in the file sink.
+/// Waits until the file sink contains an event for a document.
 async fn is_delivered(sinks: &Path, key: &str) {
     wait_for(&format!("{key} in the sink"), PATIENCE, || async {
         let lines = deliveries::file_lines(sinks);
@@ -59,7 +59,7 @@ async fn create_with_sink(cluster: &Cluster) {
 }
 
 #[test]
-fn node_that_forgets_the_new_leader_s_connection_with_the_dead_one_is_heard_again() {
+fn node_that_forgets_the_new_leader_s_connection_with_the_dead_one_resumes_syncing() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
@@ -92,7 +92,7 @@ fn node_that_forgets_the_new_leader_s_connection_with_the_dead_one_is_heard_agai
 }
 
 #[test]
-fn devices_find_their_formation_at_the_same_port_whoever_leads() {
+fn devices_find_their_formation_at_the_same_port_under_any_leader() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let cluster = Cluster::start(3).await;
@@ -138,7 +138,7 @@ fn devices_find_their_formation_at_the_same_port_whoever_leads() {
 }
 
 #[test]
-fn node_that_demands_certificates_learns_of_the_gateway_s_from_another_node() {
+fn device_that_requires_certificates_learns_the_gateway_s_from_another_device() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;
@@ -152,7 +152,7 @@ fn node_that_demands_certificates_learns_of_the_gateway_s_from_another_node() {
         let start = async |name: &str, bind, certified| {
             let mut config = NodeConfig::new(name, "field", secret.clone());
             (config.bind, config.certified) = (bind, certified);
-            // The port of a node that has just ended may still be taken.
+            // The port of a device that has just stopped may still be in use.
             wait_for("a mesh node to start", PATIENCE, || MeshNode::start(config.clone())).await
         };
         let friend = start("friend", friend_at, None).await;

@@ -1,4 +1,4 @@
-//! Certificates and tokens are taken up while the nodes run and clients are served.
+//! Certificates and tokens are reloaded while the nodes keep serving clients.
 
 use std::time::Duration;
 
@@ -9,18 +9,18 @@ use crate::support::cluster::{ADMIN_TOKEN, Cluster};
 use crate::support::steady::Steady;
 use crate::support::{self, wait_for};
 
-/// Writers; as many readers besides.
+/// Number of writers, and also of readers.
 const CLIENTS: usize = 6;
-/// How long a change of a file may take to be seen on a busy machine.
+/// Timeout for a node to detect a changed file, sized for a busy machine.
 const NOTICE_LIMIT: Duration = Duration::from_secs(30);
 
-/// Seconds since 1970 at which this year began; good enough for the years used here.
+/// Returns the Unix time at the start of `year`. Accurate for the years used here.
 fn year_begins(year: i64) -> i64 {
     let leap_days = (1972..year).step_by(4).filter(|y| y % 100 != 0 || y % 400 == 0).count() as i64;
     ((year - 1970) * 365 + leap_days) * 86_400
 }
 
-/// Reads one number of a node's metrics.
+/// Reads one value from a node's metrics.
 async fn metric(api: &Api, line_start: &str) -> Result<i64, String> {
     let text = api.get("/metrics").await?.body;
     let line = text.lines().find(|line| line.starts_with(line_start));
@@ -28,7 +28,7 @@ async fn metric(api: &Api, line_start: &str) -> Result<i64, String> {
     value.ok_or_else(|| format!("no metric {line_start}"))
 }
 
-/// Waits until a metric has a value on every node.
+/// Waits until a metric has the expected value on every node.
 async fn wait_metric(cluster: &Cluster, line_start: &str, expected: impl Fn(i64) -> bool) {
     for position in 0..cluster.nodes.len() {
         let api = cluster.api(position);
@@ -40,7 +40,7 @@ async fn wait_metric(cluster: &Cluster, line_start: &str, expected: impl Fn(i64)
     }
 }
 
-/// Waits until no node has anything to complain about any more.
+/// Waits until no node reports a rejected certificate file.
 async fn wait_accepted(cluster: &Cluster) {
     wait_metric(cluster, REFUSED, |value| value == 0).await;
 }
@@ -50,7 +50,7 @@ const DONE: &str = "peat_file_reloads_total{result=\"done\",what=\"peer_certific
 const EXPIRES: &str = "peat_peer_certificate_expiry_timestamp_seconds";
 
 #[test]
-fn authority_and_certificates_are_rotated_under_load_and_no_request_fails() {
+fn ca_and_certificates_are_rotated_under_load_and_no_request_fails() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(3);
@@ -67,14 +67,14 @@ fn authority_and_certificates_are_rotated_under_load_and_no_request_fails() {
         let urls: Vec<_> = cluster.nodes.iter().map(|node| node.url()).collect();
         let steady = Steady::start(&urls, CLIENTS).await;
 
-        // Both authorities are trusted before any node has a certificate of the new authority.
+        // Both CAs are trusted before any node has a certificate from the new CA.
         certificates::write(&root, CA, &format!("{}{}", old.pem, new.pem));
         wait_metric(&cluster, DONE, |count| count == 1).await;
         steady.go_on(50).await;
         new.sign(2091).write(&root);
         wait_metric(&cluster, EXPIRES, |at| at == year_begins(2091)).await;
         steady.go_on(50).await;
-        // Unusable files are refused with a notice, and the current certificates stay in use.
+        // Unusable files are rejected and reported, and the current certificates stay in use.
         certificates::write(&root, CERT, "garbage");
         refused(&cluster, "no certificate in PEM form").await;
         steady.go_on(50).await;
@@ -91,8 +91,8 @@ fn authority_and_certificates_are_rotated_under_load_and_no_request_fails() {
         steady.check("the rotation");
         steady.finish(&cluster.any()).await;
 
-        // A node that starts now trusts only the new authority, and so joins only if the other
-        // nodes show their new certificates.
+        // A restarted node trusts only the new CA, so it can rejoin only if the other nodes present
+        // their new certificates.
         for position in 0..3 {
             let stopped = cluster.nodes[position].stop();
             assert!(stopped.is_some_and(|status| status.success()));
@@ -103,11 +103,11 @@ fn authority_and_certificates_are_rotated_under_load_and_no_request_fails() {
     });
 }
 
-/// Waits until every node refuses the files, and says why.
+/// Waits until every node rejects the files and reports the reason.
 async fn refused(cluster: &Cluster, why: &str) {
     for position in 0..cluster.nodes.len() {
         let api = cluster.api(position);
-        wait_for("the refusal", NOTICE_LIMIT, || async {
+        wait_for("the rejection", NOTICE_LIMIT, || async {
             let health = api.get_json("/health").await?;
             let said = health["problems"].to_string().to_lowercase().contains(&why.to_lowercase());
             let degraded = health["status"] == "degraded";
@@ -146,7 +146,7 @@ fn admin_token_is_replaced_without_a_restart_and_without_a_gap() {
         std::fs::write(&path, format!("{ADMIN_TOKEN}\n{next}\n")).expect("the token's file");
         cluster.nodes[0].hang_up();
         wait_for("the second token", NOTICE_LIMIT, || async {
-            if status(next).await == 200 { Ok(()) } else { Err("refused") }
+            if status(next).await == 200 { Ok(()) } else { Err("rejected") }
         })
         .await;
         assert_eq!(status(ADMIN_TOKEN).await, 200);
@@ -154,17 +154,17 @@ fn admin_token_is_replaced_without_a_restart_and_without_a_gap() {
         std::fs::write(&path, "short").expect("the token's file");
         cluster.nodes[0].hang_up();
         let refused = "peat_file_refused{what=\"admin_token\"} 1";
-        wait_for("the refusal", NOTICE_LIMIT, || async {
+        wait_for("the rejection", NOTICE_LIMIT, || async {
             let text = api.get("/metrics").await?.body;
-            if text.contains(refused) { Ok(()) } else { Err("not refused".to_owned()) }
+            if text.contains(refused) { Ok(()) } else { Err("not rejected".to_owned()) }
         })
         .await;
         assert_eq!((status(ADMIN_TOKEN).await, status(next).await), (200, 200));
 
         std::fs::write(&path, next).expect("the token's file");
         cluster.nodes[0].hang_up();
-        wait_for("the end of the first token", NOTICE_LIMIT, || async {
-            if status(ADMIN_TOKEN).await == 401 { Ok(()) } else { Err("let in") }
+        wait_for("the first token to be rejected", NOTICE_LIMIT, || async {
+            if status(ADMIN_TOKEN).await == 401 { Ok(()) } else { Err("still accepted") }
         })
         .await;
         assert_eq!(status(next).await, 200);

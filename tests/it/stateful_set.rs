@@ -1,4 +1,4 @@
-//! Nodes as pods: processes that follow a StatefulSet, with this test in the role of the kubelet.
+//! Nodes as pods: processes that follow a StatefulSet, with this test acting as the kubelet.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -14,9 +14,9 @@ use crate::support::kubernetes_mock::{KubernetesMock, NAMESPACE, TOKEN};
 use crate::support::load::Load;
 use crate::support::{self, wait_for};
 
-/// How long one step may take on a busy machine.
+/// Timeout for one step, sized for a busy machine.
 const LIMIT: Duration = Duration::from_secs(90);
-/// The object in which the leader records the cluster.
+/// The object in which the leader records the cluster ID.
 const RECORD: &str = "configmaps/gw-cluster";
 
 /// The StatefulSet `gw`, whose five possible pods have the same settings.
@@ -31,7 +31,7 @@ impl Set {
         let account = cluster.directory().to_owned();
         certificates::write(&account, "namespace", NAMESPACE);
         certificates::write(&account, "token", TOKEN);
-        std::fs::copy(account.join(CA), account.join("ca.crt")).expect("an authority");
+        std::fs::copy(account.join(CA), account.join("ca.crt")).expect("a CA file");
         let peers: Vec<_> = cluster.nodes.iter().map(|node| node.peer_address()).collect();
         cluster.set("PEAT_DISCOVER", &peers.join(","));
         cluster.set("PEAT_STATEFUL_SET", "gw");
@@ -62,7 +62,7 @@ impl Set {
 
     fn lose_volume(&mut self, pod: usize) {
         self.cluster.nodes[pod].kill();
-        std::fs::remove_dir_all(&self.cluster.nodes[pod].data).expect("the volume goes");
+        std::fs::remove_dir_all(&self.cluster.nodes[pod].data).expect("the volume is removed");
     }
 
     async fn wait_says(&self, pod: usize, path: &str, expected: &str) {
@@ -74,7 +74,7 @@ impl Set {
         .await;
     }
 
-    /// Waits until the members are `count` voters that answer, and the leader alone among them has the label.
+    /// Waits until the members are `count` reachable voters, and only the leader has the leader label.
     async fn wait_settled(&self, count: usize) -> Value {
         let api = self.cluster.api(0);
         wait_for(&format!("{count} voters and one label"), LIMIT, || async {
@@ -110,7 +110,8 @@ fn members_follow_the_stateful_set_and_nothing_acknowledged_is_lost() {
         let founded = set.wait_settled(3).await;
         let mut load = Load::start(&set.cluster.api(0), 1).await;
 
-        // The founder loses its volume while the API server refuses: the new node joins, and isn't ready without a vote.
+        // The bootstrap node loses its volume while the API server rejects its token. The new node joins, but isn't
+        // ready until it is a voter.
         certificates::write(set.cluster.directory(), "token", "expired");
         set.lose_volume(0);
         set.start(0..1);
@@ -122,14 +123,14 @@ fn members_follow_the_stateful_set_and_nothing_acknowledged_is_lost() {
         set.start(3..5);
         set.wait_settled(5).await;
 
-        // The leader removes a pod that died. The other surplus pods are a majority, and leave before they stop.
+        // The leader removes a pod that died. The other surplus pods are a majority, so they leave before they stop.
         set.cluster.nodes[4].kill();
         set.scale(1);
         set.wait_settled(4).await;
         set.stop(1..4).await;
         set.wait_settled(1).await;
 
-        // The volumes were kept, with the data of removed nodes.
+        // The volumes were retained, and still contain the removed nodes' data.
         set.scale(3);
         set.start(1..3);
         let grown = set.wait_settled(3).await;
@@ -148,7 +149,7 @@ fn members_follow_the_stateful_set_and_nothing_acknowledged_is_lost() {
 }
 
 #[test]
-fn pods_that_lost_every_volume_make_no_second_cluster_until_an_operator_says_so() {
+fn pods_that_lost_every_volume_bootstrap_no_second_cluster_until_an_operator_allows_it() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut set = Set::prepare().await;
@@ -169,7 +170,7 @@ fn pods_that_lost_every_volume_make_no_second_cluster_until_an_operator_says_so(
 }
 
 #[test]
-fn an_empty_pod_that_met_the_last_member_says_what_to_do_once_that_member_is_gone() {
+fn an_empty_pod_that_saw_the_last_member_reports_the_remedy_once_that_member_is_gone() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut set = Set::prepare().await;
@@ -179,7 +180,7 @@ fn an_empty_pod_that_met_the_last_member_says_what_to_do_once_that_member_is_gon
         set.lose_volume(0);
         set.lose_volume(2);
         set.start(0..1);
-        // Pod 1 still answers, but can't take anybody in without a quorum.
+        // Pod 1 still responds, but can't add a member without a quorum.
         set.wait_says(0, "/readyz", "this node waits for").await;
         set.lose_volume(1);
         let cluster = founded["cluster_id"].as_str().expect("an id");
@@ -188,7 +189,7 @@ fn an_empty_pod_that_met_the_last_member_says_what_to_do_once_that_member_is_gon
 }
 
 #[test]
-fn settings_that_contradict_a_stateful_set_are_refused() {
+fn settings_that_conflict_with_a_stateful_set_are_rejected() {
     let line = "config check --stateful-set gw --expect 3 --trusted-proxy-names 127.0.0.0/8";
     let said = cli::run(&line.split(' ').collect::<Vec<_>>()).failed(78);
     for advice in
@@ -228,7 +229,7 @@ fn the_command_line_finds_the_node_of_its_container_by_the_nodes_own_variables()
 }
 
 #[test]
-fn a_proxy_is_trusted_by_its_name_and_its_neighbour_is_not() {
+fn a_proxy_is_trusted_by_its_name_and_its_neighbor_is_not() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(1);
@@ -237,7 +238,7 @@ fn a_proxy_is_trusted_by_its_name_and_its_neighbour_is_not() {
         cluster.wait_ready().await;
         for (proxy, status) in [([127, 0, 0, 1], 200), ([127, 0, 0, 2], 403)] {
             let api = Api::from_address(vec![cluster.nodes[0].url()], proxy.into());
-            wait_for("the answer to a forwarded request", LIMIT, || async {
+            wait_for("the response to a forwarded request", LIMIT, || async {
                 let answer =
                     api.send(Method::GET, "/orgs", None, &[("x-forwarded-proto", "https")]).await?;
                 if answer.status == status { Ok(()) } else { Err(answer.body) }

@@ -1,4 +1,4 @@
-//! API tokens and sessions on three nodes: made at one, known and ended at all.
+//! API tokens and sessions on three nodes: created on one node, and accepted and revoked on all of them.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::support::{self, wait_for};
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
-fn tokens_and_sessions_count_on_every_node_and_end_on_every_node_at_once() {
+fn tokens_and_sessions_are_valid_on_every_node_and_revoked_on_every_node_immediately() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
@@ -25,7 +25,7 @@ fn tokens_and_sessions_count_on_every_node_and_end_on_every_node_at_once() {
         share_an_idempotency_key(&urls[0], &operator).await;
         use_cookies(&urls, &operator).await;
 
-        // Without a majority, a session goes on reading, and the administrator still gets in.
+        // Without a quorum, an existing session can still read, and the administrator can still sign in.
         let cookie = sign_in(&urls[0], &operator).await;
         cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
         let interim = sign_in(&urls[0], ADMIN_TOKEN).await;
@@ -36,7 +36,7 @@ fn tokens_and_sessions_count_on_every_node_and_end_on_every_node_at_once() {
         };
         assert_eq!([read(&cookie).await, read(&interim).await], [200, 200]);
 
-        // The administrator's sessions end with the token.
+        // Changing the admin token invalidates the administrator's sessions.
         cluster.nodes[1].start();
         cluster.api(0).read("/orgs").await;
         let stored = sign_in(&urls[0], ADMIN_TOKEN).await;
@@ -51,7 +51,7 @@ fn tokens_and_sessions_count_on_every_node_and_end_on_every_node_at_once() {
     });
 }
 
-/// Returns how each node answers a bearer token.
+/// Returns each node's response status for a bearer token.
 async fn statuses(urls: &[String], token: &str) -> Vec<u16> {
     futures_util::future::join_all(
         urls.iter().map(async |url| ask(url, token, "GET /orgs/acme", "").await.status),
@@ -117,7 +117,7 @@ async fn limit_tokens(admin: &Api, urls: &[String]) {
     }
 }
 
-/// Two callers that choose the same key don't meet, and the audit log tells them apart.
+/// Two callers that use the same idempotency key don't collide, and the audit log distinguishes them.
 async fn share_an_idempotency_key(url: &str, operator: &str) {
     for (token, app) in [(ADMIN_TOKEN, "one"), (operator, "two")] {
         let headers = [("authorization", &*format!("Bearer {token}")), ("idempotency-key", "k")];

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::support::api::{Answer, Api};
 
-/// Sends a request such as `GET /orgs` with these headers and no others. The body of a live stream is not waited for.
+/// Sends a request such as `GET /orgs` with exactly these headers. Doesn't wait for an event stream's body.
 async fn send(url: &str, request: &str, headers: &[(&str, &str)], body: &str) -> Answer {
     thread_local! {
         static CLIENT: reqwest::Client = reqwest::Client::builder().no_proxy().build().expect("a client");
@@ -32,7 +32,7 @@ async fn ask(url: &str, token: &str, request: &str, body: &str) -> Answer {
     send(url, request, &[("authorization", &format!("Bearer {token}"))], body).await
 }
 
-/// Makes an API token that is named after its role and formation, and returns the secret.
+/// Creates an API token named after its role and formation, and returns the secret.
 async fn token(admin: &Api, role: &str, org: Option<&str>, app: Option<&str>) -> String {
     let name = format!("{role}{}", app.unwrap_or_default());
     let body = json!({ "name": name, "role": role, "org_id": org, "app_id": app });
@@ -40,7 +40,7 @@ async fn token(admin: &Api, role: &str, org: Option<&str>, app: Option<&str>) ->
 }
 
 fn text(value: &Value) -> String {
-    value.as_str().unwrap_or_else(|| panic!("{value} is no text")).to_owned()
+    value.as_str().unwrap_or_else(|| panic!("{value} is not a string")).to_owned()
 }
 
 #[test]

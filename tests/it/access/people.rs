@@ -1,4 +1,4 @@
-//! People of a real provider get roles, lose them, and approve each other's acts, from the command line.
+//! Users of a real identity provider gain and lose roles, and approve each other's actions, through the CLI.
 
 use serde_json::json;
 
@@ -8,7 +8,7 @@ use crate::support::provider::Provider;
 use crate::support::{self, cli};
 
 #[test]
-fn people_may_do_what_their_roles_say_and_need_a_second_person_for_what_is_dangerous() {
+fn users_are_limited_by_their_roles_and_need_a_second_person_for_dangerous_actions() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let Some(provider) = Provider::start().await else { return };
@@ -56,7 +56,7 @@ fn people_may_do_what_their_roles_say_and_need_a_second_person_for_what_is_dange
         assert_eq!(run(&first, &format!("role withdraw {}", text(&binding["binding_id"]))).code, 0);
         assert_eq!(ask(&url, &second, "GET /orgs/acme", "").await.status, 404);
 
-        // The administrator's token becomes the way in for emergencies once people administer the platform.
+        // Once users hold the platform admin role, the admin token is for emergency access only.
         let is_noticed = async || admin.read("/health").await.to_string().contains("meant for emergencies");
         run(ADMIN_TOKEN, "role grant platform-admin admins --group --provider sso").json();
         assert!(!is_noticed().await);

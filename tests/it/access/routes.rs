@@ -1,4 +1,4 @@
-//! Every route with every role, and one organisation's people against another organisation.
+//! Tests every route with every role, and the isolation of one organization from another's users.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +10,10 @@ use crate::support::api::Answer;
 use crate::support::random::Random;
 use crate::support::{self, root};
 
-/// Requests of one random sequence.
+/// Number of requests in one random sequence.
 const STEPS: usize = 1500;
 
-/// One method of a line of `routes.txt`.
+/// One method from a line of `routes.txt`.
 struct Route {
     request: String,
     permissions: Vec<&'static str>,
@@ -40,7 +40,7 @@ impl Route {
             .any(|id| self.request.contains(&id) || self.body.contains(&id))
     }
 
-    /// Sends the request with a revision that nothing has, which keeps most of what the routes would delete.
+    /// Sends the request with a revision that never matches, which prevents most deletions.
     async fn send(&self, url: &str, token: &str, ids: &Ids) -> Answer {
         let headers = [("authorization", &*format!("Bearer {token}")), ("if-match", "\"1\"")];
         send(url, &ids.fill(&self.request), &headers, &ids.fill(self.body)).await
@@ -66,7 +66,7 @@ impl Verdict {
     }
 }
 
-/// An API token, with what the list of roles says of its role.
+/// An API token and its role's entry in the list of roles.
 struct Holder {
     role: Value,
     org: Option<&'static str>,
@@ -75,7 +75,7 @@ struct Holder {
 }
 
 impl Holder {
-    /// Says how a request about `acme` and its formation `field` must be answered.
+    /// Returns the expected verdict for a request about `acme` and its formation `field`.
     fn expects(&self, route: &Route) -> Verdict {
         let has = |name: &&str| {
             self.role["permissions"].as_array().expect("a list").contains(&json!(name))
@@ -102,7 +102,7 @@ impl Holder {
 }
 
 #[test]
-fn every_route_allows_denies_or_hides_as_the_table_of_roles_says() {
+fn every_route_allows_denies_or_hides_according_to_the_role_table() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let cluster = tenant::node().await;
@@ -129,7 +129,7 @@ fn every_route_allows_denies_or_hides_as_the_table_of_roles_says() {
         }
         let mut wrong = unlisted(&admin.read("/openapi.json").await);
         for route in routes() {
-            // The holders that are refused ask first, while the record is still there.
+            // Holders that should be denied go first, while the record still exists.
             holders.sort_by_key(|holder| (holder.expects(&route), holder.app.is_none()));
             for holder in &holders {
                 let (answer, expected) =
@@ -138,7 +138,7 @@ fn every_route_allows_denies_or_hides_as_the_table_of_roles_says() {
                 if Verdict::of(&answer) != expected {
                     let said = (answer.status, answer.json()["detail"].to_string());
                     wrong.push(format!(
-                        "{} by {} {org:?} {app:?}: not {expected:?} but {said:?}",
+                        "{} by {} {org:?} {app:?}: expected {expected:?}, got {said:?}",
                         route.request, role["role"]
                     ));
                     break;
@@ -149,7 +149,7 @@ fn every_route_allows_denies_or_hides_as_the_table_of_roles_says() {
     });
 }
 
-/// Names the routes that only one of `routes.txt` and the API's document has.
+/// Lists the routes that appear in only one of `routes.txt` and the OpenAPI document.
 fn unlisted(document: &Value) -> Vec<String> {
     let mut served = BTreeSet::from(["GET /openapi.json".to_owned()]);
     for (path, item) in document["paths"].as_object().expect("an object") {
@@ -170,10 +170,10 @@ fn unlisted(document: &Value) -> Vec<String> {
         .collect()
 }
 
-/// Holds the published table against the roles that are served, so that no permission moves unnoticed.
+/// Compares the published table with the served roles, so that no permission changes unnoticed.
 fn check_page_of_roles(roles: &[Value]) {
-    let mut page = "# Roles\n\nWhat `GET /access/roles` answers. [Access](../operations/access.md) says how roles are given.\n\n\
-                    | role | given for | purpose | permissions |\n|---|---|---|---|\n".to_owned();
+    let mut page = "# Roles\n\nThe roles returned by `GET /access/roles`. See [Access](../operations/access.md) for how to grant them.\n\n\
+                    | Role | Scope | Purpose | Permissions |\n|---|---|---|---|\n".to_owned();
     for role in roles {
         let [name, scope, purpose] =
             ["role", "scope", "description"].map(|field| text(&role[field]));
@@ -188,12 +188,12 @@ fn check_page_of_roles(roles: &[Value]) {
     assert_eq!(
         std::fs::read_to_string(path).expect("the page"),
         page,
-        "write the page again with UPDATE=1"
+        "regenerate the page with UPDATE=1"
     );
 }
 
 #[test]
-fn no_sequence_of_requests_of_one_organization_changes_or_shows_anything_of_another() {
+fn no_request_sequence_from_one_organization_changes_or_reveals_anything_of_another() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let cluster = tenant::node().await;
@@ -211,7 +211,7 @@ fn no_sequence_of_requests_of_one_organization_changes_or_shows_anything_of_anot
         let mut own_was_shown = false;
         for _ in 0..STEPS {
             let (route, token) = (&routes[pick(routes.len())], &tokens[pick(4) / 3]);
-            // Each id is the own organisation's or the other's, in the path and the body apart.
+            // Each ID is picked from either organization, independently for the path and the body.
             let [request, body] = [&*route.request, route.body].map(|text| {
                 Ids((0..tenants[0].0.len())
                     .map(|place| tenants[pick(2)].0[place].clone())
@@ -233,7 +233,7 @@ fn no_sequence_of_requests_of_one_organization_changes_or_shows_anything_of_anot
                 assert_eq!(
                     said(&answer),
                     said(&twin),
-                    "{request} {body} tells that the organisation exists"
+                    "{request} {body} reveals that the organization exists"
                 );
             } else {
                 assert!(!answer.body.contains("\"other\""), "{request} {body}: {answer:?}");
@@ -242,7 +242,7 @@ fn no_sequence_of_requests_of_one_organization_changes_or_shows_anything_of_anot
         assert!(own_was_shown);
         assert_eq!(ask(&url, &tokens[0], "DELETE /orgs/acme", "").await.status, 204);
         assert_eq!(ask(&url, &tokens[0], "GET /session", "").await.status, 401);
-        // Nothing is changed without an entry in its organisation's chain.
+        // Every change leaves an entry in its organization's audit chain.
         for (org, has_acted) in [("acme", true), ("other", false)] {
             let chain = admin.read(&format!("/orgs/{org}/audit?limit=1000")).await.to_string();
             assert_eq!(chain.contains("(token of acme)"), has_acted, "{chain}");

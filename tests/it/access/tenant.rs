@@ -1,4 +1,4 @@
-//! An organisation with one of everything, and the ids that fill the paths of routes.
+//! An organization with one resource of every kind, and the IDs to substitute into route paths.
 
 use serde_json::json;
 
@@ -20,7 +20,7 @@ impl Ids {
     }
 }
 
-/// Starts one node that takes providers on this machine.
+/// Starts one node that allows identity providers at private addresses.
 pub async fn node() -> Cluster {
     let mut cluster = Cluster::prepare(1);
     cluster.set("PEAT_IDP_ALLOW_PRIVATE", "true");
@@ -29,7 +29,8 @@ pub async fn node() -> Cluster {
     cluster
 }
 
-/// Creates an organisation with the formations `field` and `depot`. All that has a name is called `only-<org>-knows`.
+/// Creates an organization with the formations `field` and `depot`. Every named resource is called
+/// `only-<org>-knows`.
 pub async fn create(cluster: &Cluster, org: &str) -> Ids {
     let (admin, name) = (cluster.any(), format!("only-{org}-knows"));
     admin.create("/orgs", &json!({ "org_id": org, "display_name": name })).await;

@@ -1,4 +1,4 @@
-//! Devices enrol with proofs of real identity providers, in one cluster of three.
+//! Devices enroll in a three-node cluster with credentials from real identity providers.
 
 mod oauth;
 mod proofs;
@@ -25,7 +25,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const FIELD: &str = "/orgs/acme/formations/field";
 const RULES: &str = "/orgs/acme/policy-rules";
 
-/// The organisation `acme` with the controlled formations `field` and `depot` and the OpenID provider `sso`.
+/// The organization `acme` with the controlled formations `field` and `depot` and the OpenID provider `sso`.
 struct Office {
     cluster: Cluster,
     api: Api,
@@ -33,7 +33,7 @@ struct Office {
 }
 
 #[test]
-fn devices_enrol_by_their_providers_proofs_as_the_rules_say() {
+fn devices_enroll_with_provider_credentials_according_to_the_rules() {
     support::runtime().block_on(async {
         let Some(provider) = Provider::start().await else { return };
         let mut office = Office::open(provider).await;
@@ -69,7 +69,7 @@ impl Office {
         Self { cluster, api, provider }
     }
 
-    /// Sends a request until the cluster has decided on it.
+    /// Retries a request until the cluster returns a definitive response.
     async fn send(
         &self,
         method: Method,
@@ -95,23 +95,23 @@ impl Office {
         .await
     }
 
-    /// Enrols a new device in `field`.
+    /// Enrolls a new device in `field`.
     async fn enroll(&self, node: &str, proof: &Value) -> Answer {
         self.enroll_in("field", &Device::new(node), proof).await
     }
 
-    /// Returns a new token of Ann's with these roles.
+    /// Returns a new token for Ann with these roles.
     async fn token(&self, roles: &[&str]) -> String {
         self.provider.token(json!({"realm_access": {"roles": roles}})).await
     }
 
-    /// Runs `peat-gateway rule` with arguments that hold no spaces.
+    /// Runs `peat-gateway rule`. The arguments must not contain spaces.
     fn rule(&self, line: &str) -> Ended {
         let line = format!("rule {line} --org acme --url {}", self.cluster.nodes[0].url());
         cli::run(&line.split(' ').collect::<Vec<_>>())
     }
 
-    /// Writes a file as a Windows editor does, and returns its path.
+    /// Writes a file with a BOM and CRLF line endings, like a Windows editor, and returns its path.
     fn save(&self, name: &str, text: &str) -> String {
         let path = self.cluster.directory().join(name);
         std::fs::write(&path, format!("\u{feff}{text}\n").replace('\n', "\r\n"))
@@ -119,7 +119,7 @@ impl Office {
         cli::text(&path).to_owned()
     }
 
-    /// Starts a `mesh-node` that enrols in `field`, over HTTP unless the options say `--enroll`.
+    /// Starts a `mesh-node` that enrolls in `field`, over HTTP unless the options include `--enroll`.
     async fn mesh_node(&self, name: &str, options: &[&str]) -> Child {
         let mut node = Command::from(command());
         let mesh = self.api.read(FIELD).await["mesh_id"].as_str().expect("a mesh id").to_owned();
@@ -145,7 +145,7 @@ impl Office {
             .expect("the node starts")
     }
 
-    /// Waits until a `mesh-node` keeps its certificate, and ends the node.
+    /// Waits until a `mesh-node` has stored its certificate, then stops it.
     async fn wait_enrolled(&self, name: &str, mut node: Child) {
         let kept = self.cluster.directory().join(name).join("certificate");
         wait_for("the node's certificate", LIMIT, || {
@@ -156,7 +156,7 @@ impl Office {
         assert!(kept.exists(), "{:?}", node.wait_with_output().await);
     }
 
-    /// Checks that the inventory and the audit log say that Ann let the device in, and with which proof.
+    /// Checks that the inventory and the audit log record that Ann admitted the device, and with which credential.
     async fn assert_vouched(&self, node: &str, method: &str) {
         let voucher =
             self.api.read(&format!("{FIELD}/certificates/{node}")).await["vouched_for"].take();

@@ -1,4 +1,4 @@
-//! Token exchange and device code.
+//! The OAuth token exchange and device code flows.
 
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -8,7 +8,7 @@ use crate::support::api::Answer;
 use crate::support::browser::{Browser, Step};
 use crate::support::device::Device;
 
-/// Posts a form with the device's proof of its key, and with a parameter that OAuth clients add.
+/// Posts a form with the device's proof of possession, plus an extra parameter that OAuth clients add.
 pub(super) async fn post(office: &Office, route: &str, device: &Device, fields: &Value) -> Answer {
     let fields = merged(device.request("acme/field", None), fields);
     let pairs = fields

@@ -1,4 +1,4 @@
-//! Enrolment by client certificate and by SAML assertion.
+//! Enrollment with a client certificate or a SAML assertion.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

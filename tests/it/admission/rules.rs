@@ -1,4 +1,4 @@
-//! Writing admission rules, and the rules' decisions.
+//! Managing admission rules, and how they are evaluated.
 
 use reqwest::Method;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! Enrolment by an OpenID provider's token.
+//! Enrollment with a token from an OpenID provider.
 
 use futures_util::future::join_all;
 use reqwest::Method;
@@ -20,7 +20,7 @@ pub(super) async fn a_token_needs_the_right_audience_and_the_devices_key(office:
     let foreign_key = json!({"token": token, "public_key": device.public_key()});
     expect(office.enroll("bearer", &foreign_key).await, 401, "the signature");
     let (path, body) = (format!("{FIELD}/enroll"), device.request("acme/field", None));
-    // The administrator's token is the bearer here, and must not be taken to the provider.
+    // The bearer token here is the admin token, which must not be sent to the provider.
     expect(office.send(Method::POST, &path, &body, &[]).await, 401, "token_required");
     let bearer = format!("Bearer {token}");
     let first = expect(
@@ -51,7 +51,7 @@ pub(super) async fn a_token_needs_the_right_audience_and_the_devices_key(office:
 pub(super) async fn a_renewal_keeps_the_rules_validity(office: &Office) {
     office.rule("create --claim realm_access.roles=guest --valid-for 25s -o json").json();
     let (device, proof) = (Device::new("guest"), json!({"token": office.token(&["guest"]).await}));
-    // Certificates are dated a minute back, so one this short is due for renewal at once.
+    // Certificates are backdated by a minute, so one this short is immediately due for renewal.
     for _ in 0..2 {
         expect(office.enroll_in("field", &device, &proof).await, 200, "Endpoint");
     }

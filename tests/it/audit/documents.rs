@@ -1,4 +1,4 @@
-//! Lists, fields and history of documents that a real mesh node sent.
+//! Listing, fields and history of documents sent by a real device.
 
 use std::net::SocketAddr;
 
@@ -25,7 +25,7 @@ fn documents_are_found_and_show_who_changed_each_field_and_what_was_there_before
     play(Cluster::prepare(1), async |office| {
         let began = now_ms();
         let node =
-            Box::pin(mesh_node(&office, samples().expect("Automerge takes the samples"))).await;
+            Box::pin(mesh_node(&office, samples().expect("Automerge accepts the samples"))).await;
         let complete = [4, 2, MANY_CHANGES];
         office.until(DOCUMENTS, |found| column(found, "document_sequence") == complete).await;
         lists(&office, &node).await;
@@ -119,7 +119,8 @@ async fn lists(office: &Office, node: &MeshNode) {
     assert_eq!(column(&counts["collections"], "documents"), [3, 1]);
 }
 
-/// Returns a document with every kind of history, one of peat-protocol's document API, and a long one.
+/// Returns a document with every kind of history, one in the format of peat-protocol's document API, and one
+/// with a long history.
 fn samples() -> Result<[(&'static str, AutoCommit); 3], automerge::AutomergeError> {
     let [mut order, mut wrapped, mut long] = [(); 3].map(|()| AutoCommit::new());
     order.put(ROOT, "status", "packed")?;
@@ -154,7 +155,7 @@ fn samples() -> Result<[(&'static str, AutoCommit); 3], automerge::AutomergeErro
     Ok([("orders:1", order), ("orders:2", wrapped), ("ordersx:1", long)])
 }
 
-/// Starts a mesh node that has these documents from an earlier run.
+/// Starts a device that has these documents stored from an earlier run.
 async fn mesh_node(office: &Office, documents: [(&str, AutoCommit); 3]) -> MeshNode {
     let directory = office.cluster.directory().join("device");
     std::fs::create_dir(&directory).expect("a directory");
@@ -183,5 +184,5 @@ async fn mesh_node(office: &Office, documents: [(&str, AutoCommit); 3]) -> MeshN
     let config = NodeConfig::new("unit", "field", credentials.formation_secret().clone());
     MeshNode::start(NodeConfig { bind, state_directory: Some(directory), ..config })
         .await
-        .expect("a mesh node starts")
+        .expect("a device starts")
 }

@@ -1,4 +1,4 @@
-//! Entries and scheduled checkpoints reach a SIEM and files, through an outage, a crash and a change of the sealing key.
+//! Audit entries and scheduled checkpoints reach a SIEM and files despite an outage, a crash and a KEK change.
 
 use reqwest::StatusCode;
 
@@ -25,7 +25,7 @@ async fn change_and_wait(office: &Office, siem: &Receiver, name: &str) -> String
 }
 
 #[test]
-fn entries_and_signed_checkpoints_arrive_whole_and_verify_offline() {
+fn entries_and_signed_checkpoints_arrive_intact_and_verify_offline() {
     let (old_key, new_key) = ("1f".repeat(32), "2e".repeat(32));
     let mut cluster = Cluster::prepare(1);
     let files = cluster.directory().join("forwarded");
@@ -57,7 +57,7 @@ fn entries_and_signed_checkpoints_arrive_whole_and_verify_offline() {
         assert!(
             office.run(&format!("job cancel {rewrap}")).failed(4).contains("job_not_cancellable")
         );
-        // The two secrets are the key for checkpoints and the webhook's signing secret.
+        // The two secrets are the checkpoint signing key and the webhook's signing secret.
         assert_eq!(office.json(&format!("job show {rewrap} --wait"))["done"], 2);
         office.cluster.nodes[0].unset("PEAT_KEK_PREVIOUS");
         office.crash_leader().await;

@@ -1,4 +1,4 @@
-//! Jobs show their progress on every node, can be cancelled, and outlive the leader.
+//! Jobs report their progress on every node, can be canceled, and survive a leader change.
 
 use reqwest::Method;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! The audit log, the history of documents, and jobs, as people use them through the command line and the API.
+//! The audit log, document history and jobs, through the CLI and the API.
 
 mod documents;
 mod forwarding;
@@ -17,7 +17,7 @@ use crate::support::cluster::{ADMIN_TOKEN, Cluster};
 use crate::support::deliveries::text;
 use crate::support::{self, wait_for};
 
-/// How long background work may take.
+/// Timeout for background work.
 const LIMIT: Duration = Duration::from_secs(90);
 
 /// A running cluster and its clients.
@@ -37,30 +37,30 @@ fn play(mut cluster: Cluster, scenario: impl AsyncFnOnce(Office)) {
 }
 
 impl Office {
-    /// Runs a command line with a token.
+    /// Runs a CLI command with a token.
     fn run_as(&self, token: &str, line: &str) -> Ended {
         let urls: Vec<_> = self.cluster.nodes.iter().map(|node| node.url()).collect();
         let line = format!("{line} --token {token} --url {}", urls.join(","));
         cli::run(&line.split_whitespace().collect::<Vec<_>>())
     }
 
-    /// Runs a command line as the administrator.
+    /// Runs a CLI command as the administrator.
     fn run(&self, line: &str) -> Ended {
         self.run_as(ADMIN_TOKEN, line)
     }
 
-    /// Runs a command line that must succeed, and returns its JSON.
+    /// Runs a CLI command that must succeed, and returns its JSON output.
     fn json(&self, line: &str) -> Value {
         self.run(&format!("{line} -o json")).json()
     }
 
-    /// Makes an API token of acme that is named after its role, and returns the secret.
+    /// Creates an API token in acme, named after its role, and returns the secret.
     async fn token(&self, role: &str) -> String {
         let new = json!({ "name": role, "role": role, "org_id": "acme" });
         text(&self.any.create("/access/tokens", &new).await, "secret")
     }
 
-    /// Waits until the answer at a path is as wanted, and returns the answer.
+    /// Polls a path until the response satisfies `is_wanted`, and returns the response.
     async fn until(&self, path: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
         wait_for(path, LIMIT, || async {
             let found = self.any.get_json(path).await?;
@@ -69,13 +69,13 @@ impl Office {
         .await
     }
 
-    /// Waits for an entry of acme that a query finds, and returns the newest.
+    /// Waits for an acme audit entry that matches the query, and returns the newest match.
     async fn entry(&self, query: &str) -> Value {
         self.until(&format!("/orgs/acme/audit?{query}"), |found| found[0].is_object()).await[0]
             .take()
     }
 
-    /// Kills the leader and starts it again.
+    /// Kills the leader and restarts it.
     async fn crash_leader(&mut self) {
         let leader = self.cluster.leader().await;
         self.cluster.nodes[leader].kill();
@@ -89,7 +89,7 @@ fn column(list: &Value, field: &str) -> Vec<Value> {
     list.as_array().expect("a list").iter().map(|item| item[field].clone()).collect()
 }
 
-/// Returns the item of a list whose field has a value.
+/// Returns the first list item whose `field` equals `value`.
 fn item<'l>(list: &'l Value, field: &str, value: impl Into<Value>) -> &'l Value {
     let value = value.into();
     let found = list.as_array().into_iter().flatten().find(|item| item[field] == value);
@@ -103,6 +103,6 @@ fn detail(entry: &Value, name: &str) -> String {
 /// Runs `audit verify` on a file with this content, without a gateway.
 fn verify(export: impl AsRef<[u8]>, options: &[&str]) -> Ended {
     let file = tempfile::NamedTempFile::new().expect("a file");
-    std::fs::write(&file, export).expect("the file takes the export");
+    std::fs::write(&file, export).expect("the export is written");
     cli::run(&[&["audit", "verify", cli::text(file.path()), "-o", "json"], options].concat())
 }

@@ -1,11 +1,11 @@
-//! `audit verify` on files. The fixtures follow the recipe in `docs/operations/audit.md`, and were made without the gateway's
-//! code; the UI's tests use them too.
+//! `audit verify` on files. The fixtures follow the algorithm in `docs/operations/audit.md` and were generated
+//! without the gateway's code. The UI tests also use them.
 
 use super::{detail, verify};
 use crate::support::{self, cli};
 
 const CHAIN: &str = include_str!("../../fixtures/audit/chain.jsonl");
-/// The same chain with another fourth entry, and all hashes recomputed.
+/// The same chain with a different fourth entry, and all hashes recomputed.
 const REWRITTEN: &str = include_str!("../../fixtures/audit/rewritten.jsonl");
 
 fn lines(numbers: &[usize]) -> String {
@@ -36,7 +36,7 @@ fn the_vectors_verify_however_they_were_saved() {
 }
 
 #[test]
-fn a_changed_shortened_or_rewritten_export_fails_and_says_where() {
+fn a_changed_truncated_or_rewritten_export_fails_and_reports_where() {
     let (key, other_key) = (of_checkpoint("public_key"), "ab".repeat(32));
     let kept = support::root().join("tests/fixtures/audit/chain.jsonl");
     for (export, options, said) in [

@@ -1,4 +1,4 @@
-//! Reads are audited without a write of their own.
+//! Reads are audited without one write per read.
 
 use reqwest::Method;
 use serde_json::Value;
@@ -10,7 +10,7 @@ use crate::support::field::Field;
 const READS: u64 = 40;
 
 #[test]
-fn reads_work_without_a_majority_and_are_counted_in_the_log_afterwards() {
+fn reads_work_without_a_quorum_and_are_counted_in_the_log_afterwards() {
     play(Cluster::prepare(3), async |mut office| {
         let field = Field::start(&office.any, 1, 0, 1).await;
         field.put("orders:1", "packed");
@@ -37,7 +37,7 @@ fn reads_work_without_a_majority_and_are_counted_in_the_log_afterwards() {
         office.entry("actor=document-reader&action=read_journal").await;
         office.entry("action=export_credentials&actor=admin").await;
 
-        // A repetition waits for a minute, or for the node's planned stop.
+        // A repeated read is recorded after a minute, or when the node shuts down gracefully.
         read(document).await;
         office.cluster.nodes[0].stop();
         let search = "/orgs/acme/audit?actor=document-reader&action=read_document&target=document/acme/field/orders:1";

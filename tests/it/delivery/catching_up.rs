@@ -1,4 +1,4 @@
-//! Sinks that begin or go on elsewhere than at their cursor: by content, after a seek, through a filter.
+//! Sinks that don't simply follow their cursor: starting from a snapshot, seeking and filtering.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,13 @@ use crate::support::deliveries::text;
 use crate::support::wait_for;
 use crate::support::webhook::Receiver;
 
-/// Replays events as a receiver would, and returns each document's value. No event may be older than what the receiver has,
-/// and no change may follow a gap.
+/// Replays events as a receiver would, and returns each document's value. Asserts that no event is older than
+/// the receiver's state, and that no change follows a gap.
 pub(super) fn replayed(events: &[Value]) -> BTreeMap<String, Value> {
     let (mut seen, mut positions, mut values) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     for event in events {
         if let Some(first) = seen.insert(text(event, "event_id"), event) {
-            assert_eq!(first, event, "a repetition differs");
+            assert_eq!(first, event, "a duplicate differs from the original");
             continue;
         }
         let (document, position) =
@@ -35,7 +35,7 @@ pub(super) fn replayed(events: &[Value]) -> BTreeMap<String, Value> {
 }
 
 #[test]
-fn a_new_sink_gets_each_document_and_goes_on_without_a_gap_while_the_leader_dies() {
+fn a_new_sink_gets_each_document_and_continues_without_a_gap_when_the_leader_dies() {
     play(3, async |mut scene| {
         scene.any.patch("/cluster/settings", &json!({ "journal_retention_ms": 0 })).await;
         let witness = scene.create(json!({ "sink_type": { "File": { "name": "events" } } })).await;
@@ -68,7 +68,7 @@ fn a_new_sink_gets_each_document_and_goes_on_without_a_gap_while_the_leader_dies
 }
 
 #[test]
-fn a_refused_snapshot_that_is_larger_than_a_command_becomes_a_dead_letter() {
+fn a_rejected_snapshot_that_is_larger_than_a_command_becomes_a_dead_letter() {
     play(1, async |scene| {
         let witness = scene.create(json!({ "sink_type": { "File": { "name": "events" } } })).await;
         let poison = format!("poison {}", noise(1_200_000));
@@ -90,7 +90,7 @@ fn a_refused_snapshot_that_is_larger_than_a_command_becomes_a_dead_letter() {
 }
 
 #[test]
-fn a_seek_repeats_or_skips_and_a_filter_chooses_by_kind_and_key() {
+fn a_seek_redelivers_or_skips_and_a_filter_selects_by_kind_and_key() {
     play(1, async |scene| {
         let (receiver, filtered) = (Receiver::start().await, Receiver::start().await);
         let sink = scene.webhook(&receiver, "--requests-max 1");
@@ -116,7 +116,7 @@ fn a_seek_repeats_or_skips_and_a_filter_chooses_by_kind_and_key() {
         assert!(scene.sink(&format!("seek {sink} --sequence 99")).failed(4).contains("1 to 5"));
 
         scene.sink(&format!("pause {sink}")).json();
-        wait_for("the end of the sink's worker", LIMIT, || async {
+        wait_for("the sink's worker to stop", LIMIT, || async {
             let metrics = scene.any.get("/metrics").await?.body;
             let cursor = metrics
                 .lines()

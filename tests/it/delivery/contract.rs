@@ -1,4 +1,4 @@
-//! Tests the promises of all kinds of sinks side by side, against real servers (INV-3).
+//! Tests the delivery guarantees of all sink types side by side, against real servers (INV-3).
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,10 @@ use crate::support::wait_for;
 use crate::support::webhook::Receiver;
 
 const DOCUMENTS: u64 = 20;
-/// More than the servers take in one event at first.
+/// Exceeds the servers' initial size limit for one event.
 const POISON_BYTES: usize = 1_500_000;
 
-/// What a sink delivers to.
+/// A sink's destination.
 enum Target {
     Server(Server),
     Webhook(Receiver),
@@ -29,7 +29,8 @@ impl Target {
         }
     }
 
-    /// Makes the target refuse the poison, as Kafka and NATS do by themselves; returns what its refusal names.
+    /// Makes the target reject the poison event, as Kafka and NATS do by default. Returns text that its error
+    /// contains.
     fn become_strict(&self) -> &'static str {
         let server = match self {
             Target::Server(server) => server,
@@ -52,7 +53,7 @@ impl Target {
         }
     }
 
-    /// Brings the target back, such that it takes the poison.
+    /// Restores the target, reconfigured to accept the poison event.
     async fn come_back(&mut self) {
         let server = match self {
             Target::Server(server) => server,

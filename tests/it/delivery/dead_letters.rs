@@ -1,4 +1,4 @@
-//! Events that a receiver refuses: everything else goes on, and they arrive in the end.
+//! Events that a receiver rejects don't block other events, and are eventually delivered.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use crate::support::field::Field;
 use crate::support::webhook::Receiver;
 use crate::support::{self, cli, wait_for};
 
-/// Changes that the mesh node writes, and documents that they are about.
+/// Number of changes that the device writes, and of documents that they apply to.
 const CHANGES: usize = 15_000;
 const DOCUMENTS: usize = 100;
-/// How long delivery may take.
+/// Timeout for delivery.
 const LIMIT: Duration = Duration::from_secs(120);
-/// The journal may hold a part of the changes only: a sink that stands still would stop the mesh.
+/// The journal fits only some of the changes, so a stalled sink would block the mesh.
 const JOURNAL_BYTES: u64 = 1 << 20;
 
 async fn letters(any: &Api, sink: &str) -> Vec<Value> {
@@ -27,7 +27,7 @@ async fn letters(any: &Api, sink: &str) -> Vec<Value> {
 }
 
 #[test]
-fn refused_events_hold_up_nothing_else_and_arrive_in_order_when_they_are_redriven() {
+fn rejected_events_block_nothing_else_and_arrive_in_order_when_redriven() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let receiver = Receiver::start().await;
@@ -69,7 +69,7 @@ fn refused_events_hold_up_nothing_else_and_arrive_in_order_when_they_are_redrive
         let path = format!("/orgs/acme/sinks/{webhook}/dead-letters/redrive");
         let all = json!({ "which": { "all": true } });
         assert_eq!(any.create(&path, &all).await, json!({ "letters": 1 }));
-        wait_for("it is refused again", LIMIT, || async {
+        wait_for("it is rejected again", LIMIT, || async {
             let again = any.get_json(&opened).await?;
             if again["attempts"] == 2 { Ok(()) } else { Err(again.to_string()) }
         })
@@ -78,7 +78,7 @@ fn refused_events_hold_up_nothing_else_and_arrive_in_order_when_they_are_redrive
         assert_eq!(any.create(&path, &all).await, json!({ "letters": 1 }));
         let leader = cluster.leader().await;
         cluster.nodes[leader].freeze();
-        at_the_end("the refused document is delivered", 0).await;
+        at_the_end("the rejected document is delivered", 0).await;
         cluster.nodes[leader].thaw();
 
         let deliveries: Vec<Vec<u8>> =
@@ -94,7 +94,7 @@ fn refused_events_hold_up_nothing_else_and_arrive_in_order_when_they_are_redrive
 }
 
 #[test]
-fn letters_are_listed_filtered_and_discarded_from_the_command_line() {
+fn dead_letters_are_listed_filtered_and_discarded_from_the_command_line() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let receiver = Receiver::start().await;
@@ -105,7 +105,7 @@ fn letters_are_listed_filtered_and_discarded_from_the_command_line() {
         let sinks = create_file_and_webhook(&any, &receiver).await;
         let webhook = &sinks["webhook"];
         field.begin_writing();
-        wait_for("everything is refused", LIMIT, || async {
+        wait_for("everything is rejected", LIMIT, || async {
             let found = any.get_json(&format!("/orgs/acme/sinks/{webhook}/cursor")).await?;
             if found["dead_letters"] == 6 { Ok(()) } else { Err(found.to_string()) }
         })
@@ -126,8 +126,8 @@ fn letters_are_listed_filtered_and_discarded_from_the_command_line() {
         assert!(run("sink letters discard SINK --reason gone").failed(2).contains("--all"));
         assert!(run("sink letters redrive SINK --all --answer 422").failed(2).contains("--all"));
         assert_eq!(counted(&format!("sink letters discard SINK {sequence} --reason gone")), 1);
-        // What waited behind it is tried now, and refused too.
-        wait_for("the next one is refused", LIMIT, || async {
+        // The event queued after the discarded one is attempted next, and is also rejected.
+        wait_for("the next one is rejected", LIMIT, || async {
             let found = letters(&any, webhook).await;
             let refused = found.iter().filter(|letter| letter["state"] == "refused").count();
             if (found.len(), refused) == (5, 3) { Ok(()) } else { Err(format!("{found:?}")) }

@@ -1,4 +1,4 @@
-//! No sink holds up its organisation's mesh or another sink.
+//! A sink never blocks its organization's mesh or another sink.
 
 use std::time::Duration;
 
@@ -14,12 +14,12 @@ use crate::support::webhook::Receiver;
 
 const DOCUMENTS: u64 = 100;
 const VALUE_BYTES: usize = 2_000;
-/// The rounds write three times what the journal may hold.
+/// The rounds write three times the journal's capacity.
 const ROUNDS: u64 = 30;
 const JOURNAL_BYTES: u64 = 2 << 20;
 
 #[test]
-fn a_refusing_a_dead_a_slow_and_a_gone_sink_hold_up_nothing_and_catch_up() {
+fn rejecting_dead_slow_and_gone_sinks_block_nothing_and_catch_up() {
     play_in_bursts(3, async |scene| {
         scene
             .any

@@ -1,4 +1,4 @@
-//! Delivery from a real mesh node through a real cluster to real servers.
+//! Delivery from a real device through a real cluster to real servers.
 
 mod catching_up;
 mod contract;
@@ -19,24 +19,24 @@ use crate::support::field::Field;
 use crate::support::webhook::Receiver;
 use crate::support::{self, cli, wait_for};
 
-/// How long delivery may take.
+/// Timeout for delivery.
 const LIMIT: Duration = Duration::from_secs(120);
 const SIGNING_SECRET: &str = "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIz";
 
-/// A cluster with the organisation acme and one mesh node.
+/// A cluster with the organization acme and one device.
 struct Scene {
     cluster: Cluster,
     any: Api,
     field: Field,
 }
 
-/// Runs a scenario with so many gateway nodes.
+/// Runs a scenario with the given number of gateway nodes.
 fn play(nodes: usize, scenario: impl AsyncFnOnce(Scene)) {
     play_paced(nodes, Pacing::Stock, scenario);
 }
 
-/// Runs a scenario that writes more than 100 documents a second. A stock mesh node would drop the excess and send it
-/// 5 to 30 s later, and that wait shows nothing about sinks.
+/// Runs a scenario that writes more than 100 documents per second. A stock device would drop the excess and
+/// resend it 5 to 30 s later, and that delay is irrelevant to sinks.
 fn play_in_bursts(nodes: usize, scenario: impl AsyncFnOnce(Scene)) {
     play_paced(nodes, Pacing::Unlimited, scenario);
 }
@@ -58,7 +58,7 @@ impl Scene {
         text(&self.any.create("/orgs/acme/sinks", &sink).await, "sink_id")
     }
 
-    /// Creates a webhook to a receiver from the command line, with further options.
+    /// Creates a webhook sink for a receiver through the CLI, with additional options.
     fn webhook(&self, receiver: &Receiver, options: &str) -> String {
         receiver.trust(SIGNING_SECRET);
         // The receiver still has the secret that is being replaced.
@@ -88,7 +88,7 @@ impl Scene {
         cli::run(&line.split_whitespace().collect::<Vec<_>>())
     }
 
-    /// Waits until a part of a sink (`status`, `cursor`, `attempts`) is as wanted, and returns the part.
+    /// Polls a sink's subresource (`status`, `cursor`, `attempts`) until it satisfies `is_wanted`, and returns it.
     async fn until(&self, sink: &str, part: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
         wait_for(&format!("the {part} of {sink}"), LIMIT, || async {
             let found = self.any.get_json(&format!("/orgs/acme/sinks/{sink}/{part}")).await?;
@@ -108,7 +108,7 @@ impl Scene {
         self.until(sink, "status", |status| status["state"] == state).await
     }
 
-    /// Waits until a sink has acknowledged up to a sequence, and has so many dead letters.
+    /// Waits until a sink has acknowledged up to `sequence` and has exactly `letters` dead letters.
     async fn reaches(&self, sink: &str, sequence: u64, letters: u64) {
         self.until(sink, "cursor", |cursor| {
             cursor["acknowledged"] == sequence && cursor["dead_letters"] == letters
@@ -116,14 +116,14 @@ impl Scene {
         .await;
     }
 
-    /// Gives each of the documents `sensors:0` and so on a value.
+    /// Writes a value to each of the documents `sensors:0`, `sensors:1` and so on.
     fn write(&self, documents: u64, value: impl Into<Value> + Clone) {
         (0..documents)
             .for_each(|number| self.field.put(&format!("sensors:{number}"), value.clone()));
     }
 }
 
-/// A text that no compression makes small.
+/// Returns random text that compresses poorly.
 fn noise(bytes: usize) -> String {
     let mut random = vec![0; bytes / 2];
     getrandom::fill(&mut random).expect("randomness");

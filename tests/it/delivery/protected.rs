@@ -1,4 +1,5 @@
-//! Servers that demand TLS, a client certificate and a password. Each is refused where it is wrong, and never shown (INV-7).
+//! Servers that require TLS, a client certificate and a password. Wrong credentials are rejected, and
+//! credentials never appear in output (INV-7).
 
 use std::sync::Arc;
 
@@ -74,7 +75,7 @@ async fn start(kind: Kind, authority: &Authority) -> Option<(Server, Vec<String>
     Some((server, sinks))
 }
 
-/// Puts TLS with client certificates before a receiver; returns the URL.
+/// Puts a mutual TLS proxy in front of a receiver, and returns its URL.
 async fn behind_tls(receiver: &Receiver, authority: &Authority) -> String {
     let (own, mut roots) = (authority.sign(2100), rustls::RootCertStore::empty());
     roots.add_parsable_certificates(pem::certificates(authority.pem.as_bytes()).expect("PEM"));
@@ -111,7 +112,7 @@ async fn try_out(
     [right, wrong]: [String; 2],
 ) -> String {
     let own = authority.sign(2100);
-    // As an editor on Windows saves them.
+    // Add a BOM and CRLF line endings, like a Windows editor.
     let saved =
         |name: &str, pem: &str| scene.file(name, &format!("\u{feff}{}", pem.replace('\n', "\r\n")));
     let identity = format!(

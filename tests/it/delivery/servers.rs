@@ -1,4 +1,4 @@
-//! What is particular to Kafka, Redis and Postgres.
+//! Behavior specific to Kafka, Redis and Postgres.
 
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ use crate::support::sink_servers::{Kind, Server};
 use crate::support::{ports, root};
 
 #[test]
-fn kafka_stores_nothing_behind_a_record_that_it_refuses_within_a_batch() {
+fn kafka_stores_nothing_after_a_record_that_it_rejects_within_a_batch() {
     play(1, async |scene| {
         let Some(kafka) = Server::prepare(Kind::Kafka).started("message.max.bytes=20000").await
         else {
@@ -42,7 +42,7 @@ fn kafka_stores_nothing_behind_a_record_that_it_refuses_within_a_batch() {
 }
 
 #[test]
-fn redis_entries_have_their_sequence_as_id_and_entries_of_others_cost_no_event() {
+fn redis_entries_use_their_sequence_as_id_and_foreign_entries_cause_no_event_loss() {
     play(1, async |scene| {
         let Some(redis) = Server::prepare(Kind::Redis).started("proto-max-bulk-len 1mb").await
         else {
@@ -66,7 +66,7 @@ fn redis_entries_have_their_sequence_as_id_and_entries_of_others_cost_no_event()
         assert_eq!((redis.events().await.len(), cutter.cuts()), (7, 2));
         scene.sink(&format!("seek {sink} --to beginning")).json();
         scene.reaches(&sink, 7, 0).await;
-        assert_eq!(redis.events().await.len(), 14, "a seek repeats on purpose");
+        assert_eq!(redis.events().await.len(), 14, "a seek deliberately redelivers");
     });
 }
 
@@ -84,7 +84,7 @@ fn a_redis_cluster_gets_each_stream_at_its_node_and_keeps_about_maxlen_entries()
         let [a, b, c] = [0, 1, 2].map(|place| format!("127.0.0.1:{}", nodes[place].port));
         nodes[0].ask(&["--cluster", "create", &a, &b, &c, "--cluster-yes"]);
         scene.write(200, 1);
-        // The slots of these keys lie on the second and the third node.
+        // These keys hash to slots on the second and third nodes.
         for stream in ["c", "a"] {
             let created = scene.sink(&format!(
                 "create --redis redis://{a} --stream {stream} --maxlen 50 --from-earliest"
@@ -104,7 +104,7 @@ fn a_redis_cluster_gets_each_stream_at_its_node_and_keeps_about_maxlen_entries()
 }
 
 #[test]
-fn postgres_has_each_document_as_it_is_now_and_says_what_a_table_lacks() {
+fn postgres_has_the_latest_version_of_each_document_and_reports_missing_columns() {
     play(1, async |scene| {
         let Some(postgres) = Server::prepare(Kind::Postgres).started("").await else { return };
         postgres.ask(&["CREATE SCHEMA peat; CREATE TABLE peat.events (sequence bigint)"]);
@@ -117,7 +117,7 @@ fn postgres_has_each_document_as_it_is_now_and_says_what_a_table_lacks() {
         let awkward = "'); DROP TABLE peat.events; -- \\ \"ü\"";
         scene.field.put("sensors:0", awkward);
         scene.field.delete("sensors:1");
-        // Postgres has no place for this character.
+        // Postgres can't store the NUL character.
         scene.field.put("sensors:2", "a\0b");
         scene.reaches(&sink, 6, 1).await;
         let rows = "SELECT d.document_id, deleted, content->>'value', document_sequence

@@ -1,4 +1,4 @@
-//! Links that fail: in one direction, around one node, and so that halves meet in one node only.
+//! Network partitions: one-way, around a single node, and between halves that share one bridge node.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -23,7 +23,7 @@ fn a_follower_behind_a_link_cut_in_one_direction_disturbs_nobody() {
         for (from, to) in [(leader, follower), (follower, leader)] {
             network.cut(&[(from, to)]);
             hold(|| async {
-                // The follower hears nothing and may ask for pre-votes, but must not raise its
+                // The follower may time out and request pre-votes, but it must not increment its
                 // term.
                 let own = own(&cluster, follower).await.expect("it answers");
                 assert!(own.term <= term + TERMS_BY_CHANCE, "it went from term {term} to {own:?}");
@@ -52,7 +52,7 @@ fn an_isolated_node_does_not_raise_its_term_and_comes_back_quietly() {
         let alone = own(&cluster, follower).await.expect("it answers").term;
         hold(|| async {
             let own = own(&cluster, follower).await.expect("it answers");
-            assert_eq!(own.term, alone, "nobody else can have raised it: {own:?}");
+            assert_eq!(own.term, alone, "the isolated node raised its term: {own:?}");
         })
         .await;
         network.heal();
@@ -85,7 +85,7 @@ fn a_leader_that_is_not_heard_or_hears_nobody_is_replaced() {
     });
 }
 
-/// Terms that may come while halves see each other through one node only.
+/// Extra terms allowed while the two halves are connected only through the bridge node.
 const TERMS_OF_A_BRIDGE: u64 = 3;
 
 #[test]
@@ -96,13 +96,13 @@ fn halves_that_meet_in_one_node_keep_one_leader_and_go_on() {
         let cluster = start(&network, Cluster::calm).await;
         let registers = Registers::start(&cluster, &mut random).await;
         let (leader, term) = leader_of(&cluster, &[1, 2, 3, 4, 5]).await;
-        // The leader stands in one half, the worst place; the bridge is a node that follows it.
+        // Worst case: the leader is in one half, and the bridge is one of its followers.
         let mut rest: Vec<_> = (1..=5).filter(|node| *node != leader).collect();
         let bridge = rest.remove(random.between(0, 4) as usize);
         let (left, right) = ([leader, rest[0]], [rest[1], rest[2]]);
         println!("leader {leader}, bridge {bridge}");
         network.part(&left, &right);
-        // From here on the half without the leader depends on the bridging node.
+        // The half without the leader now depends on the bridge node.
         registers.progress(50, LIMIT).await;
         let leaders = Mutex::new(BTreeSet::new());
         hold(|| async {
@@ -112,7 +112,7 @@ fn halves_that_meet_in_one_node_keep_one_leader_and_go_on() {
                     let mut leaders = leaders.lock().expect("no panic under the lock");
                     leaders.insert((own.term, node));
                     let twice = leaders.iter().filter(|(term, _)| *term == own.term).count();
-                    assert_eq!(twice, 1, "two leaders of one term: {leaders:?}");
+                    assert_eq!(twice, 1, "two leaders in one term: {leaders:?}");
                 }
             }
         })

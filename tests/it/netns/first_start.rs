@@ -1,4 +1,4 @@
-//! First starts that go wrong: one cluster comes of it, or none.
+//! Bootstrapping under faults produces at most one cluster.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::support::random::Random;
 use crate::support::registers::Registers;
 use crate::support::wait_for;
 
-/// The clusters that running nodes say they belong to.
+/// Returns the cluster IDs that the running nodes report.
 async fn clusters(cluster: &Cluster) -> BTreeSet<String> {
     let mut ids = BTreeSet::new();
     for node in 0..cluster.nodes.len() {
@@ -27,11 +27,11 @@ async fn clusters(cluster: &Cluster) -> BTreeSet<String> {
     ids
 }
 
-/// Starts nodes that don't all see each other: no part may make a cluster, and all make one when they do.
+/// Starts nodes on a partitioned network. No partition may form a cluster, and all nodes form one after healing.
 async fn one_cluster_after_healing(network: &Network, mut cluster: Cluster, random: &mut Random) {
     cluster.start_all();
     hold(|| async {
-        assert_eq!(clusters(&cluster).await, BTreeSet::new(), "a part made a cluster");
+        assert_eq!(clusters(&cluster).await, BTreeSet::new(), "a partition formed a cluster");
     })
     .await;
     network.heal();
@@ -72,11 +72,11 @@ fn first_members_whose_lists_differ_make_one_cluster_or_none() {
             most = most.max(ids.len());
             tokio::time::sleep(crate::support::POLL_INTERVAL).await;
         }
-        println!("{most} cluster came of it");
+        println!("clusters formed: {most}");
     });
 }
 
-/// Makes the nodes find each other by names instead of a list, and expect `count` first members.
+/// Configures the nodes to use discovery instead of a peer list, and to expect `count` initial members.
 fn expect(cluster: &mut Cluster, count: usize) {
     let all: Vec<_> = cluster.nodes.iter().map(|node| node.peer_address()).collect();
     for node in &mut cluster.nodes {
@@ -93,7 +93,7 @@ fn nodes_that_expect_more_than_answer_make_no_cluster_until_all_do() {
         let mut random = Random::announced(test);
         let mut cluster = Cluster::prepare_in(&network);
         expect(&mut cluster, 3);
-        // One answers in one direction only, which is no answer.
+        // One node is connected in only one direction, which counts as unreachable.
         let deaf = random.between(1, 4) as usize;
         let others = (1..=3).filter(|node| *node != deaf);
         network.cut(&others.map(|node| (node, deaf)).collect::<Vec<_>>());
@@ -107,21 +107,21 @@ fn more_new_nodes_than_expected_make_no_cluster() {
     scenario(&format!("{}::{test}", module_path!()), 4, |network| async move {
         let mut cluster = Cluster::prepare_in(&network);
         expect(&mut cluster, 2);
-        // Each half has as many as are expected, and doesn't see that there are more.
+        // Each half has the expected number of nodes, and can't see that there are more.
         network.part(&[1, 2], &[3, 4]);
         cluster.start_all();
         hold(|| async {
-            assert_eq!(clusters(&cluster).await, BTreeSet::new(), "a half made a cluster");
+            assert_eq!(clusters(&cluster).await, BTreeSet::new(), "a half formed a cluster");
         })
         .await;
         network.heal();
         hold(|| async {
-            assert_eq!(clusters(&cluster).await, BTreeSet::new(), "four made a cluster of two");
+            assert_eq!(clusters(&cluster).await, BTreeSet::new(), "four formed a cluster of two");
         })
         .await;
-        wait_for("a node to end because there are too many", LIMIT, || {
+        wait_for("a node to exit because there are too many", LIMIT, || {
             let ended = cluster.nodes.iter_mut().any(|node| node.has_ended());
-            std::future::ready(if ended { Ok(()) } else { Err("all nodes run") })
+            std::future::ready(if ended { Ok(()) } else { Err("all nodes are running") })
         })
         .await;
     });
@@ -135,7 +135,7 @@ fn a_node_whose_disk_was_wiped_comes_back_as_a_new_one_and_nothing_is_lost() {
         let mut cluster = start(&network, |_| {}).await;
         let registers = Registers::start(&cluster, &mut random).await;
         registers.progress(100, LIMIT).await;
-        // Also the node that bootstraps, the first of the list: it must not make a second cluster.
+        // This may be the bootstrap node, the first in the list, which must not form a second cluster.
         let wiped = random.between(1, 4) as usize;
         println!("node {wiped} is wiped");
         let before = clusters(&cluster).await;
@@ -152,7 +152,7 @@ fn a_node_whose_disk_was_wiped_comes_back_as_a_new_one_and_nothing_is_lost() {
             id.ok_or_else(|| seen.to_string())
         })
         .await;
-        assert_ne!(new, old, "it has forgotten what it promised, so it must not be the same voter");
+        assert_ne!(new, old, "it lost its votes and acks, so it must not be the same voter");
         let path = format!("/cluster/members/{new}/promote");
         let body = json!({ "replaces": old });
         wait_for("its promotion", LIMIT, || async {
@@ -168,6 +168,6 @@ fn a_node_whose_disk_was_wiped_comes_back_as_a_new_one_and_nothing_is_lost() {
         .await;
         cluster.wait_ready().await;
         finish(&cluster, registers).await;
-        assert_eq!(clusters(&cluster).await, before, "one cluster, and the same");
+        assert_eq!(clusters(&cluster).await, before, "the cluster ID must not change");
     });
 }

@@ -1,4 +1,4 @@
-//! A node whose disk is really full.
+//! A node whose disk is completely full.
 
 use super::{LIMIT, finish, scenario};
 use crate::support::cluster::Cluster;
@@ -7,7 +7,7 @@ use crate::support::not_run;
 use crate::support::random::Random;
 use crate::support::registers::Registers;
 
-/// Size of the disk that fills up, MiB: room for a write-ahead log, and little more.
+/// Size of the disk that fills up, in MiB. It fits a write-ahead log and little else.
 const SMALL_DISK_MIB: u64 = 768;
 
 #[test]
@@ -25,14 +25,14 @@ fn node_whose_disk_is_full_ends_cleanly_and_comes_back_when_it_is_not() {
         let full = random.between(0, 3) as usize;
         let mut cluster = Cluster::prepare_in(&network);
         cluster.nodes[full].place(disk.mount.join("data"));
-        // Nothing warns and nothing is held back: the disk is really full.
+        // Disable the free space threshold, so that nothing intervenes before the disk is completely full.
         cluster.set("PEAT_DISK_FREE_MIB_MIN", "0");
         cluster.start_all();
         cluster.wait_ready().await;
         let registers = Registers::start(&cluster, &mut random).await;
         registers.progress(50, LIMIT).await;
         disk.fill_up_to(0);
-        // The node's preallocated space lasts for a while; a restart asks for new files at once.
+        // The node's preallocated space lasts for a while, but a restart needs new files immediately.
         cluster.nodes[full].kill();
         cluster.nodes[full].start();
         let status = cluster.nodes[full].wait_exit(LIMIT).await;
@@ -45,7 +45,7 @@ fn node_whose_disk_is_full_ends_cleanly_and_comes_back_when_it_is_not() {
         cluster.wait_ready().await;
         registers.progress(50, LIMIT).await;
         finish(&cluster, registers).await;
-        // The disk is unmounted after the process that uses it.
+        // Stop the process before unmounting its disk.
         drop(cluster);
         drop(disk);
     });

@@ -1,4 +1,4 @@
-//! A cluster that grows to five nodes and shrinks to three again while clients go on.
+//! A cluster grows to five nodes and shrinks back to three while serving clients.
 
 use std::collections::BTreeSet;
 
@@ -38,7 +38,7 @@ fn three_nodes_grow_to_five_and_shrink_without_their_leader_while_clients_go_on(
 
         let mut members = vec![1, 2, 3, 4, 5];
         while members.len() > FEW {
-            // The leader is removed, so that each removal is also a change of leader.
+            // Remove the leader, so that each removal also causes a leader change.
             let (goes, _) = leader_of(&cluster, &members).await;
             let id = own(&cluster, goes).await.expect("it answers").id;
             members.retain(|node| *node != goes);
@@ -56,7 +56,7 @@ fn three_nodes_grow_to_five_and_shrink_without_their_leader_while_clients_go_on(
     });
 }
 
-/// Waits until each of these nodes sees exactly these as members, all of them voters.
+/// Waits until each of these nodes reports exactly this set as the members, all of them voters.
 async fn wait_voters(cluster: &Cluster, nodes: &[usize]) {
     let expected: BTreeSet<_> = nodes.iter().map(|node| cluster.nodes[node - 1].url()).collect();
     wait_for(&format!("the voters {nodes:?}"), LIMIT, || async {

@@ -1,4 +1,4 @@
-//! A follower that was away past the purge gets a snapshot, and dies during the installation.
+//! A follower that has fallen behind the purged log receives a snapshot, and crashes while installing it.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,15 +14,15 @@ use crate::support::random::Random;
 use crate::support::registers::Registers;
 use crate::support::wait_for;
 
-/// Entries that the leader keeps behind a snapshot; the follower must be further behind.
+/// Log entries that the leader retains before a snapshot. The follower must lag by more than this.
 const ENTRIES_KEPT: u64 = 1_000;
 /// Entries between two snapshots.
 const SNAPSHOT_ENTRIES: u64 = 200;
 /// Writers that fill the log.
 const FILLERS: usize = 64;
-/// Times that the follower dies on the way.
+/// Number of times the follower is killed while catching up.
 const DEATHS: u64 = 4;
-/// Calls by which an install changes the disk.
+/// System calls with which an installation modifies the disk.
 const CALLS: [&str; 4] = ["fdatasync", "fsync", "unlink", "rename"];
 
 #[test]
@@ -69,7 +69,7 @@ fn a_follower_that_dies_while_it_installs_a_snapshot_gets_there_in_the_end() {
         finish(&cluster, registers).await;
         let log = std::fs::read_to_string(&cluster.nodes[away - 1].log).expect("its log");
         assert!(!log.contains("panicked"), "{}", cluster.nodes[away - 1].log_tail());
-        // The node may be writing a snapshot just now, whereas the leftover of a crash would stay.
+        // The node may be writing a snapshot right now, so wait. A file left by a crash would never disappear.
         wait_for("no unfinished snapshot", LIMIT, || async {
             let left = unfinished(&cluster.nodes[away - 1].data);
             if left.is_empty() { Ok(()) } else { Err(left) }
@@ -78,7 +78,7 @@ fn a_follower_that_dies_while_it_installs_a_snapshot_gets_there_in_the_end() {
     });
 }
 
-/// Appends so many entries.
+/// Appends the given number of log entries.
 async fn fill(api: &Api, entries: u64) {
     let goal = Arc::new(AtomicU64::new(entries));
     let mut fillers = Vec::new();
@@ -118,10 +118,10 @@ async fn died_or_caught_up(cluster: &mut Cluster, node: usize, others: &[usize])
         }
         tokio::time::sleep(crate::support::POLL_INTERVAL).await;
     }
-    panic!("neither dead nor there:\n{}", cluster.nodes[node - 1].log_tail());
+    panic!("the node neither died nor caught up:\n{}", cluster.nodes[node - 1].log_tail());
 }
 
-/// Files of unfinished work in a data directory.
+/// Returns the temporary snapshot files in a data directory.
 fn unfinished(data: &Path) -> Vec<String> {
     let listed = std::fs::read_dir(data.join("snapshots")).into_iter().flatten().flatten();
     let names = listed.map(|entry| entry.file_name().to_string_lossy().into_owned());

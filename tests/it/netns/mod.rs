@@ -1,7 +1,7 @@
-//! Gateways in network namespaces: links are cut, nodes freeze, lose their disks, come and go, and clients go on.
+//! Gateways in network namespaces: links are cut and nodes freeze, lose disks, join and leave, under client load.
 //!
-//! Every scenario runs clients on all nodes all the time, and asks at its end that one order explains
-//! everything they saw, that all nodes have the same state, and that writes go on (INV-1, INV-2, INV-10).
+//! Every scenario runs clients against all nodes throughout. At the end it checks that their history is
+//! linearizable, that all nodes have the same state, and that writes still succeed (INV-1, INV-2, INV-10).
 
 mod cuts;
 mod first_start;
@@ -22,9 +22,9 @@ use crate::support::random::Random;
 use crate::support::registers::Registers;
 use crate::support::{POLL_INTERVAL, wait_for};
 
-/// How long the cluster may take to make progress again, on a busy machine.
+/// Timeout for the cluster to make progress again, sized for a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
-/// How long a fault lasts in which nothing may happen: some election timeouts.
+/// Duration of a fault that must have no effect: several election timeouts.
 const HOLD: Duration = Duration::from_millis(3 * CALM_ELECTION_MS.1);
 
 /// Starts a node at each address of the network.
@@ -88,7 +88,7 @@ async fn hold<F: Future<Output = ()>>(mut look: impl FnMut() -> F) {
     }
 }
 
-/// The end of every scenario: progress, one order, equal state.
+/// The final checks of every scenario: progress, linearizability and identical state.
 async fn finish(cluster: &Cluster, registers: Registers) -> Totals {
     registers.progress(50, LIMIT).await;
     let totals = registers.finish().await;
@@ -96,7 +96,7 @@ async fn finish(cluster: &Cluster, registers: Registers) -> Totals {
     totals
 }
 
-/// The number of another node than this one.
+/// Returns the number of a random node other than `node`.
 fn other(network: &Network, node: usize, random: &mut Random) -> usize {
     let step = random.between(1, network.nodes() as u64) as usize;
     1 + (node - 1 + step) % network.nodes()

@@ -1,10 +1,10 @@
-//! Nodes that go and come back, one after the other.
+//! Rolling restarts.
 
 use super::{LIMIT, finish, scenario, start};
 use crate::support::random::Random;
 use crate::support::registers::Registers;
 
-/// Times that every node is restarted.
+/// Number of times each node is restarted.
 const ROUNDS: usize = 2;
 
 #[test]
@@ -19,7 +19,7 @@ fn every_node_is_restarted_in_turn_and_clients_go_on() {
                 registers.progress(100, LIMIT).await;
                 let status = cluster.nodes[node].stop().expect("it ran");
                 assert!(status.success(), "node {}: {status}", node + 1);
-                // Writes must go on while the node is down.
+                // Writes must continue while the node is down.
                 registers.progress(20, LIMIT).await;
                 cluster.nodes[node].start();
                 cluster.wait_ready().await;

@@ -1,9 +1,9 @@
-//! A leader that is deposed without knowing, while its deliveries are under way (INV-3, INV-4,
+//! A leader is deposed without knowing it while its deliveries are in flight (INV-3, INV-4,
 //! INV-5).
 //!
-//! Sinks may see a repetition, with the same id and bytes. Nothing that the old leader delivers
-//! from then on counts: cursors are moved by the new leader only, so every event was also delivered
-//! by another leader, or before the change.
+//! Sinks may receive duplicates, with the same ID and bytes. The old leader's later deliveries don't
+//! count: only the new leader advances cursors, so every event is also delivered by another leader, or
+//! was delivered before the leader change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,18 +21,18 @@ use crate::support::registers::Registers;
 use crate::support::wait_for;
 use crate::support::webhook::Receiver;
 
-/// Changes that the mesh nodes write.
+/// Number of changes that the devices write.
 const CHANGES: usize = 1_200;
 const DOCUMENTS: usize = 40;
-/// Deliveries to the webhook that are answered before the leader is taken out.
+/// Number of webhook deliveries that get a response before the leader is frozen or cut off.
 const BEFORE: usize = 300;
-/// How long everything may take to arrive.
+/// Timeout for all events to arrive.
 const DRAIN_LIMIT: Duration = Duration::from_secs(120);
 
-/// What happens to the leader.
+/// The fault injected into the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
-    /// The process does nothing until it is thawed.
+    /// The process is suspended until it is thawed.
     Frozen,
     /// The leader runs and reaches the sinks, but is cut off from the other nodes.
     CutOff,
@@ -84,8 +84,8 @@ async fn replaced(network: &Network, fate: Fate, random: &mut Random) {
     let (new, new_term) = leader_of(&cluster, &others).await;
     assert!(new_term > old_term && new != old);
     receiver.release();
-    // The new leader delivers the old leader's events in flight, and moves the cursor past these
-    // events.
+    // The new leader redelivers the events that the old leader had in flight, and advances the cursor
+    // past them.
     let then = cursor(&api, webhook).await.expect("a cursor");
     wait_for("the new leader's deliveries", DRAIN_LIMIT, || async {
         let now = cursor(&api, webhook).await?;
@@ -146,7 +146,7 @@ fn without_late_work(
     assert!(missing.is_empty(), "only the deposed leader delivered {missing:?}; {:?}", now.keys());
 }
 
-/// All files of the file sink by path.
+/// Returns the contents of all file sink files, by path.
 fn contents(cluster: &Cluster) -> BTreeMap<String, Vec<u8>> {
     let files = sink_files(&cluster.sinks).into_iter();
     files

@@ -1,4 +1,4 @@
-//! Devices over formations: the inbox, certificates, peers and search.
+//! Devices across formations: the inbox, certificates, peers and search.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use super::{Scene, column};
 use crate::support::deliveries::text;
 use crate::support::device::Device;
 
-/// Reads a list as the platform's administrator, following its links.
+/// Reads all pages of a list as the platform administrator.
 async fn pages(scene: &Scene, first: &str) -> Value {
     let (mut rows, mut next) = (Vec::new(), Some(first.to_owned()));
     while let Some(path) = next {
@@ -59,7 +59,7 @@ pub(super) async fn the_inbox_spans_formations(scene: &Scene) {
         scene.ask_as(&auditor, "POST /enrollments/decisions", Some(&body)).await.status,
         403
     );
-    // The second time is the retry after a lost answer.
+    // The second request simulates a retry after a lost response.
     for _ in 0..2 {
         let results = scene.ask("POST /enrollments/decisions", Some(&body), 200).await;
         assert_eq!(column(&results, "/status"), [200, 200, 200, 404], "{results}");

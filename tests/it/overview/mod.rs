@@ -1,4 +1,4 @@
-//! What the admin UI and scripts need beyond single objects: one cluster, two tenants, and then fewer and fewer nodes.
+//! Aggregate views for the admin UI and scripts, on one cluster with two tenants that loses nodes at the end.
 
 mod devices;
 mod live;
@@ -20,7 +20,7 @@ use crate::support::{self, cli, wait_for};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Three nodes. Both acme and rival have a strict formation `depot` and a sink `orders`; acme also has a mesh node.
+/// Three nodes. Both acme and rival have a strict formation `depot` and a sink `orders`; acme also has a device.
 struct Scene {
     cluster: Cluster,
     any: Api,
@@ -32,7 +32,7 @@ struct Scene {
 }
 
 #[test]
-fn tenants_watch_list_and_search_only_their_own_on_any_node_even_without_a_majority() {
+fn tenants_watch_list_and_search_only_their_own_data_on_any_node_even_without_a_quorum() {
     let _alone = support::alone();
     support::runtime().block_on(Box::pin(async {
         let mut scene = Scene::start().await;
@@ -75,7 +75,7 @@ impl Scene {
         scene
     }
 
-    /// Makes an API token with a role in acme, or in one of its formations.
+    /// Creates an API token with a role in acme, or in one of its formations.
     async fn token(&self, role: &str, app: Option<&str>) -> Value {
         let token = json!({ "name": role, "role": role, "org_id": "acme", "app_id": app });
         self.any.create("/access/tokens", &token).await
@@ -104,7 +104,7 @@ impl Scene {
         self.ask(&format!("GET {path}"), None, 200).await
     }
 
-    /// Waits until acme's administrator reads what is wanted.
+    /// Polls a path as acme's administrator until the response satisfies `is_wanted`.
     async fn until(&self, path: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
         wait_for(path, LIMIT, || async {
             let found = self.ask_as(&self.tenant, &format!("GET {path}"), None).await.json();
@@ -113,7 +113,7 @@ impl Scene {
         .await
     }
 
-    /// Runs a command as the platform's administrator.
+    /// Runs a command as the platform administrator.
     fn run(&self, line: &str) -> cli::Ended {
         let line = format!("{line} -o json --url {}", self.cluster.nodes[0].url());
         cli::run(&line.split_whitespace().collect::<Vec<_>>())
@@ -122,6 +122,6 @@ impl Scene {
 
 /// Returns one field of each row.
 fn column(rows: &Value, pointer: &str) -> Vec<Value> {
-    let rows = rows.as_array().unwrap_or_else(|| panic!("{rows} is no list"));
+    let rows = rows.as_array().unwrap_or_else(|| panic!("{rows} is not a list"));
     rows.iter().map(|row| row.pointer(pointer).cloned().unwrap_or_default()).collect()
 }

@@ -1,4 +1,4 @@
-//! The members: vitals, backups, which nodes may stop, and the answers without a majority.
+//! Cluster members: vitals, backups, which nodes are safe to stop, and responses without a quorum.
 
 use std::fs;
 

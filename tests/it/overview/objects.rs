@@ -1,4 +1,4 @@
-//! Single objects: names, authors, quotas, dry runs, and how answers travel.
+//! Individual resources: names, authors, quotas, dry runs, and response caching and compression.
 
 use reqwest::Method;
 use serde_json::{Value, json};

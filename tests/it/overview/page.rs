@@ -1,4 +1,4 @@
-//! The UI's page at `/_/`.
+//! Serving the admin UI at `/_/`.
 
 use std::fs;
 use std::io::Write;
@@ -9,7 +9,7 @@ use reqwest::Response;
 use crate::support::cluster::Cluster;
 use crate::support::{self, cli};
 
-/// Asks the first node with these headers alone, and follows no redirect.
+/// Sends a GET to the first node with only these headers, without following redirects.
 pub(super) async fn fetch(cluster: &Cluster, path: &str, headers: &[(&str, &str)]) -> Response {
     let client = reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
     let request =
@@ -23,10 +23,10 @@ pub(super) async fn fetch(cluster: &Cluster, path: &str, headers: &[(&str, &str)
 }
 
 #[test]
-fn anybody_gets_the_page_at_every_address_with_its_protection() {
+fn the_page_is_served_without_credentials_at_every_path_with_security_headers() {
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;
-        // The API refuses what a proxy forwards over plain HTTP. The page must load to explain that.
+        // The API rejects requests that a proxy forwards over plain HTTP. The page must load to explain that.
         let page = fetch(&cluster, "/_/orgs/acme?tab=x", &[("x-forwarded-for", "192.0.2.1")]).await;
         let header = |name: &str| page.headers()[name].to_str().unwrap().to_owned();
         for (name, start) in [

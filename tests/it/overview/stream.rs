@@ -1,4 +1,4 @@
-//! A client of `/watch`.
+//! A client for `/watch`.
 
 use serde_json::Value;
 use tokio::time::timeout;
@@ -8,14 +8,14 @@ use crate::support::cluster::NodeProcess;
 
 pub(super) struct Stream {
     response: reqwest::Response,
-    /// The whole text of the stream so far.
+    /// All text received so far.
     pub(super) heard: String,
     read_bytes: usize,
     pub(super) last_id: String,
 }
 
 impl Stream {
-    /// Connects and reads the greeting.
+    /// Connects and reads the `hello` event.
     pub(super) async fn open(node: &NodeProcess, token: &str, last_id: Option<&str>) -> Self {
         let client = reqwest::Client::builder().no_proxy().build().expect("a client");
         let mut request = client.get(format!("{}/watch", node.url())).bearer_auth(token);
@@ -50,7 +50,7 @@ impl Stream {
         }
     }
 
-    /// Reads up to a message that is wanted, and returns its data.
+    /// Reads until a matching event arrives, and returns its data.
     pub(super) async fn until(&mut self, event: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
         let reading = async {
             loop {
@@ -61,10 +61,10 @@ impl Stream {
             }
         };
         let found = timeout(LIMIT, reading).await.ok().flatten();
-        found.unwrap_or_else(|| panic!("no such `{event}` came:\n{}", self.heard))
+        found.unwrap_or_else(|| panic!("no matching `{event}` arrived:\n{}", self.heard))
     }
 
-    /// Reads up to a change of a path, and returns that change.
+    /// Reads until a change to `path` arrives, and returns that change.
     pub(super) async fn change_of(&mut self, path: &str) -> Value {
         let find =
             |changes: &Value| changes.as_array()?.iter().find(|one| one["path"] == path).cloned();

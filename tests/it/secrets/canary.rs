@@ -1,69 +1,69 @@
-//! The secrets that are searched for, and the answers that may show them.
+//! The secrets to search for, and the responses that are allowed to contain them.
 
 use peat_gateway_mesh::genesis::Genesis;
 
 use crate::support::cluster::{ADMIN_TOKEN, CLUSTER_TOKEN, KEK};
 
-/// The key that all secrets move to.
+/// The key that all secrets are migrated to.
 pub const NEW_KEK: &str = "4c1e9a07d3b85f62e0f7a1849d2c6b3518e4f09b7a6d5c2310fe9d8c7b6a5948";
-/// The secret with which the webhook sink signs.
+/// The webhook sink's signing secret.
 pub const WEBHOOK_KEY: &[u8; 32] = b"canary-webhook-key-41f7d2a60be93";
-/// The value of a webhook's own header.
+/// The value of a custom webhook header.
 pub const HEADER: &str = "canary-header-51ce0d94";
 /// Sent with webhooks as a bearer token.
 pub const BEARER: &str = "canary-bearer-8e27fb10";
-/// The password of a NATS sink, one of its three kinds of login.
+/// The password of a NATS sink, one of its three authentication methods.
 pub const NATS_PASSWORD: &str = "canary-nats-password-77d0";
 /// The token of a NATS sink; see [`NATS_PASSWORD`].
 pub const NATS_TOKEN: &str = "canary-nats-token-c2f43b";
 /// The secret in a NATS sink's `.creds` text; see [`NATS_PASSWORD`].
 pub const NATS_CREDS: &str = "canary-nats-creds-19ab6e";
-/// A bearer token that the gateway refuses.
+/// A bearer token that the gateway rejects.
 pub const WRONG_TOKEN: &str = "canary-wrong-token-e6b80a";
 
 const MESH_SEED: &[u8; 32] = b"canary-mesh-seed-5d0b71e94fa2c68";
 const AUTHORITY: &[u8; 32] = b"canary-authority-a93e60f17c5d28b";
-/// In a genesis, the name, creation time and policy stand around the two secrets.
+/// In a genesis, the name precedes the two secrets, and the creation time and policy follow them.
 const GENESIS_HEAD: &[u8] = b"\x05\x00field";
 const GENESIS_TAIL: &[u8] = &[0, 0, 0, 0, 0, 0, 0, 0, 1];
 
 /// A secret that the test knows.
 pub struct Canary {
-    /// The secret's name in a failure's message.
+    /// The secret's name in failure messages.
     pub name: &'static str,
     /// The secret itself.
     pub secret: Vec<u8>,
-    /// Whether the gateway stores the secret sealed. Without sealing, such a secret is on every
+    /// Whether the gateway stores the secret encrypted. With encryption off, such a secret is on every
     /// disk.
     pub sealed: bool,
-    /// The requests whose answers must show the secret. No other answer may.
+    /// The requests whose responses must contain the secret. No other response may.
     pub shown_by: &'static [&'static str],
 }
 
 impl Canary {
-    /// A secret that is stored sealed.
+    /// A secret that is stored encrypted.
     pub fn sealed(name: &'static str, secret: impl AsRef<[u8]>) -> Self {
         Self { sealed: true, ..Self::unstored(name, secret) }
     }
 
-    /// A secret that is stored nowhere, or as a hash.
+    /// A secret that is not stored, or is stored only as a hash.
     pub fn unstored(name: &'static str, secret: impl AsRef<[u8]>) -> Self {
         Self { name, secret: secret.as_ref().to_vec(), sealed: false, shown_by: &[] }
     }
 
-    /// Names the answers that are allowed to show this secret.
+    /// Sets the requests whose responses may contain this secret.
     pub fn shown_by(self, shown_by: &'static [&'static str]) -> Self {
         Self { shown_by, ..self }
     }
 }
 
-/// A genesis whose authority has a key of its own, as one from a hardware module.
+/// Returns a genesis whose authority has an independent key, like one from a hardware security module.
 pub fn genesis() -> Genesis {
     let encoded = [GENESIS_HEAD, MESH_SEED, AUTHORITY, GENESIS_TAIL].concat();
     Genesis::decode(&encoded).expect("it is the stored form")
 }
 
-/// Everything that is known before a cluster runs.
+/// Returns the secrets that are known before the cluster starts.
 pub fn known() -> Vec<Canary> {
     let key = |text: &str| hex::decode(text).expect("hexadecimal digits");
     vec![

@@ -1,4 +1,4 @@
-//! Everything that has to do with secrets, done to a cluster as operators and devices do it.
+//! Exercises every feature that involves secrets, the way operators and devices use it.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -18,18 +18,18 @@ use crate::support::cluster::{NodeProcess, command};
 use crate::support::device::Device;
 use crate::support::wait_for;
 
-/// Routes that are read in another way: one never ends, the other is what `snapshot save` asks for.
+/// Routes that are covered separately: the streams never end, and `snapshot save` requests the snapshot.
 const READ_ELSEWHERE: [&str; 3] = ["/watch", "/orgs/{org_id}/journal/stream", "/cluster/snapshot"];
 /// The exit code of `enrollment request` for a denied device.
 const FORBIDDEN: i32 = 5;
-/// Options that name the formation.
+/// Options that select the formation.
 const FORMATION: &str = "--org acme --formation field";
-/// What the log says of [`repeating_endpoint`].
+/// The log message for a delivery to [`repeating_endpoint`].
 const REFUSED_DELIVERY: &str = "the endpoint answered 400";
 
 impl Watched {
-    /// Does what there is to do over HTTP: a mesh that exists is taken over, sinks get credentials, devices are
-    /// admitted, renewed, denied and ejected.
+    /// Exercises the HTTP API: imports an existing mesh, gives sinks credentials, and admits, renews, denies and
+    /// ejects devices.
     pub async fn manage(&mut self) {
         let org = json!({
             "org_id": "acme", "display_name": "Acme", "quotas": { "max_cdc_sinks": 6 }
@@ -52,7 +52,7 @@ impl Watched {
         self.answers.push(("GET /orgs".to_owned(), refused.body));
     }
 
-    /// The audit log is signed, verified by a job, and forwarded to an endpoint that repeats its credentials.
+    /// Signs the audit log, verifies it with a job, and forwards it to an endpoint that echoes its credentials.
     async fn forward_audit(&mut self) {
         let file = self.file("credentials", json!({ "bearer_token": canary::BEARER }).to_string());
         let endpoint = repeating_endpoint().await;
@@ -87,7 +87,7 @@ impl Watched {
             let line = format!("sink create --org acme {destination} --credentials-file {file}");
             let made = self.done(&line).await;
             if destination.contains(&endpoint) {
-                // This sink's dead letters, state and attempts quote an endpoint that repeats the credentials.
+                // This sink's dead letters, state and attempts quote an endpoint that echoes the credentials.
                 self.ids
                     .extend([("sink_id", string(&made["sink_id"])), ("sequence", "1".to_owned())]);
             }
@@ -101,16 +101,16 @@ impl Watched {
         self.canaries.push(canary.shown_by(&["sink create"]));
     }
 
-    /// A device is admitted, has its certificate renewed, and is ejected.
+    /// Admits a device, renews its certificate, and ejects it.
     async fn enroll_with_token(&mut self) {
-        // So short that a renewal is due at once.
+        // Short enough that renewal is due immediately.
         let settings = json!({"certificate_validity_ms": 25_000, "shares_secret": true});
         let api = self.cluster.any();
         api.patch("/orgs/acme/formations/field", &json!({ "enrollment": settings })).await;
         let made = self.done("token create field --org acme --label drones").await;
         let token = string(&made["token"]);
         let secret = token.rsplit('_').next().expect("the token's last part");
-        let canary = Canary::unstored("an enrolment token", secret);
+        let canary = Canary::unstored("an enrollment token", secret);
         self.canaries.push(canary.shown_by(&["token create"]));
         self.ids.push(("token_id", string(&made["token_id"])));
         self.file("token", &token);
@@ -122,7 +122,7 @@ impl Watched {
         self.done("formation update field --org acme --valid-for 30").await;
     }
 
-    /// An API token is made, exchanged for a session, and both are used.
+    /// Creates an API token, exchanges it for a session, and uses both.
     async fn use_api_token(&mut self) {
         let token = string(
             &self.done("api-token create deploy --org acme --role org-viewer").await["secret"],
@@ -146,7 +146,7 @@ impl Watched {
         self.answers.push(("POST /session".to_owned(), opened.body + &shown.body));
     }
 
-    /// Asks as a device, and keeps the answer.
+    /// Sends a request as a device, and records the response.
     async fn ask(&mut self, verb: &str, body: &Value) -> Value {
         let path = format!("/orgs/acme/formations/field/{verb}");
         let answer = self.cluster.any().create(&path, body).await;
@@ -177,10 +177,10 @@ impl Watched {
         self.done("formation update field --org acme --policy controlled").await;
     }
 
-    /// Begins to move all secrets to the key that the nodes' configuration says.
+    /// Starts migrating all secrets to the key in the nodes' configuration.
     pub async fn begin_migrating_keys(&mut self) {
         let any = self.cluster.any();
-        wait_for("all nodes to say which keys they have", LIMIT, || async {
+        wait_for("all nodes to report their keys", LIMIT, || async {
             let keys = any.get_json("/cluster/keys").await?;
             let nodes = keys["nodes"].as_array().cloned().unwrap_or_default();
             let have = nodes.iter().filter(|node| node["keys"][0] == keys["configured"]).count();
@@ -191,11 +191,11 @@ impl Watched {
         self.done("migrate-keys --no-wait").await;
     }
 
-    /// Waits until all ten secrets are moved: the genesis, the key that signs the audit log, and the credentials of five sinks, two
-    /// providers and the audit forwarding. That takes a quarter of a minute.
+    /// Waits until all ten secrets are migrated: the genesis, the audit signing key, and the credentials of five
+    /// sinks, two providers and audit forwarding. This takes about 15 seconds.
     pub async fn finish_migrating_keys(&self) {
         let any = self.cluster.any();
-        let rewrap = wait_for("the end of the move", LIMIT, || async {
+        let rewrap = wait_for("the migration to finish", LIMIT, || async {
             let rewrap = any.get_json("/cluster/keys").await?["rewrap"].clone();
             if rewrap["state"] == "finished" { Ok(rewrap) } else { Err(rewrap.to_string()) }
         })
@@ -203,8 +203,8 @@ impl Watched {
         assert_eq!((&rewrap["total"], &rewrap["rewrapped"]), (&json!(10), &json!(10)), "{rewrap}");
     }
 
-    /// A device that has only a token enrols over the mesh's own protocol; the device's writes go
-    /// to sinks that refuse them.
+    /// Enrolls a device that has only a token over the mesh protocol. Its writes go to sinks that
+    /// reject them.
     pub async fn enroll_over_the_mesh(&mut self) {
         let gateway = self.done("formation gateway field --org acme").await;
         let folder = self.folder.path();
@@ -222,7 +222,7 @@ impl Watched {
         device.stdout(log.try_clone().expect("the log file twice")).stderr(log);
         let mut device = tokio::process::Command::from(device);
         let device = device.kill_on_drop(true).spawn().expect("the device starts");
-        wait_for("a delivery that an endpoint refuses", LIMIT, || {
+        wait_for("a delivery that an endpoint rejects", LIMIT, || {
             let refused = |node: &NodeProcess| {
                 fs::read_to_string(&node.log).is_ok_and(|log| {
                     log.lines()
@@ -236,7 +236,7 @@ impl Watched {
         drop(device);
     }
 
-    /// Reads every route that the API lists, at every node: a new one can't be left out.
+    /// Reads every route in the OpenAPI document on every node, so that new routes are covered automatically.
     pub async fn read_everything(&mut self) {
         let any = self.cluster.any();
         let documents = any.read("/orgs/acme/formations/field/documents").await;
@@ -246,13 +246,13 @@ impl Watched {
         let read = listed.filter(|(path, methods)| {
             methods.get("get").is_some() && !READ_ELSEWHERE.contains(&path.as_str())
         });
-        // The steps of a sign-in answer with redirects; `sign_in_through_provider` takes them.
+        // The sign-in routes respond with redirects, and `sign_in_through_provider` covers them.
         for (route, _) in read.filter(|(route, _)| !route.ends_with("{provider}")) {
             let fill = |path: String, (name, id): &(&str, String)| {
                 path.replace(&format!("{{{name}}}"), id)
             };
             let path = self.ids.iter().fold(route.clone(), fill);
-            assert!(!path.contains('{'), "say what {path} is to be asked for");
+            assert!(!path.contains('{'), "add a value for the placeholder in {path}");
             for node in 0..self.cluster.nodes.len() {
                 let api = self.cluster.api(node);
                 let answer = wait_for(&path, LIMIT, || async {
@@ -273,10 +273,10 @@ impl Watched {
         let cluster = self.cluster.any().read("/cluster").await;
         let nodes = cluster["nodes"].as_array().expect("nodes").iter();
         let now = nodes.map(|node| node["applied_index"].as_u64()).max().flatten();
-        assert!(now.is_some(), "no node says what it has applied: {cluster}");
+        assert!(now.is_some(), "no node reports its applied index: {cluster}");
         for node in &self.cluster.nodes {
             let directory = self.backups(node);
-            wait_for("a backup of now", LIMIT, || {
+            wait_for("an up-to-date backup", LIMIT, || {
                 let newest = saved_at(&directory).into_iter().max();
                 std::future::ready(if newest >= now { Ok(()) } else { Err(newest) })
             })
@@ -286,7 +286,7 @@ impl Watched {
 }
 
 fn string(value: &Value) -> String {
-    value.as_str().unwrap_or_else(|| panic!("{value} is no text")).to_owned()
+    value.as_str().unwrap_or_else(|| panic!("{value} is not a string")).to_owned()
 }
 
 /// The log indexes of the snapshots in a directory: `peat-<cluster>-<index>-<node>.snapshot`.
@@ -297,7 +297,7 @@ fn saved_at(directory: &Path) -> Vec<u64> {
     whole.filter_map(|name| name.split('-').nth(2)?.parse().ok()).collect()
 }
 
-/// Starts an endpoint that refuses every event and echoes the request, as some real endpoints do.
+/// Starts an endpoint that rejects every event and echoes the request, as some real endpoints do.
 async fn repeating_endpoint() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let url = format!("http://{}/", listener.local_addr().expect("its address"));

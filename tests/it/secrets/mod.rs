@@ -1,12 +1,12 @@
-//! Promise 7: no secret in clear on disk, in logs, in API answers or between nodes (INV-7).
+//! No secret appears in plaintext on disk, in logs, in API responses or in traffic between nodes (INV-7).
 //!
 //! ```text
-//!   features ──► a cluster, its clients and devices ──► everything that they leave or say
+//!   features ──► a cluster, its clients and devices ──► all their files, output and traffic
 //!      │                                                          │
 //!      └──► canaries: the secrets that were in use ──► search ◄───┘ ──► which was found where
 //! ```
 //!
-//! The search is also run on a cluster that seals nothing, to prove that it can find every secret.
+//! The search also runs on a cluster with encryption off, to prove that it can find every secret.
 
 mod canary;
 mod features;
@@ -22,7 +22,7 @@ use watched::Watched;
 const TRAFFIC_BYTES_MIN: usize = 10_000;
 
 #[test]
-fn no_secret_is_found_on_disk_in_logs_in_answers_or_between_nodes() {
+fn no_secret_is_found_on_disk_in_logs_in_responses_or_between_nodes() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut watched = Watched::prepare().await;
@@ -36,14 +36,14 @@ fn no_secret_is_found_on_disk_in_logs_in_answers_or_between_nodes() {
         watched.finish_migrating_keys().await;
         watched.back_up().await;
         let (plain, tls) = watched.traffic_bytes();
-        assert!(plain.min(tls) > TRAFFIC_BYTES_MIN, "the tap heard {plain} and {tls} bytes");
+        assert!(plain.min(tls) > TRAFFIC_BYTES_MIN, "the tap captured {plain} and {tls} bytes");
         let found = watched.search();
-        assert_eq!(found, watched.may_be_shown(), "left is what was found, right what may be");
+        assert_eq!(found, watched.may_be_shown(), "left is what was found, right what is allowed");
     });
 }
 
 #[test]
-fn without_sealing_the_same_scan_finds_every_sealed_secret_in_every_place() {
+fn without_encryption_the_same_scan_finds_every_stored_secret_in_every_location() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut watched = Watched::prepare().await;

@@ -1,4 +1,4 @@
-//! The secrets of identity providers, and the secrets exchanged while a person signs in.
+//! Identity provider secrets, and the secrets exchanged while a user signs in.
 
 use reqwest::Method;
 use serde_json::json;
@@ -10,10 +10,10 @@ use crate::support::ports;
 use crate::support::provider::{CLIENT_SECRET, Provider};
 
 impl Watched {
-    /// Gives the platform and the organisation a provider each, and lets a person in by browser and by access token.
+    /// Adds a provider to the platform and to the organization, and signs a user in by browser and by access token.
     pub async fn sign_in_through_provider(&mut self) {
         let provider = Provider::start().await;
-        // Where no provider can run, the stored secrets are still searched for.
+        // If the provider can't run, still search for the stored secrets.
         let absent = || format!("http://127.0.0.1:{}", ports::free());
         let issuer = provider.as_ref().map_or_else(absent, |provider| provider.url.clone());
         let file = self.file("client-secret", CLIENT_SECRET);

@@ -1,4 +1,4 @@
-//! Searches for many secrets at once, each in all forms in which it could have got out.
+//! Searches for many secrets in one pass, in every encoding in which they could leak.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -8,21 +8,21 @@ use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 
 use super::canary::Canary;
 
-/// Where which secret was found.
+/// Pairs of a location and the name of a secret found there.
 pub type Found = BTreeSet<(String, &'static str)>;
 
-/// A search for all canaries, with the finds so far.
+/// A search for all canaries, with the matches so far.
 pub struct Search {
-    /// Names of secrets, and a form of each.
+    /// Each encoding of each secret, with the secret's name.
     forms: Vec<(&'static str, Vec<u8>)>,
-    /// Whether a form begins with these two bytes: most places in a file are done with after that look.
+    /// Whether any encoding starts with these two bytes. This rules out most offsets in a file cheaply.
     begin: Vec<bool>,
-    /// What was found so far.
+    /// The matches so far.
     pub found: Found,
 }
 
 impl Search {
-    /// Begins a search for these secrets.
+    /// Creates a search for these secrets.
     pub fn new(canaries: &[Canary]) -> Self {
         let forms: Vec<_> = canaries
             .iter()
@@ -33,7 +33,7 @@ impl Search {
         Self { forms, begin, found: Found::new() }
     }
 
-    /// Searches what was found in a place.
+    /// Searches `bytes`, and records matches under the location `place`.
     pub fn look_at(&mut self, place: &str, bytes: &[u8]) {
         for at in 0..bytes.len().saturating_sub(1) {
             let rest = &bytes[at..];
@@ -44,7 +44,7 @@ impl Search {
         }
     }
 
-    /// Searches all files below a directory.
+    /// Searches all files in a directory, recursively.
     pub fn look_into(&mut self, place: &str, directory: &Path) {
         for entry in std::fs::read_dir(directory).expect("a directory") {
             let path = entry.expect("an entry").path();
@@ -63,7 +63,7 @@ fn first_two(bytes: &[u8]) -> usize {
     usize::from(u16::from_be_bytes([bytes[0], bytes[1]]))
 }
 
-/// A secret as it is, in hexadecimal, as numbers, as `Debug` and JSON have bytes, and in base64.
+/// Returns a secret's encodings: raw, hexadecimal, decimal byte lists as in `Debug` and JSON, and base64.
 fn forms(secret: &[u8]) -> BTreeSet<Vec<u8>> {
     let numbers: Vec<_> = secret.iter().map(u8::to_string).collect();
     let texts =
@@ -71,8 +71,8 @@ fn forms(secret: &[u8]) -> BTreeSet<Vec<u8>> {
     let mut forms = BTreeSet::from(texts.map(String::into_bytes));
     forms.insert(secret.to_vec());
     for before in 0..3 {
-        // Within a longer text a secret begins at any of three offsets. The characters at its ends
-        // hold bits of its neighbours too: only the characters between are searched for.
+        // Within a longer text, a secret can start at any of three alignments. The characters at its ends
+        // also encode bits of the neighboring bytes, so search only for the characters in between.
         let text = [vec![0; before], secret.to_vec()].concat();
         let own = (8 * before).div_ceil(6)..8 * text.len() / 6;
         for alphabet in [STANDARD_NO_PAD, URL_SAFE_NO_PAD] {
@@ -84,7 +84,7 @@ fn forms(secret: &[u8]) -> BTreeSet<Vec<u8>> {
 
 #[test]
 fn the_scan_finds_what_is_there_in_every_form() {
-    // This secret's base64 has both characters in which the alphabets differ.
+    // This secret's base64 contains both characters that differ between the two alphabets.
     let secret = b"canary \xfb\xef\xbe\xff\xff\xff of the scan itself";
     let found = |bytes: &[u8]| {
         let mut search = Search::new(&[Canary::sealed("it", secret)]);

@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::support::cluster::Cluster;
 use crate::support::ports;
 
-/// The first two bytes of either side of a TLS connection: a handshake, of version 3.
+/// The first two bytes in each direction of a TLS connection: a handshake record with major version 3.
 const TLS_HANDSHAKE: &[u8] = &[0x16, 3];
 
 /// The recorded bytes for each direction of each connection.
@@ -17,7 +17,7 @@ const TLS_HANDSHAKE: &[u8] = &[0x16, 3];
 pub struct Tap(Arc<Mutex<Vec<Vec<u8>>>>);
 
 impl Tap {
-    /// Puts a relay before each node of a cluster that never ran.
+    /// Puts a relay in front of each node of a cluster that hasn't been started yet.
     pub async fn before(cluster: &mut Cluster) -> Self {
         let tap = Self::default();
         let mut addresses = Vec::new();
@@ -33,7 +33,7 @@ impl Tap {
         tap
     }
 
-    /// Returns the recorded cleartext and the recorded TLS traffic.
+    /// Returns the recorded plaintext and TLS traffic.
     pub fn heard(&self) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
         self.texts().iter().cloned().partition(|text| !text.starts_with(TLS_HANDSHAKE))
     }

@@ -1,4 +1,4 @@
-//! A cluster of which everything is kept that could hold a secret.
+//! A cluster that records everything that could contain a secret.
 
 use std::fs;
 use std::path::PathBuf;
@@ -14,37 +14,37 @@ use crate::support::cli::{self, Ended, text};
 use crate::support::cluster::{Cluster, KEK, NodeProcess};
 use crate::support::wait_for;
 
-/// How long anything may take on a busy machine.
+/// Timeout for any step, sized for a busy machine.
 pub const LIMIT: Duration = Duration::from_secs(60);
-/// The log filter: debug level, except for the repetitive lines of consensus.
+/// The log filter: debug level, except for the repetitive consensus logs.
 pub const LOG: &str = "debug,openraft=info";
-/// Log of the device that enrols over the mesh.
+/// The log file of the device that enrolls over the mesh.
 pub const DEVICE_LOG: &str = "device.log";
 /// The name of the file that `snapshot save` writes.
 pub const SAVED: &str = "saved.snapshot";
-/// Variables of the peers' TLS, and the files that they name.
+/// The peer TLS variables and the files that they point to.
 const TLS: [(&str, &str); 3] =
     [("PEAT_PEER_CA", CA), ("PEAT_PEER_CERT", CERT), ("PEAT_PEER_KEY", KEY)];
-/// Exit code of a client command that no node could take: nothing happened.
+/// Exit code of a client command when no node was available, so the command had no effect.
 const UNAVAILABLE: i32 = 6;
 
 /// The cluster with its recorded output and traffic.
 pub struct Watched {
-    /// The three gateway nodes under watch.
+    /// The three gateway nodes being recorded.
     pub cluster: Cluster,
     /// The secrets that are in use.
     pub canaries: Vec<Canary>,
-    /// Files of operators and devices, and backups.
+    /// Contains operator and device files, and backups.
     pub folder: tempfile::TempDir,
     /// Placeholders in paths, with their values.
     pub ids: Vec<(&'static str, String)>,
-    /// Each request with its answer.
+    /// Each request with its response.
     pub answers: Vec<(String, String)>,
     tap: Tap,
 }
 
 impl Watched {
-    /// Prepares nodes that save snapshots by themselves and speak to each other without TLS.
+    /// Prepares nodes that save scheduled snapshots and don't use peer TLS.
     pub async fn prepare() -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let mut cluster = Cluster::prepare(3);
@@ -68,7 +68,7 @@ impl Watched {
         self.cluster.wait_ready().await;
     }
 
-    /// From now on the nodes are as in production: TLS between them, and a key that is to replace the first.
+    /// Restarts the nodes as in production: with peer TLS, and with a new key to replace the first.
     pub async fn restart_with_tls_and_another_key(&mut self) {
         self.stop();
         for (variable, file) in TLS {
@@ -80,14 +80,14 @@ impl Watched {
         self.start().await;
     }
 
-    /// Writes a file of an operator or device; returns its path.
+    /// Writes an operator or device file, and returns its path.
     pub fn file(&self, name: &str, bytes: impl AsRef<[u8]>) -> String {
         let path = self.folder.path().join(name);
         fs::write(&path, bytes).expect("a file");
         text(&path).to_owned()
     }
 
-    /// Runs a client command once, and keeps the output under the command's first two words.
+    /// Runs a client command once, and records the output under the command's first two words.
     pub fn run(&mut self, line: &str) -> Ended {
         let urls: Vec<_> = self.cluster.nodes.iter().map(NodeProcess::url).collect();
         let urls = urls.join(",");
@@ -109,12 +109,12 @@ impl Watched {
         .await
     }
 
-    /// Where a node saves snapshots by itself.
+    /// Returns the directory for a node's scheduled snapshots.
     pub fn backups(&self, node: &NodeProcess) -> PathBuf {
         backups_of(&self.folder, node)
     }
 
-    /// How many bytes the nodes have said to each other in clear, and under TLS.
+    /// Returns the number of bytes that the nodes exchanged in plaintext and over TLS.
     pub fn traffic_bytes(&self) -> (usize, usize) {
         let (plain, tls) = self.tap.heard();
         (plain.iter().map(Vec::len).sum(), tls.iter().map(Vec::len).sum())
@@ -143,7 +143,7 @@ impl Watched {
         search.found
     }
 
-    /// Returns the finds that are no leak: secrets in the answers that exist to show them.
+    /// Returns the matches that are not leaks: secrets in the responses whose purpose is to return them.
     pub fn may_be_shown(&self) -> Found {
         let shown = self
             .canaries
@@ -152,8 +152,8 @@ impl Watched {
         shown.collect()
     }
 
-    /// Returns where each normally sealed secret must be found if sealing is off. A place is a prefix, because file
-    /// names vary.
+    /// Returns where each normally encrypted secret must be found if encryption is off. Each location is a prefix,
+    /// because file names vary.
     pub fn expected_unsealed(&self) -> Found {
         let mut places = vec![SAVED.to_owned(), "traffic between nodes".to_owned()];
         for node in &self.cluster.nodes {
@@ -172,7 +172,7 @@ impl Watched {
 }
 
 fn shown_by(asked: &str) -> String {
-    format!("answer to {asked}")
+    format!("response to {asked}")
 }
 
 fn name(node: &NodeProcess) -> String {

@@ -1,4 +1,4 @@
-//! Signing in with a browser, through a cluster of three.
+//! Signing in with a browser, through a three-node cluster.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use crate::support::browser::{Browser, Step};
 use crate::support::wait_for;
 
 #[test]
-fn people_sign_in_through_any_node_and_go_on_when_it_dies() {
+fn users_sign_in_through_any_node_and_continue_when_it_dies() {
     Site::run(3, async |site| {
         site.every_node_knows_the_person().await;
         site.an_answer_serves_once_and_only_the_browser_that_asked().await;

@@ -12,7 +12,7 @@ use crate::support::device::Device;
 use crate::support::{self, wait_for};
 
 #[test]
-fn a_client_certificate_of_the_providers_authority_signs_its_holder_in() {
+fn a_client_certificate_from_the_providers_ca_signs_its_holder_in() {
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(1);
         let files = cluster.directory().to_owned();
@@ -47,7 +47,7 @@ fn a_client_certificate_of_the_providers_authority_signs_its_holder_in() {
         let stranger = Authority::new("cards").sign_card("ann@example.com");
         assert_says(&holding(stranger).send(&login).await, 401, "");
         let mut ann = holding(cards.sign_card("ann@example.com"));
-        // A browser shows its certificate for any site's requests, so the certificate alone must grant nothing.
+        // A browser presents its certificate on requests from any site, so the certificate alone must grant nothing.
         assert_says(&ann.send(&session).await, 401, "");
         assert_says(&ann.send(&login).await, 303, "");
         let who = ann.send(&session).await.json();
@@ -56,7 +56,7 @@ fn a_client_certificate_of_the_providers_authority_signs_its_holder_in() {
             Step { form: Some(String::new()), ..Step::get(&format!("{url}/session/token/cards")) };
         assert_says(&ann.send(&for_scripts).await, 201, "token");
 
-        // The handshake also proves a device's certificate, to the providers of its organisation.
+        // A device can also authenticate to its organization's providers with the TLS handshake's certificate.
         for (path, body) in [
             ("", json!({"org_id": "acme", "display_name": "Acme"})),
             ("/acme/formations", json!({"app_id": "field"})),

@@ -12,7 +12,7 @@ use crate::support::cli::{Ended, finish, text};
 use crate::support::cluster::{Cluster, command};
 use crate::support::provider::CLIENT_SECRET;
 
-/// Returns a command of a person who has no token.
+/// Returns a command as run by a user who has no token.
 pub(super) fn typed(cluster: &Cluster, line: &str) -> Command {
     let mut command = command();
     command.args(line.split(' ')).args(["-o", "json"]);
@@ -20,7 +20,7 @@ pub(super) fn typed(cluster: &Cluster, line: &str) -> Command {
     command
 }
 
-/// Runs `login`, while `person` acts on the address or code with which the command's instruction ends.
+/// Runs `login`, and calls `person` with the URL or code at the end of the command's prompt.
 pub(super) async fn login(
     cluster: &Cluster,
     options: &str,
@@ -33,7 +33,7 @@ pub(super) async fn login(
     let instruction = lines.next_line().await.expect("text").expect("an instruction");
     assert!(!instruction.starts_with("peat-gateway:"), "{instruction}");
     person(instruction.rsplit(' ').next().expect("a word")).await;
-    process.wait_with_output().await.expect("the command ends").into()
+    process.wait_with_output().await.expect("the command exits").into()
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn commands_use_the_session_of_login_until_logout() {
 }
 
 #[test]
-fn settings_for_signing_in_that_cannot_work_are_refused_with_the_reason() {
+fn unusable_sign_in_settings_are_rejected_with_a_reason() {
     for (flags, words) in [
         ("--public-url https://localhost/gateway", "without a path"),
         ("--tls-client-certificates", "PEAT_TLS_CERT"),

@@ -1,4 +1,4 @@
-//! OpenID Connect and SAML with Keycloak, which is set up from what the gateway shows an administrator.
+//! OpenID Connect and SAML with Keycloak, configured from the values that the gateway shows an administrator.
 
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -14,9 +14,9 @@ use crate::support::cluster::Cluster;
 use crate::support::key_servers::program;
 use crate::support::{self, ports, wait_for};
 
-/// How long Keycloak may take to start on a busy machine.
+/// Timeout for Keycloak to start, sized for a busy machine.
 const START_LIMIT: Duration = Duration::from_secs(400);
-/// Has characters that HTTP Basic must carry encoded.
+/// Contains characters that must be encoded for HTTP Basic authentication.
 const SECRET: &str = "s3cret+/:%";
 const ANN: &[(&str, &str)] = &[("username", "ann"), ("password", "pw")];
 
@@ -163,7 +163,7 @@ impl Keycloak {
         answer.json()["access_token"].as_str().unwrap_or_else(|| panic!("{answer:?}")).to_owned()
     }
 
-    /// Posts to the administration API, and returns the answer's body.
+    /// Posts to the admin API, and returns the response body.
     async fn administer(&self, path: &str, body: impl ToString) -> String {
         let fields = [("client_id", "admin-cli"), ("username", "admin"), ("password", "admin")];
         let client = reqwest::Client::builder().no_proxy().build().expect("a client");

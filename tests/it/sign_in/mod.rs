@@ -1,4 +1,4 @@
-//! People come in through identity providers: real nodes, a certified OpenID provider, and Keycloak.
+//! Users sign in through identity providers, with real nodes, a certified OpenID provider and Keycloak.
 
 mod browsers;
 mod cards;
@@ -19,17 +19,17 @@ use crate::support::cluster::Cluster;
 use crate::support::provider::{CLIENT_SECRET, Provider};
 use crate::support::{self, wait_for};
 
-/// How long anything may take on a busy machine.
+/// Timeout for any step, sized for a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A cluster with the organisations `acme` and `globex`, whose configuration names a provider.
+/// A cluster with the organizations `acme` and `globex`, and a provider in its configuration.
 struct Site {
     cluster: Cluster,
     provider: Provider,
 }
 
 impl Site {
-    /// Runs a story on a site of its own.
+    /// Runs a scenario on a fresh site.
     fn run(nodes: usize, story: impl AsyncFnOnce(&mut Self)) {
         let _alone = support::alone();
         support::runtime().block_on(async {
@@ -56,7 +56,7 @@ impl Site {
         });
     }
 
-    /// Waits until the leader has stored what the configuration says.
+    /// Waits until the leader has stored the configured administrator bindings.
     async fn wait_for_administrators(&self, groups: &[&str]) {
         wait_for("the configured binding", LIMIT, || async {
             let bindings = self.cluster.any().read("/access/bindings").await;
@@ -86,7 +86,7 @@ impl Site {
         self.cluster.api(0).send(Method::GET, path, None, &headers).await.expect("an answer")
     }
 
-    /// Tries to sign a person in, and returns the browser and the gateway's last answer.
+    /// Tries to sign a user in, and returns the browser and the gateway's last response.
     async fn try_sign_in(&self, provider: &str, name: &str) -> (Browser, Answer) {
         let mut browser = Browser::new();
         let url = self.url(0, &format!("/session/login/{provider}"));

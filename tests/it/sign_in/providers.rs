@@ -12,7 +12,7 @@ const IDPS: &str = "/orgs/acme/idps";
 const CORP: &str = "/orgs/acme/idps/corp";
 
 #[test]
-fn an_organisation_manages_its_own_provider_and_the_configuration_the_platforms() {
+fn an_organization_manages_its_own_provider_and_the_configuration_the_platforms() {
     Site::run(1, async |site| {
         site.bodies_of_the_earlier_gateway_work_and_bad_ones_are_explained().await;
         site.the_check_says_what_is_wrong().await;
@@ -126,7 +126,7 @@ impl Site {
         assert_says(&self.get_with(&token, "/orgs/globex/idps", Some("acme:corp")).await, 404, "");
         assert_says(&self.get_with(&token, "/access/idps", Some("acme:corp")).await, 403, "");
 
-        // This provider's settings allow for its clock.
+        // This provider's settings tolerate its clock skew.
         self.faults(json!({"clock_s": 300})).await;
         for withdrawn in [json!({"enabled": false}), json!({"used_for": ["devices"]})] {
             let ann = self.sign_in("acme:corp", "ann").await;

@@ -1,4 +1,4 @@
-//! A provider's access tokens as bearers of the API.
+//! A provider's access tokens as bearer tokens for the API.
 
 use std::time::Instant;
 
@@ -107,7 +107,7 @@ impl Site {
             served += 1;
         };
         assert_says(&late, 503, "no answer within");
-        assert!(served > 10, "only {served} requests passed the one that waited for the provider");
+        assert!(served > 10, "only {served} requests completed while one waited for the provider");
 
         self.faults(json!({"down": true})).await;
         assert_says(
