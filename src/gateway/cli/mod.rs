@@ -147,7 +147,7 @@ where
         let shutdown = serve::shutdown_on_signals()?;
         serve::run(config, handle, shutdown, more).await.map_err(|end| {
             let failure = Failure::from(end);
-            error!(reason = %failure.message(), code = failure.exit() as u8, "the process ends");
+            error!(reason = %failure.message(), code = failure.exit() as u8, "exiting");
             failure
         })
     });

@@ -33,7 +33,7 @@ pub fn create(part: &Path) -> io::Result<File> {
 /// Durably renames a complete, synced file to its final name.
 ///
 /// # Errors
-/// The disk refused; the file may have either name.
+/// An I/O error occurred. The file may have either name.
 pub fn publish(part: &Path, file: &Path) -> io::Result<()> {
     std::fs::rename(part, file)?;
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());

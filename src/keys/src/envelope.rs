@@ -27,11 +27,11 @@ pub const VERSION: u8 = 2;
 const VERSION_1: u8 = 1;
 /// AES-256-GCM with a 12-byte random nonce and key commitment. This is the only supported algorithm.
 pub const ALGORITHM_AES_256_GCM: u8 = 1;
-/// The provider of [`crate::local`].
+/// The provider ID for [`crate::local`].
 pub const PROVIDER_LOCAL: u8 = 1;
-/// The provider of `crate::transit`.
+/// The provider ID for `crate::transit`.
 pub const PROVIDER_VAULT: u8 = 2;
-/// The provider of `crate::kms`.
+/// The provider ID for `crate::kms`.
 pub const PROVIDER_AWS_KMS: u8 = 3;
 /// Length of a nonce, in bytes.
 pub const NONCE_BYTES: usize = 12;

@@ -1,8 +1,8 @@
 //! API types: the JSON of requests and responses, and conversions to and from the service's types.
 //!
-//! Every face of the gateway speaks these shapes, so nothing here knows a transport. A type's name
-//! and doc comments are its schema in the OpenAPI document. Where a use case's own result is
-//! serialised as it is, the type stays in [`peat_gateway_control`].
+//! All of the gateway's transports share these types, so nothing here depends on a transport. A type's
+//! name and doc comments become its schema in the OpenAPI document. If a use case's result is
+//! serialized directly, the type stays in [`peat_gateway_control`].
 
 pub(crate) mod api_tokens;
 pub(crate) mod applicant;
