@@ -106,7 +106,7 @@ async fn wait_shown(client: &http2::SendRequest<Empty<Bytes>>, path: &str, expec
     wait_for(expected, LIMIT, || {
         let asked = client.clone().send_request(get(path));
         async move {
-            let shown = body(asked.await.expect("an answer")).await;
+            let shown = body(asked.await.expect("a response")).await;
             if shown.contains(expected) { Ok(()) } else { Err(shown) }
         }
     })
@@ -142,7 +142,7 @@ fn operators_and_devices_are_served_over_tls_while_its_certificate_is_replaced()
         let stream = TokioIo::new(site.connect(b"http/1.1").await.expect("a connection"));
         let (mut client, connection) = http1::handshake(stream).await.expect("HTTP/1.1");
         let connection = tokio::spawn(connection);
-        let ready = client.send_request(get("/readyz")).await.expect("an answer");
+        let ready = client.send_request(get("/readyz")).await.expect("a response");
         assert!(body(ready).await.contains("ok"));
         connection.abort();
         let stream = TokioIo::new(site.connect(b"h2").await.expect("a connection"));

@@ -137,7 +137,7 @@ fn a_full_backup_disk_is_logged_and_counted_and_the_node_keeps_running() {
         cluster.nodes[0].wait_logged("PEAT_BACKUP_KEEP").await;
         // The node still works, the old snapshots are intact, and no partial snapshot is left.
         rename(&api, "still while it is full").await;
-        assert_eq!(api.get("/readyz").await.expect("an answer").status, 200);
+        assert_eq!(api.get("/readyz").await.expect("a response").status, 200);
         let left = snapshots(&disk.mount);
         assert!(left.contains(before.last().expect("a snapshot")), "{left:?}");
         for file in &left {

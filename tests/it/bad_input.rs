@@ -52,7 +52,7 @@ fn bad_requests_get_a_problem_document_and_change_nothing() {
         ];
         for (method, path, body, status) in cases {
             let body = (!body.is_null()).then_some(&body);
-            let answer = api.send(method.clone(), path, body, &[]).await.expect("an answer");
+            let answer = api.send(method.clone(), path, body, &[]).await.expect("a response");
             assert_eq!(answer.status, status, "{method} {path} {body:?}: {}", answer.body);
             let problem = answer.json();
             assert_eq!(
@@ -73,7 +73,7 @@ fn bad_requests_get_a_problem_document_and_change_nothing() {
             let answer = api
                 .send(Method::PATCH, "/orgs/acme", Some(&body), &[(name, value)])
                 .await
-                .expect("an answer");
+                .expect("a response");
             assert_eq!(answer.status, status, "{}", answer.body);
         }
         let after = api.read("/orgs").await;
@@ -90,7 +90,7 @@ fn wrong_and_missing_tokens_are_rejected_and_audited() {
         let api = cluster.any();
         for token in ["Bearer wrong", "Basic eDp5"] {
             let headers = [("authorization", token)];
-            let answer = api.send(Method::GET, "/orgs", None, &headers).await.expect("an answer");
+            let answer = api.send(Method::GET, "/orgs", None, &headers).await.expect("a response");
             assert_eq!(answer.status, 401, "{}", answer.body);
         }
         support::wait_for("audited rejections", Duration::from_secs(90), || async {

@@ -104,7 +104,7 @@ fn a_retry_after_an_unknown_outcome_with_the_same_key_has_one_effect() {
         let body = json!({ "org_id": "once", "display_name": "Once" });
         let key = [("idempotency-key", "retry-1")];
         let first = any.send(reqwest::Method::POST, "/orgs", Some(&body), &key).await;
-        assert_eq!(first.expect("an answer").status, 201);
+        assert_eq!(first.expect("a response").status, 201);
         let leader = cluster.leader().await;
         cluster.nodes[leader].kill();
         let again = wait_for("the retry's response", Duration::from_secs(20), || async {
@@ -149,7 +149,7 @@ fn a_write_with_an_idempotency_key_is_applied_once_even_if_its_leader_freezes() 
             })
         });
         for request in requests.collect::<Vec<_>>() {
-            let answer = request.await.expect("no panic").expect("an answer");
+            let answer = request.await.expect("no panic").expect("a response");
             assert_eq!(answer.status, 201, "{}", answer.body);
         }
         // The old leader must discard the writes that reached it while it was frozen.

@@ -305,10 +305,10 @@ fn a_vault_outage_blocks_only_work_that_needs_a_new_key_and_not_failover() {
         let renamed = json!({ "display_name": "Acme Rescue" });
         assert_eq!(any.patch_once("/orgs/acme", &renamed).await, support::api::Written::Done);
         any.read("/orgs/acme/formations/alpha/credentials").await;
-        let ready = cluster.api(0).get("/readyz").await.expect("it answers");
+        let ready = cluster.api(0).get("/readyz").await.expect("it responds");
         assert_eq!(ready.status, 200);
         assert!(ready.body.contains("vault:transit/peat-gateway fails since"), "{}", ready.body);
-        let metrics = cluster.api(0).get("/metrics").await.expect("it answers").body;
+        let metrics = cluster.api(0).get("/metrics").await.expect("it responds").body;
         let down = "peat_key_provider_available{key=\"vault:transit/peat-gateway\"} 0";
         assert!(metrics.contains(down), "{metrics}");
 

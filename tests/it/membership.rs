@@ -136,16 +136,16 @@ fn membership_change_with_a_stale_etag_gets_412_and_changes_nothing() {
         let cluster = Cluster::start_calm(3).await;
         let any = cluster.api(0);
         let before = wait_voters(&any, 3).await;
-        let tag = any.get("/cluster").await.expect("an answer").header("etag").map(str::to_owned);
+        let tag = any.get("/cluster").await.expect("a response").header("etag").map(str::to_owned);
         assert_eq!(tag, Some(format!("\"{}\"", before["membership"])));
         let node = id_of(&before, &cluster.nodes[2].url());
         let path = format!("/cluster/members/{node}");
         let stale = [("if-match", "\"1\"")];
-        let answer = any.send(Method::DELETE, &path, None, &stale).await.expect("an answer");
+        let answer = any.send(Method::DELETE, &path, None, &stale).await.expect("a response");
         assert_eq!((answer.status, &answer.json()["code"]), (412, &json!("precondition_failed")));
         assert_eq!(wait_voters(&any, 3).await["membership"], before["membership"]);
         let forced = json!({ "force": true });
-        let answer = any.send(Method::DELETE, &path, Some(&forced), &[]).await.expect("an answer");
+        let answer = any.send(Method::DELETE, &path, Some(&forced), &[]).await.expect("a response");
         assert_eq!((answer.status, &answer.json()["code"]), (400, &json!("invalid_reason")));
     });
 }

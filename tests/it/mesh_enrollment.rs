@@ -79,7 +79,7 @@ async fn is_let_in(
 ) {
     let mut config = NodeConfig::new("strict", "field", secret);
     (config.bind, config.certified) = (at, Some(Arc::new(certified)));
-    let strict = MeshNode::start(config).await.expect("a mesh node starts");
+    let strict = MeshNode::start(config).await.expect("a device starts");
     wait_for("a document of the device in the mesh", PATIENCE, || async {
         let is_there = strict.documents().keys().any(|key| key.contains(device));
         if is_there { Ok(()) } else { Err(strict.status().to_string()) }

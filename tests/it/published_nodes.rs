@@ -71,7 +71,7 @@ fn node_that_forgets_the_new_leader_s_connection_with_the_dead_one_resumes_synci
         let mut config = NodeConfig::new("unit", "field", secret);
         let habits = PeatMesh { pushes: true, idle_timeout: IDLE_TIMEOUT, ..PeatMesh::default() };
         (config.bind, config.habits) = (bind, Habits::PeatMesh(habits));
-        let unit = MeshNode::start(config).await.expect("a mesh node starts");
+        let unit = MeshNode::start(config).await.expect("a device starts");
         put(&unit, "reports:before");
         is_delivered(&cluster.sinks, "reports:before").await;
 
@@ -128,7 +128,7 @@ fn devices_find_their_formation_at_the_same_port_under_any_leader() {
             let leader = cluster.leader().await;
             let api = cluster.api(leader);
             let handed = api.send(Method::POST, "/cluster/transfer", None, &[]).await;
-            let handed = handed.expect("an answer");
+            let handed = handed.expect("a response");
             assert!(handed.status < 300, "{handed:?}");
         }
         for device in devices {
@@ -153,7 +153,7 @@ fn device_that_requires_certificates_learns_the_gateway_s_from_another_device() 
             let mut config = NodeConfig::new(name, "field", secret.clone());
             (config.bind, config.certified) = (bind, certified);
             // The port of a device that has just stopped may still be in use.
-            wait_for("a mesh node to start", PATIENCE, || MeshNode::start(config.clone())).await
+            wait_for("a device to start", PATIENCE, || MeshNode::start(config.clone())).await
         };
         let friend = start("friend", friend_at, None).await;
         let strict = start("strict", strict_at, Some(Arc::default())).await;

@@ -139,7 +139,7 @@ fn admin_token_is_replaced_without_a_restart_and_without_a_gap() {
             let bearer = format!("Bearer {token}");
             let headers = [("authorization", bearer.as_str())];
             let answer = api.send(reqwest::Method::GET, "/orgs", None, &headers).await;
-            answer.expect("an answer").status
+            answer.expect("a response").status
         };
         assert_eq!((status(ADMIN_TOKEN).await, status(next).await), (200, 401));
 

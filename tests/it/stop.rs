@@ -1,4 +1,4 @@
-//! Planned stops: no request of a client behind a proxy that follows `/readyz` fails (INV-11).
+//! Graceful shutdown: no client request fails behind a load balancer that follows `/readyz` (INV-11).
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use crate::support::proxy::{PROBE_INTERVAL, Proxy};
 use crate::support::steady::Steady;
 use crate::support::{self, wait_for};
 
-/// Writers behind the proxy; as many readers besides.
+/// Number of writers behind the proxy, and also of readers.
 const CLIENTS: usize = 24;
 
-/// Starts three nodes and a proxy before them.
+/// Starts three nodes and a proxy in front of them.
 async fn cluster_behind_proxy() -> (Cluster, Proxy) {
     let mut cluster = Cluster::prepare(3);
     // Many times the proxy's probe interval, so that a busy machine doesn't matter.
@@ -26,7 +26,7 @@ async fn cluster_behind_proxy() -> (Cluster, Proxy) {
     (cluster, proxy)
 }
 
-/// Stops a node by SIGTERM without blocking the clients of this process, and starts it again.
+/// Stops a node with SIGTERM, without blocking this process's clients, and restarts it.
 async fn restart(cluster: &mut Cluster, position: usize) {
     cluster.nodes[position].terminate();
     let ended = cluster.nodes[position].wait_exit(Duration::from_secs(60)).await;
@@ -92,7 +92,7 @@ fn two_rolling_restarts_of_all_nodes_fail_no_request_and_lose_nothing() {
 }
 
 #[test]
-fn draining_node_is_not_ready_serves_on_and_asks_connections_to_close() {
+fn draining_node_is_not_ready_keeps_serving_and_asks_connections_to_close() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(3);
@@ -102,7 +102,7 @@ fn draining_node_is_not_ready_serves_on_and_asks_connections_to_close() {
         let leader = cluster.leader().await;
         let api = cluster.api(leader);
         api.read("/orgs").await;
-        let before = api.get("/readyz").await.expect("an answer");
+        let before = api.get("/readyz").await.expect("a response");
         assert_eq!((before.status, before.header("connection")), (200, None));
         cluster.nodes[leader].terminate();
         wait_for("the node not to be ready", Duration::from_secs(15), || async {
@@ -115,9 +115,9 @@ fn draining_node_is_not_ready_serves_on_and_asks_connections_to_close() {
             .await;
         assert_eq!(created["org_id"], "late");
         api.read("/orgs/late").await;
-        let health = api.get("/health").await.expect("an answer");
+        let health = api.get("/health").await.expect("a response");
         assert_eq!((health.status, health.header("connection")), (200, Some("close")));
-        // A second signal ends the wait.
+        // A second signal skips the rest of the wait.
         cluster.nodes[leader].terminate();
         cluster.nodes[leader].wait_exit(Duration::from_secs(15)).await;
     });
@@ -126,6 +126,6 @@ fn draining_node_is_not_ready_serves_on_and_asks_connections_to_close() {
 #[test]
 fn page_on_stopping_runs_as_written() {
     let directory = tempfile::tempdir().expect("a directory");
-    // The drain must outlast the time that a busy machine needs between the signal and the last command that asks the node.
+    // On a busy machine, the drain must outlast the time from the signal to the page's last request to the node.
     run_page_in("stop.md", directory.path(), &[("PEAT_DRAIN_LEAD_MS", "5000")]);
 }

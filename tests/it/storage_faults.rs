@@ -1,4 +1,4 @@
-//! Disks that don't answer, are full, or forget: real processes (INV-1, INV-10, INV-11).
+//! Real processes on disks that stall, fill up or corrupt data (INV-1, INV-10, INV-11).
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -13,24 +13,24 @@ use crate::support::load::Load;
 use crate::support::random::Random;
 use crate::support::{self, not_run, wait_for};
 
-/// Writers while the disks fail.
+/// Number of concurrent writers while the disks fail.
 const WRITERS: usize = 8;
-/// Longest that any change of state may take here.
+/// Timeout for any state change.
 const LIMIT: Duration = Duration::from_secs(60);
-/// A sync that doesn't end.
+/// A sync delay that simulates a hung disk.
 const STUCK: Duration = Duration::from_secs(60);
-/// A sync of a node that is slow, but not so slow that it is called stuck.
+/// A sync delay that makes a node slow, but stays below the stall threshold.
 const SLOW: Duration = Duration::from_millis(1_500);
-/// Writes, one after the other, beside a slow node.
+/// Number of sequential writes while one node is slow.
 const SERIAL_WRITES: u32 = 100;
-/// Size of the disks that fill up, MiB: room for a write-ahead log, and little more.
+/// Size of the disks that fill up, in MiB. Each fits a write-ahead log and little else.
 const SMALL_DISK_MIB: u64 = 768;
 
-/// Every sync of a process begins later, until this is dropped.
+/// Delays every sync of a process until dropped.
 struct LateSyncs(Child);
 
 impl LateSyncs {
-    /// Returns once strace has attached to every thread that the process has now.
+    /// Returns once strace has attached to all of the process's current threads.
     async fn of(pid: u32, by: Duration) -> Self {
         let threads = std::fs::read_dir(format!("/proc/{pid}/task")).expect("the node runs");
         let threads: Vec<_> = threads.flatten().map(|thread| thread.path()).collect();
@@ -50,7 +50,7 @@ impl LateSyncs {
 
 fn all_traced(threads: &[PathBuf]) -> Result<(), String> {
     for thread in threads {
-        // A thread that has ended meanwhile has no status.
+        // A thread that has exited in the meantime has no status.
         let status = std::fs::read_to_string(thread.join("status")).unwrap_or_default();
         if status.contains("TracerPid:\t0\n") {
             return Err(format!("{} has no tracer", thread.display()));
@@ -68,7 +68,7 @@ impl Drop for LateSyncs {
     }
 }
 
-/// Whether a process may be slowed down here.
+/// Checks whether strace can attach to a process on this machine.
 fn strace_available() -> Result<(), String> {
     let mut probe = Command::new("sleep").arg("30").spawn().map_err(|error| error.to_string())?;
     let attached = Command::new("timeout")
@@ -78,14 +78,14 @@ fn strace_available() -> Result<(), String> {
     probe.wait().ok();
     let output = attached.map_err(|error| format!("strace: {error}"))?;
     let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-    // 124: strace was attached until the time was up.
+    // Exit code 124 means that strace stayed attached until the timeout.
     match output.status.code() {
         Some(124) => Ok(()),
         _ => Err(format!("strace can't attach: {said}")),
     }
 }
 
-/// The alarms of a node by its name, as another node shows them.
+/// Returns the alarms of the named node, as reported by another node.
 fn alarms(cluster: &Value, name: &str) -> Vec<String> {
     let nodes = cluster["nodes"].as_array().cloned().unwrap_or_default();
     let node = nodes.into_iter().find(|node| node["name"] == name).unwrap_or(Value::Null);
@@ -105,9 +105,9 @@ async fn progress(load: &Load, what: &str) {
 }
 
 #[test]
-fn leader_whose_disk_does_not_answer_gives_up_leadership_and_comes_back_by_itself() {
+fn leader_whose_disk_stalls_steps_down_and_recovers_automatically() {
     if let Err(reason) = strace_available() {
-        not_run("a leader whose disk doesn't answer", &reason);
+        not_run("a leader whose disk stalls", &reason);
         return;
     }
     let _alone = support::alone();
@@ -123,7 +123,7 @@ fn leader_whose_disk_does_not_answer_gives_up_leadership_and_comes_back_by_itsel
         let pid = cluster.nodes[stuck].pid().expect("it runs");
         let syncs = LateSyncs::of(pid, STUCK).await;
         let name = format!("node-{}", stuck + 1);
-        wait_for("the node to say that its disk is stuck", LIMIT, || async {
+        wait_for("the node to report its stalled disk", LIMIT, || async {
             let answer = api.get("/readyz").await?;
             let said = answer.json()["detail"].as_str().unwrap_or_default().to_owned();
             match (answer.status, said.contains("a sync of the data directory")) {
@@ -132,7 +132,7 @@ fn leader_whose_disk_does_not_answer_gives_up_leadership_and_comes_back_by_itsel
             }
         })
         .await;
-        wait_for("another leader, and the alarm on it", LIMIT, || async {
+        wait_for("a new leader that reports the alarm", LIMIT, || async {
             let seen = others.get_json("/cluster").await?;
             let address = cluster.nodes[stuck].url();
             let nodes = seen["nodes"].as_array().cloned().unwrap_or_default();
@@ -145,25 +145,25 @@ fn leader_whose_disk_does_not_answer_gives_up_leadership_and_comes_back_by_itsel
             }
         })
         .await;
-        let livez = api.get("/livez").await.expect("the process answers");
-        assert_eq!(livez.status, 200, "a restart helps nobody yet: {livez:?}");
-        let metrics = api.get("/metrics").await.expect("the process answers").body;
+        let livez = api.get("/livez").await.expect("the process responds");
+        assert_eq!(livez.status, 200, "a restart wouldn't help yet: {livez:?}");
+        let metrics = api.get("/metrics").await.expect("the process responds").body;
         assert!(metrics.contains("\npeat_storage_stalled 1\n"), "{metrics}");
-        progress(&load, "writes without the stuck node").await;
+        progress(&load, "writes without the stalled node").await;
         drop(syncs);
         cluster.wait_ready().await;
-        progress(&load, "writes with the node that came back").await;
+        progress(&load, "writes with the recovered node").await;
         load.check(&cluster.any()).await;
         load.stop().await;
         cluster.wait_equal().await;
-        let metrics = api.get("/metrics").await.expect("the process answers").body;
+        let metrics = api.get("/metrics").await.expect("the process responds").body;
         assert!(metrics.contains("\npeat_storage_stalled 0\n"), "{metrics}");
         assert!(metrics.contains("peat_storage_sync_seconds_bucket{le=\"0.01\"}"), "{metrics}");
     });
 }
 
 #[test]
-fn slow_follower_holds_up_no_write_and_catches_up() {
+fn slow_follower_delays_no_write_and_catches_up() {
     if let Err(reason) = strace_available() {
         not_run("a slow follower", &reason);
         return;
@@ -194,12 +194,12 @@ fn slow_follower_holds_up_no_write_and_catches_up() {
         assert!(took < SLOW * SERIAL_WRITES / 2, "{SERIAL_WRITES} writes took {took:?}");
         let synced = matched_of(&api.read("/cluster").await, slow);
         println!("{SERIAL_WRITES} writes took {took:?}, up to {last}; the slow node has {synced}");
-        assert!(synced < last, "the node was not slow: it has {synced} of {last} already");
+        assert!(synced < last, "the node was not slow: it already has {synced} of {last}");
         drop(syncs);
         cluster.wait_equal().await;
-        // The follower applies entries committed without it before the leader hears of its last
-        // sync.
-        wait_for("the leader to know of it", LIMIT, || async {
+        // The follower applies entries that were committed without it before the leader learns of its
+        // last sync.
+        wait_for("the leader to see the follower's progress", LIMIT, || async {
             let matched = matched_of(&api.get_json("/cluster").await?, slow);
             if matched >= last { Ok(()) } else { Err(format!("{matched} of {last}")) }
         })
@@ -207,7 +207,7 @@ fn slow_follower_holds_up_no_write_and_catches_up() {
     });
 }
 
-/// Up to where a node has the leader's log on its disk, as the leader knows.
+/// Returns a node's matched index, as seen by the leader.
 fn matched_of(cluster: &Value, node: usize) -> u64 {
     let name = format!("node-{}", node + 1);
     let nodes = cluster["nodes"].as_array().expect("nodes");
@@ -222,7 +222,7 @@ struct SmallDisks {
 }
 
 impl SmallDisks {
-    /// Three nodes, each on a small disk of its own.
+    /// Prepares three nodes, each on its own small disk.
     fn prepare() -> Self {
         let mounts = tempfile::tempdir().expect("a temporary directory");
         let disks = (1..=3)
@@ -240,7 +240,7 @@ impl SmallDisks {
 }
 
 #[test]
-fn writes_are_refused_while_the_disks_are_nearly_full_and_taken_again_when_they_are_not() {
+fn writes_are_rejected_while_the_disks_are_nearly_full_and_accepted_again_afterwards() {
     if let Err(reason) = disks::available(FileSystem::Ext4) {
         not_run("nearly full disks", &reason);
         return;
@@ -252,12 +252,12 @@ fn writes_are_refused_while_the_disks_are_nearly_full_and_taken_again_when_they_
         small.cluster.wait_ready().await;
         let any = small.cluster.any();
         any.create("/orgs", &json!({ "org_id": "acme", "display_name": "Acme" })).await;
-        // The file system's own reserve isn't ours: 5 % of what we may use is some 35 MiB.
+        // Excluding the file system's reserved blocks, 5% of the usable space is about 35 MiB.
         small.disks.iter().for_each(|disk| disk.fill_up_to(20));
         let body = json!({ "display_name": "Larger" });
         for node in 0..3 {
             let api = small.cluster.api(node);
-            let refused = wait_for("a refusal for want of space", LIMIT, || async {
+            let refused = wait_for("a rejection for lack of space", LIMIT, || async {
                 let answer = api.send(Method::PATCH, "/orgs/acme", Some(&body), &[]).await?;
                 if answer.status == 507 { Ok(answer) } else { Err(format!("{answer:?}")) }
             })
@@ -267,7 +267,7 @@ fn writes_are_refused_while_the_disks_are_nearly_full_and_taken_again_when_they_
             let org = api.read("/orgs/acme").await;
             assert!(org["display_name"].is_string());
         }
-        // Two short disks are enough to refuse: the third node may not have looked yet.
+        // Two full disks are enough to reject writes, so the third node may not have checked its disk yet.
         wait_for("the alarm of each node", LIMIT, || async {
             let seen = any.get_json("/cluster").await?;
             let short = |number| alarms(&seen, &format!("node-{number}"));
@@ -292,7 +292,7 @@ fn writes_are_refused_while_the_disks_are_nearly_full_and_taken_again_when_they_
 }
 
 #[test]
-fn node_whose_table_files_have_flipped_bits_serves_nothing_and_loses_nothing() {
+fn node_whose_sst_files_have_flipped_bits_serves_nothing_and_loses_nothing() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut random = Random::announced("flipped bits");
@@ -303,14 +303,14 @@ fn node_whose_table_files_have_flipped_bits_serves_nothing_and_loses_nothing() {
         let load = Load::start(&cluster.any(), WRITERS).await;
         progress(&load, "writes").await;
         let damaged = random.between(0, 3) as usize;
-        // A planned stop writes what was only in memory into table files.
+        // A graceful shutdown flushes the memtables to SST files.
         cluster.nodes[damaged].stop();
         let flipped = flip_tables(&cluster.nodes[damaged].data.join("db"), &mut random);
-        println!("{flipped} bits flipped in the table files of node {}", damaged + 1);
+        println!("{flipped} bits flipped in the SST files of node {}", damaged + 1);
         cluster.nodes[damaged].start();
-        // The node finds the damage either at its start or at a later read.
+        // The node detects the corruption either at startup or on a later read.
         let api = cluster.api(damaged);
-        let refused = wait_for("the damage to be found", LIMIT, || async {
+        let refused = wait_for("the corruption to be detected", LIMIT, || async {
             match api.get("/readyz").await {
                 Ok(answer) if answer.json()["detail"].to_string().contains("remove this node") => {
                     Ok(true)
@@ -323,7 +323,7 @@ fn node_whose_table_files_have_flipped_bits_serves_nothing_and_loses_nothing() {
         .await;
         if refused {
             for path in ["/orgs", "/orgs?consistency=stale"] {
-                let answer = api.get(path).await.expect("the process answers");
+                let answer = api.get(path).await.expect("the process responds");
                 assert_eq!(answer.status, 503, "{answer:?}");
                 assert_eq!(answer.json()["code"], "out_of_service", "{answer:?}");
             }
@@ -333,7 +333,7 @@ fn node_whose_table_files_have_flipped_bits_serves_nothing_and_loses_nothing() {
         let status = cluster.nodes[damaged].wait_exit(LIMIT).await;
         assert!(!status.success(), "{status:?}");
         assert!(said(&cluster, damaged).contains("remove"), "{}", said(&cluster, damaged));
-        progress(&load, "writes without the damaged node").await;
+        progress(&load, "writes without the corrupt node").await;
         load.check(&cluster.any()).await;
         load.stop().await;
     });
@@ -343,7 +343,7 @@ fn said(cluster: &Cluster, node: usize) -> String {
     cluster.nodes[node].log_tail()
 }
 
-/// Flips one bit in each 4 KiB of each table file, so that whatever is read first is damaged.
+/// Flips one bit in every 4 KiB of every SST file, so that whichever block is read first is corrupt.
 fn flip_tables(database: &Path, random: &mut Random) -> u64 {
     let mut flipped = 0;
     let tables: Vec<PathBuf> = std::fs::read_dir(database)
@@ -351,7 +351,7 @@ fn flip_tables(database: &Path, random: &mut Random) -> u64 {
         .map(|entry| entry.expect("an entry").path())
         .filter(|path| path.extension().is_some_and(|extension| extension == "sst"))
         .collect();
-    assert!(!tables.is_empty(), "there are table files");
+    assert!(!tables.is_empty(), "there are no SST files");
     for table in tables {
         let mut bytes = std::fs::read(&table).expect("readable");
         for block in bytes.chunks_mut(4096) {
@@ -364,7 +364,7 @@ fn flip_tables(database: &Path, random: &mut Random) -> u64 {
     flipped
 }
 
-/// Runs a client's verb against the first node and returns what it prints.
+/// Runs a client command against the first node and returns its output.
 fn client(cluster: &Cluster, arguments: &[&str]) -> String {
     let output = cluster::command()
         .args(arguments)

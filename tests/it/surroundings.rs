@@ -1,5 +1,5 @@
-//! The surroundings of a node and its command line: the log's reader, system limits, proxies, pipes
-//! and changed files. A failure of one must not spread to the node.
+//! The environment of a node and its CLI: the log reader, system limits, proxies, pipes and changed
+//! files. A failure in any of them must not affect the node.
 
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -18,7 +18,7 @@ use crate::support::{self, ports, wait_for};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A cluster of one that a test starts itself.
+/// A single-node cluster that the test starts directly.
 struct Node {
     process: Child,
     api: Api,
@@ -56,19 +56,19 @@ impl Drop for Node {
     }
 }
 
-/// Waits for the end of a process; returns its code.
+/// Waits for a process to exit, and returns its exit code.
 async fn wait_end(process: &mut Child, limit: Duration) -> Option<i32> {
     let process = std::cell::RefCell::new(process);
-    wait_for("the process to end", limit, || async {
+    wait_for("the process to exit", limit, || async {
         let status = process.borrow_mut().try_wait().map_err(|error| error.to_string())?;
-        status.ok_or_else(|| "it runs".to_owned())
+        status.ok_or_else(|| "still running".to_owned())
     })
     .await
     .code()
 }
 
 #[test]
-fn a_log_that_nobody_takes_costs_only_its_lines() {
+fn an_unwritable_log_loses_only_log_lines() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let folder = tempfile::tempdir().expect("a folder");
@@ -82,17 +82,17 @@ fn a_log_that_nobody_takes_costs_only_its_lines() {
         let mut line = String::new();
         while !line.contains("the node runs") {
             line.clear();
-            assert_ne!(log.read_line(&mut line).expect("text"), 0, "the node ended");
+            assert_ne!(log.read_line(&mut line).expect("text"), 0, "the node exited");
         }
         drop(log);
         node.wait_ready().await;
         node.api.create("/orgs", &json!({ "org_id": "acme", "display_name": "Acme" })).await;
-        assert_eq!(node.stop().await, Some(0), "it still hears SIGTERM");
+        assert_eq!(node.stop().await, Some(0), "it still handles SIGTERM");
     });
 }
 
 #[test]
-fn a_node_takes_as_many_files_as_it_may_and_closes_a_key_that_its_group_can_read() {
+fn a_node_raises_its_open_file_limit_and_restricts_a_group_readable_key() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(1);
@@ -122,7 +122,7 @@ fn a_node_takes_as_many_files_as_it_may_and_closes_a_key_that_its_group_can_read
 }
 
 #[test]
-fn the_command_line_asks_this_machine_without_a_proxy_and_ends_with_its_reader() {
+fn the_command_line_bypasses_proxies_for_loopback_and_exits_when_its_reader_does() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;
@@ -141,9 +141,9 @@ fn the_command_line_asks_this_machine_without_a_proxy_and_ends_with_its_reader()
         };
         assert_eq!(finish(ask(&["org", "list"])).code, 0);
         let nobody = proxy.accept().map(drop).unwrap_err();
-        assert_eq!(nobody.kind(), ErrorKind::WouldBlock, "the proxy was asked");
+        assert_eq!(nobody.kind(), ErrorKind::WouldBlock, "the proxy was contacted");
 
-        // Nothing is ever written here: only the pipe tells that its reader has gone.
+        // The command never writes anything, so it must detect the closed pipe without a write.
         let mut tail = ask(&["journal", "tail", "--org", "acme", "--follow"]);
         let mut tail = tail.stdout(Stdio::piped()).spawn().expect("it starts");
         drop(tail.stdout.take());
@@ -152,7 +152,7 @@ fn the_command_line_asks_this_machine_without_a_proxy_and_ends_with_its_reader()
 }
 
 #[test]
-fn a_snapshot_goes_through_a_pipe_or_into_a_file_of_its_owner_and_into_the_audit_log() {
+fn a_snapshot_is_saved_to_a_pipe_or_an_owner_only_file_and_is_audited() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let folder = tempfile::tempdir().expect("a folder");
@@ -182,7 +182,7 @@ fn a_snapshot_goes_through_a_pipe_or_into_a_file_of_its_owner_and_into_the_audit
 }
 
 #[test]
-fn a_configuration_is_valid_only_where_a_start_could_read_its_certificates() {
+fn a_configuration_is_valid_only_if_startup_could_read_its_certificates() {
     let folder = tempfile::tempdir().expect("a folder");
     let name = |name: &str| folder.path().join(name);
     let check = |cert: &Path, key: &Path| {
@@ -205,7 +205,7 @@ fn a_configuration_is_valid_only_where_a_start_could_read_its_certificates() {
     assert!(refused.contains("isn't the key"), "{refused}");
 }
 
-/// Changes an organisation's name on a connection that stays open; returns the status line.
+/// Renames an organization over a persistent connection, and returns the status line.
 fn rename(connection: &mut BufReader<TcpStream>, name: &str) -> String {
     let body = json!({ "display_name": name }).to_string();
     let request = format!(
@@ -216,16 +216,16 @@ fn rename(connection: &mut BufReader<TcpStream>, name: &str) -> String {
     connection.get_mut().write_all(request.as_bytes()).expect("a request");
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
-        assert_ne!(connection.read_until(b'\n', &mut head).expect("an answer"), 0, "it ended");
+        assert_ne!(connection.read_until(b'\n', &mut head).expect("a response"), 0, "closed");
     }
     let head = String::from_utf8(head).expect("text").to_ascii_lowercase();
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
     let length: usize = length.expect("a length").parse().expect("a number");
-    connection.read_exact(&mut vec![0; length]).expect("the whole answer");
+    connection.read_exact(&mut vec![0; length]).expect("the whole response");
     head.lines().next().unwrap_or_default().to_owned()
 }
 
-/// Under a low limit of open files, idle clients don't use up the file descriptors that storage needs.
+/// With a low open file limit, idle clients don't use up the file descriptors that storage needs.
 #[test]
 fn idle_clients_leave_storage_its_files() {
     let _alone = support::alone();
@@ -241,14 +241,14 @@ fn idle_clients_leave_storage_its_files() {
         let mut writer = BufReader::new(TcpStream::connect(&address).expect("a connection"));
         assert!(rename(&mut writer, "Acme").contains("200"));
         let mut idle = Vec::new();
-        // More clients than the node serves at once, but no more than the system's queue holds.
+        // More clients than the node serves concurrently, but no more than the listen backlog holds.
         for _ in 0..400 {
-            let mut client = TcpStream::connect(&address).expect("the system's queue takes it");
+            let mut client = TcpStream::connect(&address).expect("the backlog has room");
             client.write_all(b"GET /livez HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n").expect("a request");
             idle.push(client);
         }
         // The first clients are served, and later ones wait.
-        idle[0].read_exact(&mut [0; 12]).expect("an answer");
+        idle[0].read_exact(&mut [0; 12]).expect("a response");
         for number in 0..300 {
             let status = rename(&mut writer, &format!("Acme {number}"));
             assert!(status.contains("200"), "write {number}: {status}");

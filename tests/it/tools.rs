@@ -1,4 +1,4 @@
-//! How `dev` and `bench` find their programs, and how these find the gateway.
+//! How `dev` and `bench` locate their binaries, and how those locate the gateway.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -27,7 +27,7 @@ fn help_version_and_usage_errors_come_from_the_tools() {
 }
 
 #[test]
-fn a_gateway_without_tools_beside_it_looks_on_the_path_or_says_how_to_build_them() {
+fn a_gateway_without_adjacent_tools_searches_the_path_or_explains_how_to_build_them() {
     let built = Path::new(env!("CARGO_BIN_EXE_peat-gateway"));
     let tools = built.parent().expect("a folder");
     // A hard link needs the same file system, and a symbolic link would lead back to the tools.
@@ -46,7 +46,7 @@ fn a_gateway_without_tools_beside_it_looks_on_the_path_or_says_how_to_build_them
         assert!(run(&[tool, "--help"], tools).status.success());
     }
 
-    // A program beside the gateway comes first. The shell stands in for a tool, to show what a tool is told.
+    // A binary next to the gateway takes precedence. The shell stands in for a tool, to show what a tool receives.
     std::os::unix::fs::symlink("/bin/sh", apart.path().join("peat-gateway-bench")).expect("a link");
     let told = run(&["bench", "-c", "echo \"$PPID $PEAT_TOOL_GATEWAY\"; exit 42"], tools);
     assert_eq!(told.status.code(), Some(42));

@@ -1,4 +1,4 @@
-//! Two builds side by side: a rolling upgrade from the one before, and back (INV-1, INV-10).
+//! Two builds side by side: a rolling upgrade from the previous build, and a rollback (INV-1, INV-10).
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,20 +17,20 @@ use crate::support::{self, previous, wait_for};
 
 /// The cluster version of the previous build.
 const FORMER: u16 = 7;
-/// Writers while nodes are exchanged.
+/// Number of concurrent writers while nodes are upgraded.
 const WRITERS: usize = 6;
-/// How long a step may take on a busy machine.
+/// Timeout for one step, sized for a busy machine.
 const STEP_LIMIT: Duration = Duration::from_secs(60);
-/// Most changes of leader until each node has led.
+/// Maximum number of leader changes before every node must have led.
 const TURNS_MAX: usize = 40;
 
-/// A cluster under load whose nodes are exchanged one by one.
+/// A cluster under load whose nodes change builds one at a time.
 struct Rolling {
     cluster: Cluster,
     load: Load,
     random: Random,
     old: PathBuf,
-    /// How many formations were created. Each has a slot, whichever build applied the entry.
+    /// Number of formations created. Each has a slot, regardless of which build applied the entry.
     formations: u64,
 }
 
@@ -63,10 +63,10 @@ fn previous_build_and_this_one_run_side_by_side_until_the_upgrade_is_finished() 
         rolling.create_formation().await;
         rolling.settle("one node of this build").await;
 
-        // Until the upgrade is finished there is a way back, on the same data directory.
+        // Until the upgrade is finished, a node can be rolled back on the same data directory.
         rolling.exchange(0, &old).await;
-        rolling.each_leads("gone back to the previous build").await;
-        rolling.settle("gone back to the previous build").await;
+        rolling.each_leads("rolled back to the previous build").await;
+        rolling.settle("rolled back to the previous build").await;
         rolling.exchange(0, Path::new(BINARY)).await;
 
         rolling.exchange(1, Path::new(BINARY)).await;
@@ -79,7 +79,7 @@ fn previous_build_and_this_one_run_side_by_side_until_the_upgrade_is_finished() 
         rolling.each_leads("three nodes of this build").await;
         rolling.waits_for(2, &[]).await;
         rolling.exchange(1, &old).await;
-        rolling.settle("one node gone back").await;
+        rolling.settle("one node rolled back").await;
         rolling.exchange(1, Path::new(BINARY)).await;
 
         rolling.finish().await;
@@ -113,7 +113,7 @@ fn page_on_upgrading_runs_as_written() {
 }
 
 impl Rolling {
-    /// Exchanges a node's build: it stops, and starts again from the same data directory.
+    /// Restarts a node with another binary, on the same data directory.
     async fn exchange(&mut self, node: usize, binary: &Path) {
         let status = self.cluster.nodes[node].stop().expect("the node ran");
         assert!(status.success(), "{status}: {}", self.cluster.nodes[node].log_tail());
@@ -123,7 +123,7 @@ impl Rolling {
         self.progress().await;
     }
 
-    /// Waits for acknowledged writes that were begun after this call.
+    /// Waits for acknowledged writes that started after this call.
     async fn progress(&self) {
         let goal = self.load.acknowledged() + 2 * WRITERS as u64;
         wait_for("acknowledged writes", STEP_LIMIT, || async {
@@ -135,7 +135,7 @@ impl Rolling {
         .await;
     }
 
-    /// Changes the leader, by stops and kills, until each node has led and taken writes.
+    /// Stops or kills the leader repeatedly, until each node has led and accepted writes.
     async fn each_leads(&mut self, step: &str) {
         let mut has_led = [false; 3];
         for _ in 0..TURNS_MAX {
@@ -147,7 +147,7 @@ impl Rolling {
                 println!("{step}: each node has led");
                 return;
             }
-            // A stopping leader chooses its successor; after a kill chance does.
+            // A stopping leader chooses its successor. After a kill, the successor is random.
             if self.random.between(0, 2) == 0 {
                 self.cluster.nodes[leader].stop();
             } else {
@@ -158,27 +158,27 @@ impl Rolling {
             self.cluster.start_all();
             self.cluster.wait_ready().await;
         }
-        panic!("{step}: after {TURNS_MAX} changes of leader only {has_led:?} have led");
+        panic!("{step}: after {TURNS_MAX} leader changes only {has_led:?} have led");
     }
 
-    /// The state is the same everywhere, and nothing acknowledged is missing.
+    /// Checks that all nodes have the same state, and that no acknowledged write is missing.
     async fn settle(&self, step: &str) {
         self.progress().await;
         let paused = self.load.pause().await;
         self.cluster.wait_equal().await;
         drop(paused);
         self.load.check(&self.cluster.any()).await;
-        println!("{step}: equal state, {} acknowledged writes are there", self.load.acknowledged());
+        println!("{step}: equal state, {} acknowledged writes survived", self.load.acknowledged());
     }
 
-    /// Creates a formation: the entry is applied by all nodes, whichever builds they have.
+    /// Creates a formation. All nodes apply the entry, regardless of their build.
     async fn create_formation(&mut self) {
         let new = json!({ "app_id": format!("formation-{}", self.formations) });
         self.cluster.any().create("/orgs/field/formations", &new).await;
         self.formations += 1;
     }
 
-    /// How many formations have a slot, as a node's state says.
+    /// Returns the number of formations that have a slot in a node's state.
     fn slots(&self, node: usize) -> u64 {
         let file = self.cluster.directory().join("state.snapshot");
         let (file, url) = (cli::text(&file), self.cluster.nodes[node].url());
@@ -190,12 +190,12 @@ impl Rolling {
         slots.map_or(0, |space| space["rows"].as_u64().expect("a number"))
     }
 
-    /// The cluster has its former version, and a node of this build names the members that hold the
-    /// upgrade back.
+    /// Checks that the cluster still has its previous version, and that a node of this build lists the
+    /// members that block the upgrade.
     async fn waits_for(&self, node: usize, held_back_by: &[&str]) {
         let api = self.cluster.api(node);
         let (old, new) = (json!([FIRST_VERSION, FORMER]), json!([FIRST_VERSION, VERSION]));
-        wait_for("all nodes to say what they support", STEP_LIMIT, || async {
+        wait_for("all nodes to report their supported versions", STEP_LIMIT, || async {
             let shown = api.get_json("/cluster").await?;
             assert_eq!(shown["version"], FORMER, "{shown}");
             let reasons = shown["upgrade"]["held_back_by"].to_string();
@@ -212,13 +212,13 @@ impl Rolling {
         .await;
         if !held_back_by.is_empty() {
             let answer = api.send(Method::POST, "/cluster/upgrade", None, &[]).await;
-            let answer = answer.expect("an answer");
+            let answer = answer.expect("a response");
             let code = answer.json()["code"].clone();
             assert_eq!((answer.status, &code), (409, &json!("upgrade_held_back")), "{answer:?}");
         }
     }
 
-    /// Finishes the upgrade through some node, and waits until every node has the new version.
+    /// Finishes the upgrade through a random node, and waits until every node has the new version.
     async fn finish(&mut self) {
         let node = self.random.between(0, 3) as usize;
         let raised = wait_for("the upgrade to be finished", STEP_LIMIT, || async {
@@ -237,7 +237,7 @@ impl Rolling {
         }
     }
 
-    /// After the upgrade the previous build refuses the data directory, and says what to start.
+    /// Checks that after the upgrade, the previous build rejects the data directory and logs which build to start.
     async fn previous_build_is_kept_out(&mut self, node: usize) {
         let data = self.cluster.nodes[node].data.join("FORMAT");
         wait_for("the data directory to be marked", STEP_LIMIT, || async {

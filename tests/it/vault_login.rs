@@ -1,8 +1,8 @@
-//! How a node gets in at a Vault that an organisation runs: with its Kubernetes service account, over TLS with an
-//! authority of the organisation's own, into a namespace.
+//! How a node logs in to an organization's Vault: with its Kubernetes service account, over TLS with a
+//! private CA, and into a namespace.
 //!
-//! Vault is the real server. Two parts are mocks: Kubernetes' API, which reviews tokens for Vault, and a proxy that looks
-//! at namespaces, because the free edition of Vault has none.
+//! Vault is a real server. Two parts are mocked: the Kubernetes API, which reviews tokens for Vault, and a proxy
+//! that records namespaces, because the free edition of Vault doesn't support them.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -39,11 +39,11 @@ fn binding() -> Binding<'static> {
 }
 
 fn ring(settings: VaultSettings) -> Keyring {
-    let vault = Arc::new(Vault::new(settings).expect("the client is made"));
+    let vault = Arc::new(Vault::new(settings).expect("a Vault client"));
     Keyring::new(vec![KeySource::Vault(TransitKey::new(vault, "transit", "one"))])
 }
 
-/// Serves until the runtime ends; returns its address.
+/// Serves `app` until the runtime shuts down, and returns its URL.
 async fn serve(app: Router) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let url = format!("http://{}", listener.local_addr().expect("its address"));
@@ -51,7 +51,7 @@ async fn serve(app: Router) -> String {
     url
 }
 
-/// The token of a service account, as Kubernetes mounts it into a pod.
+/// Returns a service account token like the one that Kubernetes mounts into a pod.
 fn account_token(name: &str, serial: u32) -> String {
     let part = |value: Value| URL_SAFE_NO_PAD.encode(value.to_string());
     let account = json!({ "name": name, "uid": "7d1f" });
@@ -63,7 +63,7 @@ fn account_token(name: &str, serial: u32) -> String {
     format!("{}.{}.{signature}", part(json!({ "alg": "ES256" })), part(claims))
 }
 
-/// The valid tokens of a stand-in for Kubernetes' API, which Vault asks about.
+/// The tokens that the mock Kubernetes API accepts when Vault requests a review.
 type Tokens = Arc<Mutex<Vec<String>>>;
 
 async fn review(State(good): State<Tokens>, Json(asked): Json<Value>) -> (StatusCode, Json<Value>) {
@@ -75,9 +75,9 @@ async fn review(State(good): State<Tokens>, Json(asked): Json<Value>) -> (Status
 }
 
 #[test]
-fn a_pod_logs_in_with_its_service_account_over_tls_that_only_its_own_authority_vouches_for() {
+fn a_pod_logs_in_with_its_service_account_over_tls_with_a_private_ca() {
     support::runtime().block_on(async {
-        let what = "the login at Vault by Kubernetes, against a real server of Vault";
+        let what = "Kubernetes login, against a real Vault server";
         let Some(vault) = key_servers::Vault::start(what).await else { return };
         vault.make_key("one").await;
         let good = Tokens::default();
@@ -103,9 +103,9 @@ fn a_pod_logs_in_with_its_service_account_over_tls_that_only_its_own_authority_v
         mount(&first);
         let authority = home.join(certificates::CA);
         let logged_in = ring(settings(Some(&authority)));
-        let sealed = logged_in.seal(&binding(), SECRET).await.expect("it is sealed");
+        let sealed = logged_in.seal(&binding(), SECRET).await.expect("it is encrypted");
 
-        // Kubernetes replaces the token, and Vault has ended the session that the old one began.
+        // Kubernetes rotates the token, and Vault revokes the session that the old one created.
         let second = account_token("gateway", 2);
         *good.lock().expect("no panic under the lock") = vec![second.clone()];
         mount(&second);
@@ -114,7 +114,7 @@ fn a_pod_logs_in_with_its_service_account_over_tls_that_only_its_own_authority_v
         let other = Binding { record: "beta", ..binding() };
         logged_in.seal(&other, SECRET).await.expect("it logs in again");
         let fresh = ring(settings(Some(&authority)));
-        assert_eq!(fresh.open(&binding(), &sealed).await.expect("it opens").as_slice(), SECRET);
+        assert_eq!(fresh.open(&binding(), &sealed).await.expect("it decrypts").as_slice(), SECRET);
 
         let refused = async |settings: VaultSettings, expected: &str| {
             let sealed = ring(settings).seal(&binding(), SECRET).await;
@@ -131,7 +131,7 @@ fn a_pod_logs_in_with_its_service_account_over_tls_that_only_its_own_authority_v
     });
 }
 
-/// What a proxy before Vault has seen: the path and the namespace of each request.
+/// The path and namespace of each request, as recorded by a proxy in front of Vault.
 #[derive(Clone)]
 struct Seen {
     vault: String,
@@ -151,12 +151,12 @@ async fn pass_on(
     if let Some(token) = text("x-vault-token") {
         request = request.header("x-vault-token", token);
     }
-    let answer = request.send().await.expect("vault answers");
+    let answer = request.send().await.expect("Vault responds");
     (answer.status(), answer.bytes().await.expect("a body"))
 }
 
 #[test]
-fn every_request_to_vault_names_the_namespace_as_a_proxy_before_a_server_without_any_sees() {
+fn every_request_to_vault_carries_the_namespace_as_seen_by_a_proxy() {
     support::runtime().block_on(async {
         let what = "the namespace in requests to Vault";
         let Some(vault) = key_servers::Vault::start(what).await else { return };
@@ -171,8 +171,8 @@ fn every_request_to_vault_names_the_namespace_as_a_proxy_before_a_server_without
             ca: None,
             login: Login::Token(GivenSecret { text: token.text.clone(), file: None }),
         };
-        let sealed = ring(settings()).seal(&binding(), SECRET).await.expect("it is sealed");
-        let opened = ring(settings()).open(&binding(), &sealed).await.expect("it opens");
+        let sealed = ring(settings()).seal(&binding(), SECRET).await.expect("it is encrypted");
+        let opened = ring(settings()).open(&binding(), &sealed).await.expect("it decrypts");
         assert_eq!(opened.as_slice(), SECRET);
         let requests = requests.lock().expect("no panic under the lock").clone();
         for path in ["auth/token/lookup-self", "transit/encrypt", "transit/decrypt"] {
@@ -182,7 +182,7 @@ fn every_request_to_vault_names_the_namespace_as_a_proxy_before_a_server_without
     });
 }
 
-/// A server that isn't up to date for the first two requests, and then lets nobody use the key.
+/// A server that is stale for the first two requests, and then denies all use of the key.
 #[derive(Clone, Default)]
 struct Forbidding {
     logins: Arc<AtomicU32>,
@@ -202,16 +202,16 @@ async fn forbid(State(seen): State<Forbidding>, uri: Uri) -> (StatusCode, Json<V
 }
 
 #[test]
-fn a_missing_policy_costs_one_login_more_and_a_server_behind_is_asked_again() {
+fn a_missing_policy_causes_one_extra_login_and_a_stale_server_is_retried() {
     support::runtime().block_on(async {
         let seen = Forbidding::default();
         let url = serve(Router::new().fallback(forbid).with_state(seen.clone())).await;
         let secret_id = GivenSecret { text: Zeroizing::new("s".to_owned()), file: None };
         let login = Login::AppRole { mount: "approle".into(), role_id: "r".into(), secret_id };
         let settings = VaultSettings { address: url, namespace: None, ca: None, login };
-        let vault = Arc::new(Vault::new(settings).expect("the client is made"));
+        let vault = Arc::new(Vault::new(settings).expect("a Vault client"));
         for _ in 0..3 {
-            // Each ring is a guard of its own, which would otherwise keep requests back for a while.
+            // Use a new keyring each time, because its guard would otherwise hold back requests for a while.
             let key = TransitKey::new(vault.clone(), "transit", "one");
             let ring = Keyring::new(vec![KeySource::Vault(key)]);
             let refused = ring.seal(&binding(), SECRET).await;

@@ -78,7 +78,7 @@ async fn rotate_and_end_a_token(admin: &Api, urls: &[String]) {
     let (first, path) =
         (text(&made["secret"]), format!("/access/tokens/{}", text(&made["api_token_id"])));
     assert_eq!(statuses(urls, &first).await, [200; 3]);
-    let page = admin.get("/access/tokens?org_id=acme&limit=1").await.expect("an answer");
+    let page = admin.get("/access/tokens?org_id=acme&limit=1").await.expect("a response");
     let next = page.header("link").expect("a next page").split(['<', '>']).nth(1).expect("a path");
     wait_for("the token's last use", LIMIT, || async {
         let listed = admin.read(next).await;

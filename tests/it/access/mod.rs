@@ -20,10 +20,10 @@ async fn send(url: &str, request: &str, headers: &[(&str, &str)], body: &str) ->
     for (name, value) in [("content-type", "application/json")].iter().chain(headers) {
         request = request.header(*name, *value);
     }
-    let response = request.body(body.to_owned()).send().await.expect("an answer");
+    let response = request.body(body.to_owned()).send().await.expect("a response");
     let (status, headers) = (response.status().as_u16(), response.headers().clone());
     let is_live = headers.get("content-type").is_some_and(|kind| kind == "text/event-stream");
-    let body = if is_live { String::new() } else { response.text().await.expect("an answer") };
+    let body = if is_live { String::new() } else { response.text().await.expect("a response") };
     Answer { status, headers, body }
 }
 

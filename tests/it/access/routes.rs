@@ -206,7 +206,7 @@ fn no_request_sequence_from_one_organization_changes_or_reveals_anything_of_anot
         }
         let mut routes = routes();
         routes.retain(|route| route.request != "DELETE /orgs/{org_id}");
-        let mut random = Random::announced("requests across organisations");
+        let mut random = Random::announced("requests across organizations");
         let mut pick = |count: usize| random.next() as usize % count;
         let mut own_was_shown = false;
         for _ in 0..STEPS {

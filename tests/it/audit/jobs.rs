@@ -31,7 +31,7 @@ fn a_redrive_a_verification_and_a_backup_are_finished_by_the_next_leader() {
         let redrive = async || {
             let (path, all) =
                 (format!("{sink}/dead-letters/redrive"), json!({ "which": { "all": true } }));
-            let answer = any.send(Method::POST, &path, Some(&all), &[]).await.expect("an answer");
+            let answer = any.send(Method::POST, &path, Some(&all), &[]).await.expect("a response");
             answer
                 .header("location")
                 .and_then(|path| path.strip_prefix("/jobs/"))

@@ -23,7 +23,7 @@ fn reads_work_without_a_quorum_and_are_counted_in_the_log_afterwards() {
             let answer = api
                 .send(Method::GET, &path, None, &[("authorization", &bearer)])
                 .await
-                .expect("an answer");
+                .expect("a response");
             assert!(answer.body.contains("packed"), "{answer:?}");
         };
         let document = "formations/field/documents/orders:1";

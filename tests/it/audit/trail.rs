@@ -101,7 +101,7 @@ async fn searches(office: &Office) {
         .any
         .send(Method::POST, "/orgs/acme/formations", Some(&body), &id)
         .await
-        .expect("an answer");
+        .expect("a response");
     let found =
         |options: &str| column(&office.json(&format!("audit list --org acme {options}")), "action");
     assert_eq!(found("--result refused --formation field"), ["create_formation"]);
@@ -163,7 +163,7 @@ async fn exports(office: &Office) {
 }
 
 async fn successor(office: &Office) {
-    office.any.send(Method::DELETE, "/orgs/acme", None, &[]).await.expect("an answer");
+    office.any.send(Method::DELETE, "/orgs/acme", None, &[]).await.expect("a response");
     office.json("org create acme");
     let founding = office.entry("action=create_organization").await["number"].take();
     let admin = office.token("org-admin").await;

@@ -132,7 +132,7 @@ async fn brokers_take_the_audit_log_too(scene: &Scene, server: &Server) {
     if server.kind == Kind::Kafka {
         body["sink_type"]["Kafka"]["topic"] = "peat.field".into();
     }
-    let answer = scene.any.send(Method::PUT, path, Some(&body), &[]).await.expect("an answer");
+    let answer = scene.any.send(Method::PUT, path, Some(&body), &[]).await.expect("a response");
     if server.kind == Kind::Postgres {
         return assert_eq!(answer.json()["code"], "invalid_sink_type");
     }
@@ -148,7 +148,7 @@ async fn brokers_take_the_audit_log_too(scene: &Scene, server: &Server) {
         }
     })
     .await;
-    scene.any.send(Method::DELETE, path, None, &[]).await.expect("an answer");
+    scene.any.send(Method::DELETE, path, None, &[]).await.expect("a response");
 }
 
 async fn create_all(scene: &Scene) -> Vec<(String, Target)> {

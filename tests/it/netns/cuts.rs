@@ -25,7 +25,7 @@ fn a_follower_behind_a_link_cut_in_one_direction_disturbs_nobody() {
             hold(|| async {
                 // The follower may time out and request pre-votes, but it must not increment its
                 // term.
-                let own = own(&cluster, follower).await.expect("it answers");
+                let own = own(&cluster, follower).await.expect("it responds");
                 assert!(own.term <= term + TERMS_BY_CHANCE, "it went from term {term} to {own:?}");
             })
             .await;
@@ -49,9 +49,9 @@ fn an_isolated_node_does_not_raise_its_term_and_comes_back_quietly() {
         let (leader, term) = leader_of(&cluster, &[1, 2, 3]).await;
         let follower = other(&network, leader, &mut random);
         network.isolate(follower);
-        let alone = own(&cluster, follower).await.expect("it answers").term;
+        let alone = own(&cluster, follower).await.expect("it responds").term;
         hold(|| async {
-            let own = own(&cluster, follower).await.expect("it answers");
+            let own = own(&cluster, follower).await.expect("it responds");
             assert_eq!(own.term, alone, "the isolated node raised its term: {own:?}");
         })
         .await;
@@ -107,7 +107,7 @@ fn halves_that_meet_in_one_node_keep_one_leader_and_go_on() {
         let leaders = Mutex::new(BTreeSet::new());
         hold(|| async {
             for node in 1..=5 {
-                let own = own(&cluster, node).await.expect("it answers");
+                let own = own(&cluster, node).await.expect("it responds");
                 if own.role == "leader" {
                     let mut leaders = leaders.lock().expect("no panic under the lock");
                     leaders.insert((own.term, node));

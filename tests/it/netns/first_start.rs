@@ -139,7 +139,7 @@ fn a_node_whose_disk_was_wiped_comes_back_as_a_new_one_and_nothing_is_lost() {
         let wiped = random.between(1, 4) as usize;
         println!("node {wiped} is wiped");
         let before = clusters(&cluster).await;
-        let old = own(&cluster, wiped).await.expect("it answers").id;
+        let old = own(&cluster, wiped).await.expect("it responds").id;
         cluster.nodes[wiped - 1].kill();
         std::fs::remove_dir_all(&cluster.nodes[wiped - 1].data).expect("the disk can be wiped");
         cluster.nodes[wiped - 1].start();

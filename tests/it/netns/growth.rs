@@ -40,7 +40,7 @@ fn three_nodes_grow_to_five_and_shrink_without_their_leader_while_clients_go_on(
         while members.len() > FEW {
             // Remove the leader, so that each removal also causes a leader change.
             let (goes, _) = leader_of(&cluster, &members).await;
-            let id = own(&cluster, goes).await.expect("it answers").id;
+            let id = own(&cluster, goes).await.expect("it responds").id;
             members.retain(|node| *node != goes);
             let rest = Api::new(members.iter().map(|node| cluster.nodes[node - 1].url()).collect());
             rest.remove_member(&id).await;

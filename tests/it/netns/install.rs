@@ -37,7 +37,7 @@ fn a_follower_that_dies_while_it_installs_a_snapshot_gets_there_in_the_end() {
         .await;
         let (leader, _) = leader_of(&cluster, &[1, 2, 3]).await;
         let away = other(&network, leader, &mut random);
-        let behind = own(&cluster, away).await.expect("it answers").applied;
+        let behind = own(&cluster, away).await.expect("it responds").applied;
         cluster.nodes[away - 1].kill();
         let running: Vec<_> = (1..=3).filter(|node| *node != away).collect();
         let api = Api::new(running.iter().map(|node| cluster.nodes[node - 1].url()).collect());
@@ -64,7 +64,7 @@ fn a_follower_that_dies_while_it_installs_a_snapshot_gets_there_in_the_end() {
         cluster.nodes[away - 1].start();
         cluster.wait_ready().await;
         registers.progress(50, LIMIT).await;
-        let now = own(&cluster, away).await.expect("it answers").applied;
+        let now = own(&cluster, away).await.expect("it responds").applied;
         assert!(now > behind + ENTRIES_KEPT, "it is at {now} and was at {behind}");
         finish(&cluster, registers).await;
         let log = std::fs::read_to_string(&cluster.nodes[away - 1].log).expect("its log");

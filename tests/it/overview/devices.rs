@@ -10,7 +10,7 @@ use crate::support::device::Device;
 async fn pages(scene: &Scene, first: &str) -> Value {
     let (mut rows, mut next) = (Vec::new(), Some(first.to_owned()));
     while let Some(path) = next {
-        let answer = scene.any.get(&path).await.expect("an answer");
+        let answer = scene.any.get(&path).await.expect("a response");
         rows.extend(column(&answer.json(), ""));
         next =
             answer.header("link").and_then(|link| link.split(['<', '>']).nth(1)).map(str::to_owned);
@@ -33,7 +33,7 @@ pub(super) async fn the_inbox_spans_formations(scene: &Scene) {
                 .any
                 .send(reqwest::Method::POST, &path, Some(&body), &[])
                 .await
-                .expect("an answer")
+                .expect("a response")
                 .status,
             202
         );

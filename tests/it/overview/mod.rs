@@ -90,7 +90,7 @@ impl Scene {
         self.any
             .send(method.parse::<Method>().expect("a method"), path, body, &headers)
             .await
-            .expect("an answer")
+            .expect("a response")
     }
 
     /// Sends a request as acme's administrator, checks the status, and returns the body.

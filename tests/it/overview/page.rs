@@ -19,7 +19,7 @@ pub(super) async fn fetch(cluster: &Cluster, path: &str, headers: &[(&str, &str)
         .fold(request, |request, (name, value)| request.header(*name, *value))
         .send()
         .await
-        .expect("an answer")
+        .expect("a response")
 }
 
 #[test]

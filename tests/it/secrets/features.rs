@@ -47,7 +47,7 @@ impl Watched {
         let wrong = format!("Bearer {}", canary::WRONG_TOKEN);
         let headers = [("authorization", wrong.as_str())];
         let refused = self.cluster.any().send(Method::GET, "/orgs", None, &headers).await;
-        let refused = refused.expect("an answer");
+        let refused = refused.expect("a response");
         assert_eq!(refused.status, 401);
         self.answers.push(("GET /orgs".to_owned(), refused.body));
     }
@@ -136,12 +136,12 @@ impl Watched {
         let opened = any
             .send(Method::POST, "/session", None, &[("authorization", &bearer)])
             .await
-            .expect("an answer");
+            .expect("a response");
         let cookie =
             opened.header("set-cookie").and_then(|line| line.split(';').next()).expect("a cookie");
         self.canaries.push(Canary::unstored("a session", random_part(cookie)));
         let headers = [("authorization", ""), ("cookie", cookie)];
-        let shown = any.send(Method::GET, "/session", None, &headers).await.expect("an answer");
+        let shown = any.send(Method::GET, "/session", None, &headers).await.expect("a response");
         assert_eq!(shown.status, 200);
         self.answers.push(("POST /session".to_owned(), opened.body + &shown.body));
     }

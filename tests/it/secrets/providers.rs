@@ -41,7 +41,7 @@ impl Watched {
             .any()
             .send(Method::GET, "/session", None, &bearer)
             .await
-            .expect("an answer");
+            .expect("a response");
         assert_eq!(shown.status, 200);
         self.answers.push(("GET /session".to_owned(), shown.body));
         self.canaries.push(Canary::unstored(

@@ -67,7 +67,7 @@ fn a_client_certificate_from_the_providers_ca_signs_its_holder_in() {
             ),
         ] {
             let request = administrator.post(format!("{url}/orgs{path}")).bearer_auth(ADMIN_TOKEN);
-            request.json(&body).send().await.expect("an answer").error_for_status().expect(path);
+            request.json(&body).send().await.expect("a response").error_for_status().expect(path);
         }
         let card = cards.sign_card("ann@example.com");
         let card = Identity::from_pem((card.cert + &card.key).as_bytes()).expect("PEM");
@@ -77,7 +77,7 @@ fn a_client_certificate_from_the_providers_ca_signs_its_holder_in() {
         {
             let request = sender.post(format!("{url}/orgs/acme/formations/field/enroll"));
             let answer = request.json(&Device::new(node).request("acme/field", None)).send().await;
-            assert_eq!(answer.expect("an answer").status(), status);
+            assert_eq!(answer.expect("a response").status(), status);
         }
     });
 }

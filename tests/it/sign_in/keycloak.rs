@@ -63,7 +63,7 @@ async fn openid_connect(keycloak: &Keycloak, cluster: &Cluster) {
     assert_eq!(checked["ok"], true, "{checked}");
     let bearer = [("authorization", &*format!("Bearer {token}"))];
     assert_says(
-        &api.send(reqwest::Method::GET, "/session", None, &bearer).await.expect("an answer"),
+        &api.send(reqwest::Method::GET, "/session", None, &bearer).await.expect("a response"),
         200,
         "operator",
     );
@@ -172,7 +172,7 @@ impl Keycloak {
         let request = request
             .bearer_auth(self.token("master", &fields).await)
             .header("content-type", "application/json");
-        let response = request.send().await.expect("an answer");
+        let response = request.send().await.expect("a response");
         let (status, body) = (response.status(), response.text().await.expect("a body"));
         assert!(status.is_success(), "{path}: {status} {body}");
         body

@@ -75,7 +75,7 @@ impl Site {
 
     /// Sends a request as the administrator.
     async fn send(&self, method: Method, path: &str, body: Value) -> Answer {
-        self.cluster.api(0).send(method, path, Some(&body), &[]).await.expect("an answer")
+        self.cluster.api(0).send(method, path, Some(&body), &[]).await.expect("a response")
     }
 
     /// Reads a path with a provider's token.
@@ -83,7 +83,7 @@ impl Site {
         let bearer = format!("Bearer {token}");
         let mut headers = vec![("authorization", bearer.as_str())];
         headers.extend(provider.map(|provider| ("x-peat-provider", provider)));
-        self.cluster.api(0).send(Method::GET, path, None, &headers).await.expect("an answer")
+        self.cluster.api(0).send(Method::GET, path, None, &headers).await.expect("a response")
     }
 
     /// Tries to sign a user in, and returns the browser and the gateway's last response.

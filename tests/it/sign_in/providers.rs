@@ -47,10 +47,10 @@ impl Site {
     async fn bodies_of_the_earlier_gateway_work_and_bad_ones_are_explained(&self) {
         let (api, body) = (self.cluster.api(0), self.provider.body());
         let create = || api.send(Method::POST, IDPS, Some(&body), &[("idempotency-key", "once")]);
-        let made = create().await.expect("an answer");
+        let made = create().await.expect("a response");
         assert_says(&made, 201, &self.provider.url);
         assert!(!made.body.contains(CLIENT_SECRET) && made.json()["created_at"].is_u64());
-        assert_eq!(create().await.expect("an answer").json(), made.json());
+        assert_eq!(create().await.expect("a response").json(), made.json());
         assert_eq!(api.read(IDPS).await, json!([made.json()]));
         let path = made.header("location").expect("its path");
         assert_eq!(
@@ -59,7 +59,7 @@ impl Site {
         );
         let outdated = [("if-match", made.header("etag").expect("a tag"))];
         assert_says(
-            &api.send(Method::PATCH, path, Some(&json!({})), &outdated).await.expect("an answer"),
+            &api.send(Method::PATCH, path, Some(&json!({})), &outdated).await.expect("a response"),
             412,
             "",
         );

@@ -1,4 +1,4 @@
-//! A client of the HTTP API that tells three outcomes apart: done, not done, and unknown.
+//! An HTTP API client that distinguishes three outcomes: succeeded, failed and unknown.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::cluster::ADMIN_TOKEN;
 
-/// A client of one or more nodes.
+/// A client for one or more nodes.
 #[derive(Clone)]
 pub struct Api {
     client: reqwest::Client,
@@ -17,7 +17,7 @@ pub struct Api {
     next: std::sync::Arc<AtomicUsize>,
 }
 
-/// A complete HTTP response of a gateway node.
+/// A complete HTTP response from a gateway node.
 #[derive(Debug, Clone)]
 pub struct Answer {
     /// The response's HTTP status code.
@@ -29,18 +29,18 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// The body as JSON; `null` if the body isn't JSON.
+    /// Returns the body as JSON, or `null` if it isn't JSON.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or(Value::Null)
     }
 
-    /// A header's text.
+    /// Returns a header's value.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).and_then(|value| value.to_str().ok())
     }
 }
 
-/// What became of a write.
+/// The outcome of a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Written {
     /// The gateway acknowledged the write.
@@ -55,17 +55,17 @@ pub enum Written {
 const READ_LIMIT: Duration = Duration::from_secs(30);
 
 impl Api {
-    /// A client of these nodes.
+    /// Creates a client for these nodes.
     pub fn new(urls: Vec<String>) -> Self {
         Self::with_timeout(urls, Duration::from_secs(40))
     }
 
-    /// A client of these nodes that gives up on a request after `timeout`.
+    /// Creates a client for these nodes with a request timeout.
     pub fn with_timeout(urls: Vec<String>, timeout: Duration) -> Self {
         Self::build(urls, timeout, None)
     }
 
-    /// A client of these nodes whose requests come from this loopback address.
+    /// Creates a client for these nodes that uses this loopback source address.
     pub fn from_address(urls: Vec<String>, source: IpAddr) -> Self {
         Self::build(urls, Duration::from_secs(40), Some(source))
     }
@@ -107,12 +107,12 @@ impl Api {
         Ok(Answer { status, headers, body })
     }
 
-    /// Sends a GET and returns the answer, whatever its status.
+    /// Sends a GET and returns the response, whatever its status.
     pub async fn get(&self, path: &str) -> Result<Answer, String> {
         self.send(Method::GET, path, None, &[]).await
     }
 
-    /// GET that must give 200 and JSON; tries every node once.
+    /// Sends a GET to each node in turn until one returns 200, and returns the JSON body.
     pub async fn get_json(&self, path: &str) -> Result<Value, String> {
         let mut last = String::new();
         for _ in 0..self.urls.len() {
@@ -125,12 +125,12 @@ impl Api {
         Err(last)
     }
 
-    /// Repeats a GET until the answer is 200, because reads are refused during an election; returns the JSON.
+    /// Retries a GET until it returns 200, because reads fail during an election. Returns the JSON body.
     pub async fn read(&self, path: &str) -> Value {
         super::wait_for(&format!("GET {path}"), READ_LIMIT, || self.get_json(path)).await
     }
 
-    /// POST that must give 200 or 201 within a minute; retried with one idempotency key.
+    /// Retries a POST with the same idempotency key for up to a minute, until it returns 200 or 201.
     pub async fn create(&self, path: &str, body: &Value) -> Value {
         let mut key = [0; 16];
         getrandom::fill(&mut key).expect("random bytes");
@@ -146,7 +146,7 @@ impl Api {
         .await
     }
 
-    /// Repeats a PATCH until it is acknowledged. The change must be idempotent.
+    /// Retries a PATCH until it is acknowledged. The change must be idempotent.
     pub async fn patch(&self, path: &str, body: &Value) {
         super::wait_for(&format!("PATCH {path}"), READ_LIMIT, || async {
             match self.patch_once(path, body).await {
@@ -157,7 +157,7 @@ impl Api {
         .await;
     }
 
-    /// PATCH once, without a retry; returns the outcome.
+    /// Sends a PATCH once, without retrying, and returns the outcome.
     pub async fn patch_once(&self, path: &str, body: &Value) -> Written {
         match self.send(Method::PATCH, path, Some(body), &[]).await {
             Ok(answer) if answer.status == 200 => Written::Done,
@@ -169,12 +169,12 @@ impl Api {
         }
     }
 
-    /// Removes a member, asking again while the cluster refuses or doesn't answer.
+    /// Removes a member, retrying while the cluster rejects the request or doesn't respond.
     pub async fn remove_member(&self, node_id: &str) {
         let path = format!("/cluster/members/{node_id}");
         super::wait_for(&format!("DELETE {path}"), Duration::from_secs(60), || async {
             let answer = self.send(Method::DELETE, &path, None, &[]).await?;
-            // After a lost answer, the retry finds the member gone.
+            // If a response was lost, the retry finds the member already removed.
             let is_gone =
                 matches!(answer.json()["code"].as_str(), Some("node_removed" | "not_a_member"));
             if answer.status == 200 || is_gone { Ok(()) } else { Err(answer.body) }
@@ -182,7 +182,7 @@ impl Api {
         .await;
     }
 
-    /// All journalled events of an organisation, in sequence.
+    /// Returns all of an organization's journaled events, in sequence order.
     pub async fn journal(&self, org: &str) -> Vec<Value> {
         let mut events = Vec::new();
         loop {
@@ -203,7 +203,7 @@ impl Api {
     }
 }
 
-/// Whether an audit entry records a read, which a test that compares answers causes itself.
+/// Whether an audit entry records a read. A test that compares responses creates such entries itself.
 pub fn records_a_read(entry: &Value) -> bool {
     ["export_credentials", "read_document", "read_journal"]
         .iter()

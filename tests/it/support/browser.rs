@@ -1,4 +1,5 @@
-//! As much of a browser as signing in needs: cookies, redirects and forms. All servers are on one host and share the cookies.
+//! A minimal browser for sign-in flows: cookies, redirects and forms. All servers are on one host and share
+//! the cookies.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +7,10 @@ use reqwest::{Client, ClientBuilder, Url};
 
 use super::api::Answer;
 
-/// Most redirects and forms of one visit.
+/// Maximum number of redirects and form submissions per visit.
 const STEPS_MAX: usize = 20;
 
-/// A person's browser.
+/// A user's browser.
 #[derive(Clone)]
 pub struct Browser {
     client: Client,
@@ -20,14 +21,14 @@ pub struct Browser {
 /// A request that the browser is about to send.
 #[derive(Clone, Debug)]
 pub struct Step {
-    /// Where the request goes.
+    /// The request URL.
     pub url: Url,
     /// The encoded form of a POST; `None` for a GET.
     pub form: Option<String>,
 }
 
 impl Step {
-    /// A click on a link.
+    /// Creates a GET request, like a click on a link.
     pub fn get(url: &str) -> Self {
         Self { url: url.parse().expect("a URL"), form: None }
     }
@@ -39,13 +40,13 @@ impl Browser {
         Self::with(Client::builder())
     }
 
-    /// Opens a browser with TLS settings of its own.
+    /// Opens a browser with custom TLS settings.
     pub fn with(client: ClientBuilder) -> Self {
         let client = client.no_proxy().redirect(reqwest::redirect::Policy::none());
         Self { client: client.build().expect("a client"), cookies: BTreeMap::new() }
     }
 
-    /// Sends one request, and keeps the cookies of the answer.
+    /// Sends one request, and stores the response's cookies.
     pub async fn send(&mut self, step: &Step) -> Answer {
         let request = match step.form.clone() {
             None => self.client.get(step.url.clone()),
@@ -59,7 +60,7 @@ impl Browser {
             self.cookies.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let request =
             request.header("cookie", cookies.join("; ")).header("accept", "text/html,*/*");
-        let response = request.send().await.expect("an answer");
+        let response = request.send().await.expect("a response");
         for cookie in response.headers().get_all("set-cookie") {
             let pair = cookie.to_str().expect("text").split(';').next();
             match pair.and_then(|pair| pair.split_once('=')).expect("a name and a value") {
@@ -71,12 +72,12 @@ impl Browser {
         Answer { status, headers, body: response.text().await.expect("a body") }
     }
 
-    /// Follows redirects and submits forms with the `typed` fields. Returns the last answer before the gateway's UI.
+    /// Follows redirects and submits forms with the `typed` fields. Returns the last response before the gateway's UI.
     pub async fn visit(&mut self, url: &str, typed: &[(&str, &str)]) -> Answer {
         self.walk(url, typed, "/_/").await.0
     }
 
-    /// As [`Browser::visit`], but returns the request that would bring the provider's answer to the gateway, unsent.
+    /// Like [`Browser::visit`], but stops before the callback request to the gateway and returns it unsent.
     pub async fn until_callback(&mut self, url: &str, typed: &[(&str, &str)]) -> Step {
         let (answer, next) = self.walk(url, typed, "/session/callback/").await;
         next.unwrap_or_else(|| panic!("the sign-in ended early: {answer:?}"))
@@ -96,7 +97,7 @@ impl Browser {
                 next => return (answer, next),
             }
         }
-        panic!("the visit goes round in circles at {step:?}")
+        panic!("too many redirects at {step:?}")
     }
 }
 

@@ -1,4 +1,4 @@
-//! Authorities and node certificates, as an operator's tool makes them.
+//! CAs and node certificates, like those from an operator's PKI tool.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use rcgen::{
     SanType,
 };
 
-/// The file name of the authority's certificate.
+/// The file name of the CA certificate.
 pub const CA: &str = "ca.pem";
 /// The file name of a node's certificate.
 pub const CERT: &str = "node.pem";
@@ -16,7 +16,7 @@ pub const KEY: &str = "node.key";
 
 /// A certificate authority that signs node certificates for one test.
 pub struct Authority {
-    /// The authority's own certificate, as PEM.
+    /// The CA certificate, as PEM.
     pub pem: String,
     issuer: Issuer<'static, KeyPair>,
 }
@@ -30,7 +30,7 @@ pub struct Signed {
 }
 
 impl Authority {
-    /// Makes a self-signed authority with this common name.
+    /// Creates a self-signed CA with this common name.
     pub fn new(name: &str) -> Self {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::new(Vec::new()).expect("parameters");
@@ -40,7 +40,7 @@ impl Authority {
         Self { pem, issuer: Issuer::new(params, key) }
     }
 
-    /// Signs a certificate for loopback that is good until a year begins.
+    /// Signs a loopback certificate that expires at the start of `until_year`.
     pub fn sign(&self, until_year: i32) -> Signed {
         self.sign_for(&["127.0.0.1".to_owned()], until_year)
     }
@@ -55,7 +55,7 @@ impl Authority {
         self.issue(&params)
     }
 
-    /// Signs a person's client certificate, as a smart card holds one.
+    /// Signs a user's client certificate, like one on a smart card.
     pub fn sign_card(&self, email: &str) -> Signed {
         let mut params = CertificateParams::default();
         params.subject_alt_names.push(SanType::Rfc822Name(email.try_into().expect("ASCII")));
@@ -71,7 +71,7 @@ impl Authority {
 }
 
 impl Signed {
-    /// Writes certificate and key, one after the other.
+    /// Writes the certificate and then the key.
     pub fn write(&self, directory: &Path) {
         write(directory, CERT, &self.cert);
         write(directory, KEY, &self.key);

@@ -7,12 +7,12 @@ use serde_json::Value;
 
 use super::cluster::{ADMIN_TOKEN, command};
 
-/// How a command ended.
+/// The result of a finished command.
 #[derive(Debug)]
 pub struct Ended {
     /// The command's exit code.
     pub code: i32,
-    /// The command's result, as printed.
+    /// The command's output.
     pub stdout: String,
     /// The command's errors and progress messages.
     pub stderr: String,
@@ -23,10 +23,10 @@ impl Ended {
     #[track_caller]
     pub fn json(&self) -> Value {
         assert_eq!(self.code, 0, "{self:?}");
-        serde_json::from_str(&self.stdout).unwrap_or_else(|_| panic!("no JSON: {self:?}"))
+        serde_json::from_str(&self.stdout).unwrap_or_else(|_| panic!("not JSON: {self:?}"))
     }
 
-    /// Checks the exit code, and returns what was said on stderr.
+    /// Asserts the exit code, and returns stderr.
     #[track_caller]
     pub fn failed(self, code: i32) -> String {
         assert_eq!(self.code, code, "{self:?}");
@@ -45,19 +45,19 @@ impl From<Output> for Ended {
     }
 }
 
-/// Runs the binary with these arguments and the admin token; waits for its end.
+/// Runs the binary with these arguments and the admin token, and waits for it to exit.
 pub fn run(arguments: &[&str]) -> Ended {
     let mut command = command();
     command.args(arguments).env("PEAT_ADMIN_TOKEN", ADMIN_TOKEN);
     finish(command)
 }
 
-/// Runs a command to its end.
+/// Runs a command to completion.
 pub fn finish(mut command: Command) -> Ended {
     command.output().expect("the command runs").into()
 }
 
-/// A path as an argument.
+/// Converts a path to a command-line argument.
 pub fn text(path: &Path) -> &str {
     path.to_str().expect("test paths are UTF-8")
 }

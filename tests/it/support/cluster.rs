@@ -1,4 +1,4 @@
-//! Gateway nodes as processes of their own, as in production: mutual TLS, one key, one token.
+//! Gateway nodes as separate processes, configured as in production: mutual TLS, a shared key and a shared token.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -20,10 +20,10 @@ pub const BINARY: &str = env!("CARGO_BIN_EXE_peat-gateway");
 pub const ADMIN_TOKEN: &str = "canary-admin-token-6f1d2c";
 /// The token with which the nodes of a test cluster authenticate to each other.
 pub const CLUSTER_TOKEN: &str = "canary-cluster-token-93ab";
-/// The key that all nodes of a test cluster seal with.
+/// The KEK shared by all nodes of a test cluster.
 pub const KEK: &str = "8d1f0c7be2a94356a7c1d0e4f98b2736451e0fd3c2b1a09f8e7d6c5b4a392817";
 
-/// The shortest and the longest election timeout of [`Cluster::calm`], ms.
+/// The minimum and maximum election timeout of [`Cluster::calm`], in milliseconds.
 pub const CALM_ELECTION_MS: (u64, u64) = (1_000, 2_000);
 
 /// A cluster under test.
@@ -45,16 +45,16 @@ pub struct NodeProcess {
     pub peer_port: u16,
     /// The node's data directory.
     pub data: PathBuf,
-    /// The node's log file; appended to over restarts.
+    /// The node's log file, which is appended to across restarts.
     pub log: PathBuf,
-    /// The binary that the node's next start runs.
+    /// The binary to run the next time the node starts.
     pub binary: PathBuf,
     /// A command that wraps the node's command, such as `nsenter` or `strace`.
     pub through: Vec<String>,
     host: String,
     environment: BTreeMap<String, String>,
     child: Option<Child>,
-    /// Each formation binds its own port, counted up from `PEAT_MESH_BIND`.
+    /// Each formation binds its own port, counting up from `PEAT_MESH_BIND`.
     _mesh_ports: PortRange,
 }
 
@@ -83,7 +83,7 @@ impl Cluster {
         })
     }
 
-    /// Prepares a node at each address of a network. Clients have addresses of their own there.
+    /// Prepares a node at each address of a network, in which clients have their own addresses.
     pub fn prepare_in(network: &Network) -> Self {
         let mut cluster = Self::prepare_at(network.nodes(), |root, number| Place {
             host: Network::address(number),
@@ -94,7 +94,7 @@ impl Cluster {
         cluster
     }
 
-    /// Prepares nodes where `place` says, from the root and the node's number.
+    /// Prepares nodes at the locations that `place` derives from the root and the node's number.
     pub fn prepare_at(count: usize, place: impl Fn(&Path, usize) -> Place) -> Self {
         let root = tempfile::tempdir().expect("a temporary directory");
         let sinks = root.path().join("sinks");
@@ -157,7 +157,7 @@ impl Cluster {
         Self { root, nodes, sinks }
     }
 
-    /// Prepares, starts and waits until a leader does its work.
+    /// Prepares and starts a cluster, and waits until it has a working leader.
     pub async fn start(count: usize) -> Self {
         let mut cluster = Self::prepare(count);
         cluster.start_all();
@@ -165,7 +165,7 @@ impl Cluster {
         cluster
     }
 
-    /// As [`Cluster::start`], with the timeouts of [`Cluster::calm`].
+    /// Like [`Cluster::start`], with the timeouts of [`Cluster::calm`].
     pub async fn start_calm(count: usize) -> Self {
         let mut cluster = Self::prepare(count);
         cluster.calm();
@@ -174,31 +174,31 @@ impl Cluster {
         cluster
     }
 
-    /// Lengthens the nodes' timeouts, so that other tests' use of the processors and the disk deposes no leader.
+    /// Increases the nodes' timeouts, so that CPU and disk load from other tests doesn't depose a leader.
     pub fn calm(&mut self) {
         self.set("PEAT_ELECTION_TIMEOUT_MS_MIN", &CALM_ELECTION_MS.0.to_string());
         self.set("PEAT_ELECTION_TIMEOUT_MS_MAX", &CALM_ELECTION_MS.1.to_string());
         self.set("PEAT_DISK_STALL_MS", "20000");
     }
 
-    /// Returns the directory of the certificates and the logs.
+    /// Returns the directory that contains the certificates and logs.
     pub fn directory(&self) -> &Path {
         self.root.path()
     }
 
-    /// Sets an environment variable of all nodes, for their next start.
+    /// Sets an environment variable on all nodes, for their next start.
     pub fn set(&mut self, name: &str, value: &str) {
         for node in &mut self.nodes {
             node.environment.insert(name.to_owned(), value.to_owned());
         }
     }
 
-    /// Starts the nodes that don't run.
+    /// Starts the nodes that aren't running.
     pub fn start_all(&mut self) {
         self.nodes.iter_mut().for_each(NodeProcess::start);
     }
 
-    /// Waits until every running node is ready and one leads.
+    /// Waits until every running node is ready and there is a leader.
     pub async fn wait_ready(&mut self) {
         for number in 0..self.nodes.len() {
             let api = self.api(number);
@@ -211,12 +211,12 @@ impl Cluster {
         self.leader().await;
     }
 
-    /// A client of one node, by its position from 0.
+    /// Returns a client for one node, by zero-based position.
     pub fn api(&self, position: usize) -> Api {
         Api::new(vec![self.nodes[position].url()])
     }
 
-    /// A client that tries all nodes in turn, as one behind a load balancer would.
+    /// Returns a client that rotates through all nodes, like one behind a load balancer.
     pub fn any(&self) -> Api {
         Api::new(self.nodes.iter().map(NodeProcess::url).collect())
     }
@@ -233,7 +233,7 @@ impl Cluster {
                 .iter()
                 .find(|node| node["node_id"] == leader && node["role"] == "leader")
                 .and_then(|node| node["address"].as_str().map(str::to_owned))
-                .ok_or_else(|| format!("leader {leader} does not lead: {cluster}"))?;
+                .ok_or_else(|| format!("{leader} doesn't have the leader role: {cluster}"))?;
             self.nodes
                 .iter()
                 .position(|node| node.url() == address && node.runs())
@@ -261,7 +261,7 @@ impl Cluster {
     }
 }
 
-/// How long a cluster may take to form or to find a leader.
+/// Timeout for a cluster to form or to elect a leader.
 const FORM_LIMIT: Duration = Duration::from_secs(60);
 
 impl NodeProcess {
@@ -309,7 +309,7 @@ impl NodeProcess {
         self.child.is_some()
     }
 
-    /// Returns the process id while the node runs.
+    /// Returns the PID if the node is running.
     pub fn pid(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
     }
@@ -319,7 +319,7 @@ impl NodeProcess {
         format!("{}:{}", self.host, self.peer_port)
     }
 
-    /// `host:port` at which mesh nodes reach this node as leader.
+    /// `host:port` at which devices reach this node when it is the leader.
     pub fn mesh_address(&self) -> &str {
         self.environment.get("PEAT_MESH_BIND").expect("every test node has one")
     }
@@ -327,62 +327,62 @@ impl NodeProcess {
     /// Whether the node has no live process.
     pub fn has_ended(&mut self) -> bool {
         match self.child.as_mut().map(Child::try_wait) {
-            Some(status) => status.expect("the process can be asked").is_some(),
+            Some(status) => status.expect("the process status").is_some(),
             None => true,
         }
     }
 
-    /// Sends SIGKILL, and waits for the process to end.
+    /// Sends SIGKILL, and waits for the process to exit.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().expect("the process can be killed");
-            child.wait().expect("the process ends");
+            child.wait().expect("the process exits");
         }
     }
 
-    /// SIGSTOP: the process does nothing more until it is killed or goes on.
+    /// Sends SIGSTOP, which suspends the process until it is killed or thawed.
     pub fn freeze(&self) {
         if let Some(child) = &self.child {
             super::freeze(Pid::from_child(child));
         }
     }
 
-    /// SIGCONT: a frozen process goes on.
+    /// Sends SIGCONT, which resumes a frozen process.
     pub fn thaw(&self) {
         self.signal(Signal::CONT);
     }
 
-    /// Sends SIGHUP, so that the node reloads the files of certificates and tokens.
+    /// Sends SIGHUP, so that the node reloads its certificate and token files.
     pub fn hang_up(&self) {
         self.signal(Signal::HUP);
     }
 
-    /// SIGTERM, without waiting; see [`NodeProcess::wait_exit`].
+    /// Sends SIGTERM without waiting. See [`NodeProcess::wait_exit`].
     pub fn terminate(&self) {
         self.signal(Signal::TERM);
     }
 
-    /// Sends SIGTERM, and waits for the process to end.
+    /// Sends SIGTERM, and waits for the process to exit.
     pub fn stop(&mut self) -> Option<ExitStatus> {
         self.signal(Signal::TERM);
-        self.child.take().map(|mut child| child.wait().expect("the process ends"))
+        self.child.take().map(|mut child| child.wait().expect("the process exits"))
     }
 
-    /// Waits until the process ends by itself.
+    /// Waits until the process exits on its own.
     pub async fn wait_exit(&mut self, limit: Duration) -> ExitStatus {
         let child = self.child.as_mut().expect("the process was started");
         let start = std::time::Instant::now();
         loop {
-            if let Some(status) = child.try_wait().expect("the process can be asked") {
+            if let Some(status) = child.try_wait().expect("the process status") {
                 self.child = None;
                 return status;
             }
-            assert!(start.elapsed() < limit, "the node still runs; its log:\n{}", self.log_tail());
+            assert!(start.elapsed() < limit, "the node didn't exit; its log:\n{}", self.log_tail());
             tokio::time::sleep(super::POLL_INTERVAL).await;
         }
     }
 
-    /// Waits until the node's log contains a text. A metric may show an event before the log does.
+    /// Waits until the node's log contains `text`. A metric may show an event before the log does.
     pub async fn wait_logged(&self, text: &str) {
         wait_for(&format!("{text:?} in the log"), Duration::from_secs(30), || async {
             let log = std::fs::read_to_string(&self.log).unwrap_or_default();
@@ -399,7 +399,7 @@ impl NodeProcess {
     fn signal(&self, signal: Signal) {
         if let Some(child) = &self.child {
             let pid = Pid::from_raw(child.id() as i32).expect("a process id");
-            rustix::process::kill_process(pid, signal).expect("the process can be signalled");
+            rustix::process::kill_process(pid, signal).expect("the process can be signaled");
         }
     }
 }
@@ -408,7 +408,7 @@ impl Drop for NodeProcess {
     fn drop(&mut self) {
         if std::thread::panicking() && self.log.exists() {
             let state = match self.child.as_mut().map(Child::try_wait) {
-                Some(Ok(Some(status))) => format!("ended by itself, {status}"),
+                Some(Ok(Some(status))) => format!("exited on its own, {status}"),
                 Some(_) => "running".to_owned(),
                 None => "stopped".to_owned(),
             };

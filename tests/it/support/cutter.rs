@@ -1,5 +1,5 @@
-//! A TCP relay that cuts a connection after the server has stored a write, before the client gets
-//! the acknowledgement.
+//! A TCP proxy that drops a connection after the server has stored a write, but before the client
+//! receives the acknowledgment.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::AbortOnDropHandle;
 
-/// A relay on loopback.
+/// A response-dropping proxy on loopback.
 pub struct Cutter {
     blade: Arc<Blade>,
     _task: AbortOnDropHandle<()>,
@@ -21,7 +21,7 @@ struct Blade {
 }
 
 impl Cutter {
-    /// Relays from one port to another. A request that holds `storing` makes the server store something.
+    /// Proxies from one port to another. `storing` is a byte pattern that identifies write requests.
     pub async fn start(port: u16, server: u16, storing: &'static [u8]) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", port)).await.expect("a free port");
         let blade = Arc::<Blade>::default();
@@ -34,12 +34,12 @@ impl Cutter {
         Self { blade, _task: AbortOnDropHandle::new(task) }
     }
 
-    /// Loses the answer to the next request that stores something.
+    /// Drops the response to the next write request.
     pub fn arm(&self) {
         self.blade.is_armed.store(true, SeqCst);
     }
 
-    /// How many answers were lost.
+    /// Returns the number of dropped responses.
     pub fn cuts(&self) -> usize {
         self.blade.cuts.load(SeqCst)
     }

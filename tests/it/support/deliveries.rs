@@ -1,4 +1,4 @@
-//! What sinks got, compared with the journal and with what was written (INV-3, INV-4).
+//! Compares what sinks received with the journal and with what was written (INV-3, INV-4).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::api::Api;
 use super::webhook::Receiver;
 
-/// Creates a file sink and a webhook that the receiver trusts, of organisation acme; returns their ids by name.
+/// Creates a file sink and a webhook sink that the receiver trusts, in acme. Returns their IDs by name.
 pub async fn create_file_and_webhook(
     any: &Api,
     receiver: &Receiver,
@@ -32,13 +32,13 @@ pub async fn create_file_and_webhook(
     ])
 }
 
-/// Every change exactly once, sequences without gaps, per document in the order of its writer.
+/// Checks that every change appears exactly once, without sequence gaps, and in write order per document.
 pub fn check_journal(journal: &[Value], truth: &BTreeMap<String, Vec<String>>) {
     let mut by_document: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut ids = BTreeSet::new();
     for (place, event) in journal.iter().enumerate() {
         assert_eq!(event["sequence"], place as u64 + 1, "the sequence has a gap");
-        assert!(ids.insert(text(event, "event_id")), "an event is journalled twice: {event}");
+        assert!(ids.insert(text(event, "event_id")), "an event is journaled twice: {event}");
         let document = by_document.entry(text(event, "document_id")).or_default();
         document.push(text(event, "change_hash"));
         assert_eq!(event["document_sequence"], document.len() as u64, "{event}");
@@ -49,7 +49,8 @@ pub fn check_journal(journal: &[Value], truth: &BTreeMap<String, Vec<String>>) {
     }
 }
 
-/// Everything at least once, first deliveries per document in order, redeliveries byte for byte.
+/// Checks that every event was delivered at least once, that first deliveries are in order per document, and
+/// that redeliveries are byte-identical.
 pub fn check_sink(
     name: &str,
     deliveries: &[Vec<u8>],
@@ -62,9 +63,9 @@ pub fn check_sink(
         let event: Value = serde_json::from_slice(body).expect("every delivery is JSON");
         let id = text(&event, "event_id");
         let document = text(&event, "document_id");
-        assert_eq!(expected.get(&id), Some(&document), "{name}: an event nobody wrote: {event}");
+        assert_eq!(expected.get(&id), Some(&document), "{name}: unexpected event: {event}");
         let first = bodies.entry(id.clone()).or_insert_with(|| body.clone());
-        assert!(first == body, "{name}: {id} was delivered with other bytes");
+        assert!(first == body, "{name}: {id} was redelivered with different bytes");
         let sequence = event["document_sequence"].as_u64().expect("a number");
         if seen.insert(id) {
             let newest = newest.entry(document.clone()).or_default();
@@ -75,7 +76,7 @@ pub fn check_sink(
     assert_eq!(seen.len(), expected.len(), "{name}: events are missing");
 }
 
-/// The files of the file sink, in the order of the epochs that wrote them.
+/// Returns the file sink's files, in the order of the epochs that wrote them.
 pub fn sink_files(root: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     let mut open = vec![root.to_path_buf()];
@@ -91,7 +92,7 @@ pub fn sink_files(root: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Returns the whole lines in a part of a file. A killed leader may leave a torn last line, which
+/// Returns the complete lines in part of a file. A killed leader may leave a torn last line, which
 /// was never acknowledged.
 pub fn lines(bytes: &[u8]) -> Vec<Vec<u8>> {
     bytes
@@ -100,28 +101,28 @@ pub fn lines(bytes: &[u8]) -> Vec<Vec<u8>> {
         .collect()
 }
 
-/// The lines of all files of the file sink, in the order of the epochs that wrote them.
+/// Returns the lines of all the file sink's files, in the order of the epochs that wrote them.
 pub fn file_lines(root: &Path) -> Vec<Vec<u8>> {
     let files = sink_files(root);
     files.iter().flat_map(|file| lines(&std::fs::read(file).expect("a readable file"))).collect()
 }
 
-/// A text field that must be there.
+/// Returns a required string field.
 pub fn text(value: &Value, field: &str) -> String {
     value[field].as_str().unwrap_or_else(|| panic!("no {field} in {value}")).to_owned()
 }
 
-/// A watch needs more readings of cursors than this to prove anything.
+/// A watch must take more cursor samples than this to be meaningful.
 const LOOKS_MIN: u64 = 10;
 
-/// Polls the cursors of sinks, and fails if a cursor goes back.
+/// Polls sink cursors, and fails if one moves backward.
 pub struct CursorWatch {
     running: Arc<AtomicBool>,
     task: tokio::task::JoinHandle<u64>,
 }
 
 impl CursorWatch {
-    /// Starts to look at the cursors of these sinks of `acme`.
+    /// Starts polling the cursors of these `acme` sinks.
     pub fn start(any: Api, sinks: Vec<String>) -> Self {
         let running = Arc::new(AtomicBool::new(true));
         let go_on = running.clone();
@@ -145,10 +146,10 @@ impl CursorWatch {
         Self { running, task }
     }
 
-    /// Ends the watch; fails if a cursor went back, or if there were too few readings.
+    /// Stops the watch. Fails if a cursor moved backward, or if there were too few samples.
     pub async fn finish(self) {
         self.running.store(false, Ordering::SeqCst);
-        let looks = self.task.await.expect("no cursor went back");
-        assert!(looks > LOOKS_MIN, "cursors were looked at only {looks} times");
+        let looks = self.task.await.expect("no cursor moved backward");
+        assert!(looks > LOOKS_MIN, "cursors were sampled only {looks} times");
     }
 }

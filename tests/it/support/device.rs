@@ -1,31 +1,31 @@
-//! A device that enrols over HTTP, with its key and signed requests.
+//! A device that enrolls over HTTP, with its key and signed requests.
 
 use ed25519_dalek::{Signer, SigningKey};
 use serde_json::{Value, json};
 
 use super::now_ms;
 
-/// A device with a key of its own.
+/// A device with its own key.
 pub struct Device {
     key: SigningKey,
-    /// The node id that the device asks for.
+    /// The node ID that the device requests.
     pub node_id: String,
 }
 
 impl Device {
-    /// Makes a device with a fresh key.
+    /// Creates a device with a fresh key.
     pub fn new(node_id: impl Into<String>) -> Self {
         let mut secret = [0; 32];
         getrandom::fill(&mut secret).expect("random bytes");
         Self { key: SigningKey::from_bytes(&secret), node_id: node_id.into() }
     }
 
-    /// Returns the device's public key, as the API shows it.
+    /// Returns the device's public key, in the API's format.
     pub fn public_key(&self) -> String {
         hex::encode(self.key.verifying_key().to_bytes())
     }
 
-    /// Returns the body of an enrolment request, signed now.
+    /// Returns the body of an enrollment request, signed with the current time.
     pub fn request(&self, formation: &str, token: Option<&str>) -> Value {
         let now = now_ms();
         let mut body = json!({
@@ -40,7 +40,7 @@ impl Device {
         body
     }
 
-    /// Returns the body of a request to renew a certificate, signed now.
+    /// Returns the body of a certificate renewal request, signed with the current time.
     pub fn renewal(&self, formation: &str, certificate: &str) -> Value {
         let now = now_ms();
         json!({

@@ -1,9 +1,9 @@
-//! A file system per node, and its power plug: loop-mounted ext4 or xfs on a RAM-backed image.
+//! Per-node file systems with simulated power cuts: loop-mounted ext4 or xfs on a RAM-backed image.
 //!
 //! A cut loses all unsynced writes, like a power cut. First the processes are frozen, so that none
 //! sees an error and reacts; then the file system is shut down without flushing its log; then the
 //! processes are killed and the file system is mounted again, which replays its journal. A drive
-//! that lies about a flush is not modelled.
+//! that lies about a flush is not modeled.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -16,7 +16,7 @@ pub struct Disk {
     pub mount: PathBuf,
 }
 
-/// Kinds of file systems that gateways are run on.
+/// The file system types that gateways run on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileSystem {
     /// ext4, the default of Debian and Ubuntu.
@@ -25,10 +25,10 @@ pub enum FileSystem {
     Xfs,
 }
 
-/// Size of one image, MiB.
+/// Size of one image, in MiB.
 const IMAGE_MIB: u64 = 768;
 
-/// Whether this machine lets us mount; the reason where it doesn't.
+/// Checks whether this machine can mount a test file system, and returns the reason if not.
 pub fn available(kind: FileSystem) -> Result<(), String> {
     if !rustix::process::geteuid().is_root() {
         return Err("loop mounts need root".into());
@@ -48,7 +48,7 @@ impl Disk {
         Self::make_sized(root, name, kind, IMAGE_MIB)
     }
 
-    /// Makes and mounts a file system of `mib` MiB.
+    /// Creates and mounts a file system of `mib` MiB.
     pub fn make_sized(root: &Path, name: &str, kind: FileSystem, mib: u64) -> Result<Self, String> {
         let unique = format!("peat-gateway-test-{}-{name}.img", std::process::id());
         let image = Path::new("/dev/shm").join(unique);
@@ -67,8 +67,8 @@ impl Disk {
 
     /// Mounts the image on a loop device, also after a power cut.
     pub fn mount(&self) -> Result<(), String> {
-        // `mount -o loop` would take the image's former device again. A mount namespace that another program made meanwhile
-        // keeps that device alive, with the file system that was shut down.
+        // `mount -o loop` would reuse the image's previous device. A mount namespace that another program created
+        // in the meantime keeps that device alive, along with the file system that was shut down.
         let device = output(Command::new("losetup").args(["--find", "--show"]).arg(&self.image))?;
         let mut mount = Command::new("mount");
         if self.kind == FileSystem::Xfs {
@@ -76,7 +76,7 @@ impl Disk {
             mount.args(["-o", "nouuid"]);
         }
         let mounted = run(mount.arg(device.trim()).arg(&self.mount));
-        // The kernel frees a detached device when its last mount ends.
+        // The kernel frees a detached device when it is last unmounted.
         run(Command::new("losetup").args(["--detach", device.trim()])).and(mounted)
     }
 
@@ -85,16 +85,16 @@ impl Disk {
         run(Command::new("xfs_io").args(["-x", "-c", "shutdown"]).arg(&self.mount))
     }
 
-    /// Writes a file of no use until this many MiB are free, as another user of the disk would.
+    /// Writes a filler file until only `free_mib` MiB are free, simulating another user of the disk.
     pub fn fill_up_to(&self, free_mib: u64) {
-        let space = rustix::fs::statvfs(&self.mount).expect("the file system answers");
+        let space = rustix::fs::statvfs(&self.mount).expect("statvfs succeeds");
         let free = space.f_bavail * space.f_frsize;
         let wanted = free.saturating_sub(free_mib << 20);
         let file = std::fs::File::options()
             .create(true)
             .append(true)
             .open(self.filler())
-            .expect("the filler can be made");
+            .expect("the filler can be created");
         let begin = file.metadata().expect("the filler is there").len();
         let flags = rustix::fs::FallocateFlags::empty();
         let filled = rustix::fs::fallocate(&file, flags, begin, wanted.max(1));
@@ -104,7 +104,7 @@ impl Disk {
         }
     }
 
-    /// Fills the remaining space with ever smaller writes, because a large reservation fails as a whole.
+    /// Fills the remaining space with progressively smaller writes, because a large allocation is all or nothing.
     fn fill_the_rest(&self, mut file: &std::fs::File) {
         use std::io::Write;
         for bytes in [1 << 20, 64 << 10, 4 << 10] {

@@ -1,5 +1,5 @@
-//! Mesh nodes in the field: real QUIC, the stock sync, the pacing of published nodes, and a ledger of
-//! what each wrote.
+//! Simulated field devices: real QUIC, the stock sync protocol, the pacing of released peat-mesh versions,
+//! and a ledger of what each device wrote.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -17,14 +17,14 @@ use serde_json::{Value, json};
 use super::api::Api;
 use super::{ports, wait_for};
 
-/// The formation that fields use in their organisation.
+/// The formation that the devices belong to in their organization.
 pub const FORMATION: &str = "field";
-/// Writes per second of one node.
+/// Writes per second per device.
 const WRITES_PER_SECOND: u64 = 400;
-/// Writes between two pauses of a writer.
+/// Number of writes between a writer's pauses.
 const WRITES_AT_ONCE: usize = 20;
 
-/// Mesh nodes of one formation.
+/// The devices of one formation.
 pub struct Field {
     nodes: Vec<MeshNode>,
     writers: Vec<tokio::task::JoinHandle<()>>,
@@ -49,12 +49,12 @@ impl Ledger {
 }
 
 impl Field {
-    /// Makes organisation `acme` with its formation, and starts mesh nodes that write nothing yet.
+    /// Creates the organization `acme` and its formation, and starts devices that don't write yet.
     pub async fn start(any: &Api, nodes: usize, changes: usize, documents: usize) -> Self {
         Self::start_named(any, "acme", nodes, changes, documents).await
     }
 
-    /// Starts the mesh nodes at another address than loopback.
+    /// Starts the devices on a non-loopback address.
     pub async fn start_at(
         any: &Api,
         host: &str,
@@ -65,7 +65,7 @@ impl Field {
         Self::start_with(any, host, "acme", nodes, changes, documents, Pacing::Stock).await
     }
 
-    /// Starts mesh nodes for the organisation `org`. `changes` and `documents` count for each node.
+    /// Starts devices for the organization `org`. `changes` and `documents` are per device.
     pub async fn start_named(
         any: &Api,
         org: &str,
@@ -76,7 +76,7 @@ impl Field {
         Self::start_with(any, "127.0.0.1", org, nodes, changes, documents, Pacing::Stock).await
     }
 
-    /// Starts one mesh node for [`Field::put`] and [`Field::delete`].
+    /// Starts one device for [`Field::put`] and [`Field::delete`].
     pub async fn start_paced(any: &Api, pacing: Pacing) -> Self {
         Self::start_with(any, "127.0.0.1", "acme", 1, 0, 1, pacing).await
     }
@@ -110,7 +110,7 @@ impl Field {
             config.bind = bind;
             config.pacing = pacing;
             config.batched = node % 2 == 0;
-            started.push(MeshNode::start(config).await.expect("a mesh node starts"));
+            started.push(MeshNode::start(config).await.expect("a device starts"));
         }
         Self {
             nodes: started,
@@ -131,19 +131,19 @@ impl Field {
         }
     }
 
-    /// Writes a document with one field, on the first node and outside the ledger.
+    /// Writes a document with one field on the first device, without recording it in the ledger.
     pub fn put(&self, key: &str, value: impl Into<Value>) {
         let fields = [("value".to_owned(), value.into())].into_iter().collect();
         self.nodes[0]
             .write(&Change::Put { key: key.to_owned(), fields })
-            .expect("a mesh node takes its own change");
+            .expect("the local write succeeds");
     }
 
-    /// Deletes a document of the first node.
+    /// Deletes a document on the first device.
     pub fn delete(&self, key: &str) {
         self.nodes[0]
             .write(&Change::Delete { key: key.to_owned(), reason: None })
-            .expect("a mesh node takes its own change");
+            .expect("the local write succeeds");
     }
 
     /// Waits until everything is written; returns the ledger.
@@ -154,7 +154,7 @@ impl Field {
         self.ledger.lock().expect("no panic under the lock").clone()
     }
 
-    /// Returns the change hashes, by document, that the gateway has confirmed to any node.
+    /// Returns the change hashes, by document, that the gateway has acknowledged to any device.
     pub fn acknowledged(&self) -> BTreeMap<String, BTreeSet<String>> {
         let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for node in &self.nodes {
@@ -166,7 +166,7 @@ impl Field {
         all
     }
 
-    /// Ends the nodes for good, as a crash would: their documents are gone.
+    /// Stops the devices permanently, like a crash. Their documents are lost.
     pub async fn kill(self) {
         self.writers.iter().for_each(tokio::task::JoinHandle::abort);
         for node in self.nodes {
@@ -174,16 +174,16 @@ impl Field {
         }
     }
 
-    /// Returns the status of all mesh nodes, for a failure's message.
+    /// Returns the status of all devices, for failure messages.
     pub fn status(&self) -> String {
         self.nodes.iter().map(|node| format!("[{}] ", node.handle().status())).collect()
     }
 }
 
-/// The name under which gateways join meshes unless they are told another.
+/// The default name under which gateways join meshes.
 const GATEWAY_NAME: &str = "peat-gateway";
 
-/// Writes `changes` changes into `documents` documents, round and round.
+/// Writes `changes` changes to `documents` documents, round-robin.
 async fn write(
     node: NodeHandle,
     number: usize,
@@ -198,7 +198,7 @@ async fn write(
             json!({ "reading": step, "unit": number, "place": { "lat": 48.1, "lon": 11.5 } });
         let Value::Object(fields) = fields else { unreachable!("an object was written above") };
         let change = Change::Put { key: key.clone(), fields };
-        let hashes = node.write(&change).expect("a mesh node takes its own change");
+        let hashes = node.write(&change).expect("the local write succeeds");
         assert_eq!(hashes.len(), 1, "one update is one change");
         ledger
             .lock()

@@ -1,37 +1,37 @@
-//! What clients saw, and whether one order of events explains it (INV-2).
+//! Linearizability checking for client histories (INV-2).
 //!
-//! Every answer names the log index that it reflects, and the log is an order of all writes. So a
-//! history is checked in the time that sorting takes: a read at an index must show the result of
-//! the writes up to there, and an operation that began after another had ended must not have a
-//! lower index. A write whose outcome is unknown may have happened at any time after it began, or
-//! never; a refused write never happened.
+//! Every response includes the log index that it reflects, and the log totally orders all writes, so
+//! checking a history is only as expensive as sorting it. A read at an index must show the result of
+//! the writes up to that index, and an operation that began after another completed must not have a
+//! lower index. A write with an unknown outcome may have taken effect at any time after it began, or
+//! never. A rejected write never takes effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Nanoseconds since the history began, or any other clock that all clients share.
 pub type Moment = u128;
 
-/// What one client did and saw.
+/// One client operation and its result.
 #[derive(Clone, Debug)]
 pub struct Operation {
     /// When the client sent the request.
     pub began: Moment,
-    /// When the client got the answer.
+    /// When the client received the response.
     pub ended: Moment,
     /// The number of the register that was read or written.
     pub register: usize,
-    /// What was done.
+    /// The operation and its outcome.
     pub action: Action,
 }
 
 /// An operation with its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// A write of a value that nobody else ever writes, acknowledged at this index.
+    /// A write of a unique value, acknowledged at this index.
     Wrote(String, u64),
-    /// A write that may have happened.
+    /// A write that may have taken effect.
     Unknown(String),
-    /// A write that was refused.
+    /// A write that was rejected.
     Refused(String),
     /// A linearizable read: the value, and the index that it reflects.
     Read(String, u64),
@@ -46,7 +46,7 @@ impl Operation {
     }
 }
 
-/// The number of a history's operations, by outcome.
+/// Counts of a history's operations, by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     /// The number of writes that were acknowledged.
@@ -55,14 +55,14 @@ pub struct Totals {
     pub unknown: usize,
     /// The number of writes that certainly had no effect.
     pub refused: usize,
-    /// The number of reads that were answered.
+    /// The number of reads that succeeded.
     pub read: usize,
 }
 
-/// Checks a history; `initial` is what every register held before.
+/// Checks that a history is linearizable. `initial` is the initial value of every register.
 ///
 /// # Errors
-/// The first thing that no order explains.
+/// Describes the first violation.
 pub fn check(operations: &[Operation], initial: &str) -> Result<Totals, String> {
     let mut totals = Totals::default();
     for operation in operations {
@@ -85,7 +85,7 @@ pub fn check(operations: &[Operation], initial: &str) -> Result<Totals, String> 
     Ok(totals)
 }
 
-/// Nothing that began later has a lower index; no two writes have the same.
+/// Checks that indexes respect real-time order, and that no two writes share an index.
 fn check_time(operations: &[Operation]) -> Result<(), String> {
     let mut by_end: Vec<_> = operations.iter().filter(|o| o.index().is_some()).collect();
     let mut by_begin = by_end.clone();
@@ -119,7 +119,7 @@ fn check_time(operations: &[Operation]) -> Result<(), String> {
     Ok(())
 }
 
-/// Goes through writes and reads by index, and keeps what the register holds.
+/// Replays a register's writes and reads in index order, tracking its value.
 fn check_register(operations: &[&Operation], initial: &str) -> Result<(), String> {
     let mut acknowledged = BTreeSet::from([initial]);
     let mut began: BTreeMap<&str, Moment> = BTreeMap::new();
@@ -155,7 +155,7 @@ fn check_register(operations: &[&Operation], initial: &str) -> Result<(), String
             match began.get(value) {
                 Some(began) if *began <= operation.ended => {}
                 Some(_) => return Err(format!("read before it was written: {operation:?}")),
-                None => return Err(format!("nobody wrote that, or it was refused: {operation:?}")),
+                None => return Err(format!("never written, or rejected: {operation:?}")),
             }
         }
         overwritten.insert(holds);
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_an_order_explains_is_accepted() {
+    fn a_linearizable_history_is_accepted() {
         let unknown = Action::Unknown("b".to_owned());
         let history = vec![
             operation(0, 1, read("0", 4)),
@@ -199,7 +199,7 @@ mod tests {
             operation(14, 15, Action::Refused("d".to_owned())),
             operation(16, 17, read("c", 9)),
         ];
-        let totals = check(&history, "0").expect("an order explains it");
+        let totals = check(&history, "0").expect("the history is linearizable");
         assert_eq!(totals, Totals { written: 2, unknown: 1, refused: 1, read: 5 });
     }
 
@@ -213,10 +213,10 @@ mod tests {
         refused(vec![a(), operation(2, 3, wrote("b", 4))], "went back in time");
         refused(vec![a(), operation(0, 9, wrote("b", 5))], "two writes at one index");
         let never = operation(4, 5, Action::Refused("x".to_owned()));
-        refused(vec![a(), never, operation(6, 7, read("x", 7))], "nobody wrote that");
+        refused(vec![a(), never, operation(6, 7, read("x", 7))], "never written");
         let late = operation(9, 10, Action::Unknown("x".to_owned()));
         refused(vec![a(), late, operation(6, 7, read("x", 7))], "before it was written");
-        // A write of unknown outcome that a read saw has happened.
+        // A write with an unknown outcome has taken effect once a read observes it.
         let seen = || {
             let unknown = operation(2, 20, Action::Unknown("x".to_owned()));
             vec![a(), unknown, operation(3, 4, read("x", 7))]

@@ -1,5 +1,5 @@
-//! Real servers of key providers, started for one test: Vault's Transit engine, and an emulator of AWS KMS that
-//! encrypts for real.
+//! Key provider servers, started for one test: a real Vault Transit engine, and an AWS KMS emulator that
+//! performs real encryption.
 
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -12,14 +12,14 @@ use serde_json::{Value, json};
 use super::certificates::{self, Authority};
 use super::{not_run, ports, root, wait_for};
 
-/// The exit code of a script in `.ci` whose program this machine can't have.
+/// The exit code of a `.ci` script whose program is unavailable on this machine.
 const CANNOT_BE_HAD: i32 = 3;
-/// How long a server may take to answer.
+/// Timeout for a server to start responding.
 const START_LIMIT: Duration = Duration::from_secs(60);
-/// The token that may do everything at a test's Vault.
+/// The root token of a test's Vault.
 pub const VAULT_ROOT: &str = "canary-vault-root";
 
-/// Asks a script in `.ci` for a program; says `NOT RUN` where it can't be had.
+/// Runs a `.ci` script to get a program's path. Prints `NOT RUN` if the program is unavailable.
 pub fn program(script: &str, what: &str) -> Option<PathBuf> {
     let script_path = root().join(".ci").join(script);
     let output = Command::new(script_path).output().expect("the script can be run");
@@ -37,13 +37,13 @@ pub fn program(script: &str, what: &str) -> Option<PathBuf> {
     }
 }
 
-/// A process that ends with the test.
+/// A process that is killed on drop.
 struct Process(Child);
 
 impl Process {
     fn signal(&self, signal: Signal) {
         let pid = Pid::from_raw(self.0.id() as i32).expect("a process id");
-        rustix::process::kill_process(pid, signal).expect("the process can be signalled");
+        rustix::process::kill_process(pid, signal).expect("the process can be signaled");
     }
 }
 
@@ -54,13 +54,13 @@ impl Drop for Process {
     }
 }
 
-/// A Vault server in memory, unsealed, with the Transit engine.
+/// An unsealed in-memory Vault server with the Transit engine.
 pub struct Vault {
     /// The URL of the listener without TLS, `http://127.0.0.1:port`.
     pub url: String,
     /// The URL of the listener with TLS, `https://127.0.0.1:port`.
     pub tls_url: String,
-    /// The authority that signed its certificate, which no machine knows.
+    /// The private CA that signed the server's certificate.
     pub authority: Authority,
     process: Process,
     /// The server's temporary home directory.
@@ -68,7 +68,7 @@ pub struct Vault {
 }
 
 impl Vault {
-    /// Starts the server; where this machine can't have it, reports NOT RUN and returns `None`.
+    /// Starts the server. If it is unavailable on this machine, reports NOT RUN and returns `None`.
     pub async fn start(what: &str) -> Option<Self> {
         let binary = program("vault", what)?;
         let home = tempfile::tempdir().expect("a temporary directory");
@@ -104,13 +104,13 @@ impl Vault {
         Some(vault)
     }
 
-    /// Makes a derived key.
+    /// Creates a derived key.
     pub async fn make_key(&self, name: &str) {
         let path = format!("transit/keys/{name}");
         self.call(Method::POST, &path, json!({ "derived": true })).await;
     }
 
-    /// Makes an AppRole that may use the keys; returns its role id and a secret id.
+    /// Creates an AppRole that may use the keys, and returns its role ID and a secret ID.
     pub async fn make_role(&self, token_ttl: &str) -> (String, String) {
         self.make_policy().await;
         self.try_call(Method::POST, "sys/auth/approle", json!({ "type": "approle" })).await.ok();
@@ -123,7 +123,7 @@ impl Vault {
         (text(&id["data"]["role_id"]), text(&secret["data"]["secret_id"]))
     }
 
-    /// Makes the policy `gateway`, which allows what a gateway does.
+    /// Creates the policy `gateway`, which grants the capabilities that a gateway needs.
     async fn make_policy(&self) {
         let policy = r#"path "transit/encrypt/*" { capabilities = ["update"] }
             path "transit/decrypt/*" { capabilities = ["update"] }
@@ -150,12 +150,12 @@ impl Vault {
         self.call(Method::POST, "auth/kubernetes/role/gateway", role).await;
     }
 
-    /// Does something at the server that must succeed.
+    /// Sends a request that must succeed.
     pub async fn call(&self, method: Method, path: &str, body: Value) -> Value {
-        self.try_call(method, path, body).await.expect("vault does it")
+        self.try_call(method, path, body).await.expect("the Vault request succeeds")
     }
 
-    /// Does something at the server, as root.
+    /// Sends a request with the root token.
     pub async fn try_call(&self, method: Method, path: &str, body: Value) -> Result<Value, String> {
         let client = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(5));
         let client = client.build().expect("a client");
@@ -173,12 +173,12 @@ impl Vault {
         Ok(serde_json::from_str(&text).unwrap_or(Value::Null))
     }
 
-    /// Freezes the server, so that connections are accepted and never answered.
+    /// Freezes the server, so that connections are accepted but get no response.
     pub fn freeze(&self) {
         super::freeze(Pid::from_child(&self.process.0));
     }
 
-    /// Lets a frozen server answer again.
+    /// Resumes a frozen server.
     pub fn thaw(&self) {
         self.process.signal(Signal::CONT);
     }
@@ -195,7 +195,7 @@ impl Kms {
     /// The region of its keys.
     pub const REGION: &str = "eu-central-1";
 
-    /// Starts the server; where this machine can't have it, reports NOT RUN and returns `None`.
+    /// Starts the server. If it is unavailable on this machine, reports NOT RUN and returns `None`.
     pub async fn start(what: &str) -> Option<Self> {
         let server = program("moto", what)?;
         let port = ports::free().to_string();
@@ -209,13 +209,13 @@ impl Kms {
         Some(kms)
     }
 
-    /// Makes a key; returns its ARN.
+    /// Creates a key and returns its ARN.
     pub async fn make_key(&self) -> String {
-        let made = self.call("CreateKey", json!({})).await.expect("a key is made");
+        let made = self.call("CreateKey", json!({})).await.expect("a key is created");
         made["KeyMetadata"]["Arn"].as_str().expect("it has an ARN").to_owned()
     }
 
-    /// Does something at the server.
+    /// Calls a KMS operation.
     pub async fn call(&self, operation: &str, body: Value) -> Result<Value, String> {
         // The emulator reads service and region from the credential's scope and checks no signature.
         let scope = format!("test/20260101/{}/kms/aws4_request", Self::REGION);
@@ -238,7 +238,7 @@ impl Kms {
         serde_json::from_str(&text).map_err(|error| error.to_string())
     }
 
-    /// The variables by which AWS' own tools find it.
+    /// Returns the environment variables that point AWS tools at the emulator.
     pub fn variables(&self) -> [(&'static str, String); 4] {
         [
             ("AWS_ENDPOINT_URL", self.url.clone()),

@@ -1,4 +1,4 @@
-//! A mock of the few objects that a node asks the Kubernetes API for. `.ci/kubernetes` runs against the real API.
+//! A mock of the few Kubernetes API objects that a node uses. `.ci/kubernetes` runs against the real API.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -19,9 +19,9 @@ pub const NAMESPACE: &str = "peat";
 /// Objects by `kind/name`.
 type Objects = Arc<Mutex<BTreeMap<String, Value>>>;
 
-/// The mock on a free loopback port. Every object exists, and is empty at first.
+/// The mock, on a free loopback port. Every object exists, and is initially empty.
 pub struct KubernetesMock {
-    /// What `PEAT_KUBERNETES_URL` is set to.
+    /// The value for `PEAT_KUBERNETES_URL`.
     pub url: String,
     objects: Objects,
     _server: AbortOnDropHandle<()>,

@@ -10,7 +10,7 @@ use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 use super::api::{Api, Written};
 use super::wait_for;
 
-/// Writers in the background, one register (an organisation's display name) each.
+/// Background writers, each with one register (an organization's display name).
 pub struct Load {
     registers: Vec<Arc<Register>>,
     running: Arc<AtomicBool>,
@@ -26,7 +26,7 @@ struct Register {
 }
 
 impl Load {
-    /// Creates `writers` organisations and starts to count each one's display name up.
+    /// Creates `writers` organizations and starts incrementing each one's display name.
     pub async fn start(api: &Api, writers: usize) -> Self {
         let running = Arc::new(AtomicBool::new(true));
         let pause = Arc::new(RwLock::new(()));
@@ -47,18 +47,18 @@ impl Load {
         Self { registers, running, pause, tasks }
     }
 
-    /// How many writes were acknowledged so far.
+    /// Returns the number of writes acknowledged so far.
     pub fn acknowledged(&self) -> u64 {
         self.registers.iter().map(|r| r.acknowledged.load(Ordering::SeqCst)).sum()
     }
 
-    /// What was acknowledged so far, by organisation.
+    /// Returns the last acknowledged value, by organization.
     pub fn floors(&self) -> Vec<(String, u64)> {
         let floor = |register: &Arc<Register>| register.acknowledged.load(Ordering::SeqCst);
         self.registers.iter().map(|register| (register.org.clone(), floor(register))).collect()
     }
 
-    /// Keeps the writers from writing while the guard lives; no write is under way when it returns.
+    /// Pauses the writers until the guard is dropped. No write is in flight when this returns.
     pub async fn pause(&self) -> OwnedRwLockWriteGuard<()> {
         self.pause.clone().write_owned().await
     }
@@ -82,7 +82,7 @@ impl Load {
         }
     }
 
-    /// Lets the writers end, and keeps the ledger.
+    /// Stops the writers, but keeps the ledger.
     pub async fn stop_writing(&mut self) {
         self.running.store(false, Ordering::SeqCst);
         for task in self.tasks.drain(..) {
@@ -112,8 +112,8 @@ async fn count_up(
         let _writing = pause.read().await;
         let value = register.attempted.fetch_add(1, Ordering::SeqCst) + 1;
         let body = json!({ "display_name": value.to_string() });
-        // Only an acknowledgement counts; after anything else the next attempt writes a higher value,
-        // so that a late success of this one could only be seen below it and above the floor.
+        // Only an acknowledgment raises the floor. After any other outcome the next attempt writes a higher
+        // value, so a late success of this write still falls between the floor and that value.
         match api.patch_once(&path, &body).await {
             Written::Done => register.acknowledged.store(value, Ordering::SeqCst),
             Written::Refused(_) | Written::Unknown(_) => {

@@ -1,4 +1,4 @@
-//! What scenarios share: processes, ports, clients, receivers, waiting.
+//! Shared test support: processes, ports, clients, receivers and polling.
 
 pub mod api;
 pub mod browser;
@@ -36,43 +36,43 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal};
 
-/// This repository's folder, of the clone that runs the test. The macro `env!` would give the clone
-/// that compiled the test, which differs where clones share a target directory.
+/// Returns the root of the clone that is running the test. The `env!` macro would return the clone
+/// that compiled the test, which can differ if clones share a target directory.
 pub fn root() -> PathBuf {
-    std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo names it when it runs tests").into()
+    std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it when it runs tests").into()
 }
 
 static ALONE: Mutex<()> = Mutex::new(());
 
-/// Keeps other heavy scenarios of this process waiting while the guard lives. Under `cargo-nextest` each test is a
-/// process, and only `.config/nextest.toml` makes a test run alone.
+/// Blocks other heavy scenarios in this process until the guard is dropped. Under `cargo-nextest` each test is
+/// its own process, and only `.config/nextest.toml` makes a test run alone.
 pub fn alone() -> MutexGuard<'static, ()> {
     ALONE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// This machine's clock, Unix ms.
+/// Returns the current time in Unix milliseconds.
 pub fn now_ms() -> u64 {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     now.expect("it is after 1970").as_millis().try_into().expect("and before the year 584 million")
 }
 
-/// Says that a scenario can't be run on this machine, and why: in the captured output, and past the
-/// capture.
+/// Reports that a scenario can't run on this machine, and why. The message is printed to both stdout
+/// and stderr.
 pub fn not_run(what: &str, reason: &str) {
     println!("NOT RUN on this machine: {what} ({reason})");
     eprintln!("NOT RUN on this machine: {what} ({reason})");
 }
 
-/// How long a process may take to stand still; a thread that waits for a disk stops only after the disk answers.
+/// Timeout for a process to stop. A thread that is blocked on disk I/O stops only after the I/O completes.
 const FREEZE_LIMIT: Duration = Duration::from_secs(10);
 
-/// Freezes a process, and returns when all its threads stand still: the signal alone only asks them to.
+/// Freezes a process and waits until all its threads have stopped, because the signal is asynchronous.
 pub fn freeze(pid: Pid) {
-    rustix::process::kill_process(pid, Signal::STOP).expect("the process can be signalled");
+    rustix::process::kill_process(pid, Signal::STOP).expect("the process can be signaled");
     let threads = format!("/proc/{}/task", pid.as_raw_nonzero());
     let stands = |thread: std::io::Result<std::fs::DirEntry>| {
         let status = thread.and_then(|thread| std::fs::read_to_string(thread.path().join("stat")));
-        // A thread that has ended stands still too.
+        // A thread that has exited counts as stopped.
         status.map_or(true, |status| {
             let state = status.rsplit_once(") ").and_then(|(_, rest)| rest.chars().next());
             matches!(state, Some('T' | 't' | 'Z' | 'X'))
@@ -80,7 +80,7 @@ pub fn freeze(pid: Pid) {
     };
     let asked = Instant::now();
     while !std::fs::read_dir(&threads).expect("it runs").all(stands) {
-        assert!(asked.elapsed() < FREEZE_LIMIT, "{threads} has threads that don't stand still");
+        assert!(asked.elapsed() < FREEZE_LIMIT, "{threads} has threads that didn't stop");
         std::thread::yield_now();
     }
 }
@@ -92,7 +92,7 @@ pub fn log_tail(log: &Path) -> String {
     lines[lines.len().saturating_sub(40)..].join("\n")
 }
 
-/// Builds the runtime of a scenario.
+/// Builds the runtime for a scenario.
 pub fn runtime() -> tokio::runtime::Runtime {
     rustls::crypto::ring::default_provider().install_default().ok();
     tokio::runtime::Builder::new_multi_thread()
@@ -102,7 +102,7 @@ pub fn runtime() -> tokio::runtime::Runtime {
         .expect("a runtime starts")
 }
 
-/// Waits until `probe` gives `Ok`, and returns it; fails with the last status after `limit`.
+/// Polls `probe` until it returns `Ok`, and returns the value. Panics with the last status after `limit`.
 pub async fn wait_for<T, E, F, Fut>(what: &str, limit: Duration, mut probe: F) -> T
 where
     E: Debug,
@@ -121,5 +121,5 @@ where
     }
 }
 
-/// The pause between two checks of a condition.
+/// The interval between checks of a condition.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -1,4 +1,4 @@
-//! A network of its own for each scenario: a namespace per node, joined by a bridge, and one for the client.
+//! An isolated network for each scenario: one namespace per node and one for the client, joined by a bridge.
 //!
 //! ```text
 //!   node-1 ──┐                      ┌── client   the test itself runs here
@@ -6,8 +6,8 @@
 //!   node-3 ──┘     nftables drops frames by (from, to): cuts in one direction or both
 //! ```
 //!
-//! Nothing of the machine's own network is touched, and nothing leads out of the namespaces. A test
-//! runs itself again inside of the client's namespace, so that every socket it opens is in there.
+//! The host's network is untouched, and the namespaces have no external route. A test re-executes
+//! itself inside the client's namespace, so that every socket it opens is in that namespace.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use std::process::{Command, Stdio};
 
 /// The variable that is set inside the client's namespace: the network's name and number of nodes.
 const INSIDE: &str = "PEAT_TEST_NETWORK";
-/// The prefix of the namespaces' names. The id of the owning process follows.
+/// The prefix of the namespace names, which is followed by the owning process's PID.
 const PREFIX: &str = "peat-test-";
 /// Where `ip netns` keeps namespaces.
 const NAMESPACES: &str = "/run/netns";
@@ -26,11 +26,11 @@ const CLIENT: usize = 100;
 pub struct Network {
     name: String,
     nodes: usize,
-    /// Whether this value made the namespaces, and so removes them.
+    /// Whether this value created the namespaces, and therefore removes them on drop.
     owned: bool,
 }
 
-/// Runs a scenario in a network of its own, or reports why not. `test` is the test's path in the
+/// Runs a scenario in its own network, or reports why it can't. `test` is the test's path in the
 /// test harness.
 pub fn scenario<F>(test: &str, nodes: usize, body: impl FnOnce(Network) -> F)
 where
@@ -46,7 +46,7 @@ where
         return;
     }
     let _alone = super::alone();
-    let network = Network::make(nodes).expect("namespaces can be made");
+    let network = Network::make(nodes).expect("namespaces can be created");
     let program = std::env::current_exe().expect("the path of this program");
     let inside = network.enter(CLIENT);
     let status = Command::new(&inside[0])
@@ -57,10 +57,10 @@ where
         .stdin(Stdio::null())
         .status()
         .expect("the test runs inside");
-    assert!(status.success(), "{test} failed inside of its network: {status}");
+    assert!(status.success(), "{test} failed inside its network: {status}");
 }
 
-/// Whether this machine lets us make networks; the reason where it doesn't.
+/// Checks whether this machine can create test networks, and returns the reason if not.
 fn available() -> Result<(), String> {
     if !rustix::process::geteuid().is_root() {
         return Err("network namespaces need root".into());
@@ -132,17 +132,17 @@ impl Network {
         format!("{}-{member}", self.name)
     }
 
-    /// Returns the number of namespaces for nodes.
+    /// Returns the number of node namespaces.
     pub fn nodes(&self) -> usize {
         self.nodes
     }
 
-    /// The address of a node, from 1.
+    /// Returns a node's address. Nodes are numbered from 1.
     pub fn address(node: usize) -> String {
         format!("10.77.0.{node}")
     }
 
-    /// The address of the client: of this test.
+    /// Returns the address of the client, which is this test.
     pub fn client() -> String {
         Self::address(CLIENT)
     }
@@ -153,7 +153,7 @@ impl Network {
         vec!["nsenter".to_owned(), format!("--net={}", file.display()), "--".to_owned()]
     }
 
-    /// Drops everything that goes from one node to the other, for each pair, from now on.
+    /// Starts dropping all traffic from the first node of each pair to the second.
     pub fn cut(&self, pairs: &[(usize, usize)]) {
         let elements: Vec<_> = pairs
             .iter()
@@ -164,7 +164,7 @@ impl Network {
         self.nft(&rule).expect("links can be cut");
     }
 
-    /// Drops everything between two groups of nodes, both ways.
+    /// Drops all traffic between two groups of nodes, in both directions.
     pub fn part(&self, left: &[usize], right: &[usize]) {
         let pairs: Vec<_> = left
             .iter()
@@ -179,7 +179,7 @@ impl Network {
         self.part(&[node], &others);
     }
 
-    /// Lets everything pass again.
+    /// Removes all partitions.
     pub fn heal(&self) {
         println!("heal");
         self.nft("flush set bridge cuts pairs\n").expect("links can be healed");

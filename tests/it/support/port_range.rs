@@ -6,16 +6,16 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 
 /// The first port of the first range. All ranges lie below the single ports of [`super::ports`].
 const PORT_MIN: u16 = 10_000;
-/// Ports in one range. A gateway binds one for each formation, so no test may create more formations.
+/// Number of ports per range. A gateway binds one per formation, so no test may create more formations.
 const RANGE_PORTS: u16 = 64;
-/// Ranges that all tests can hold at once; a further claim panics.
+/// Number of ranges that all tests can hold concurrently. Claiming another one panics.
 const RANGES: u16 = 125;
 
 /// Consecutive ports that no other test gets until this value is dropped.
 pub struct PortRange {
     /// The lowest port of the range.
     pub first: u16,
-    /// A socket whose name reserves the range among all processes.
+    /// A socket whose name reserves the range across all processes.
     _claim: UnixDatagram,
 }
 

@@ -1,4 +1,4 @@
-//! The build before the last change of a stored or wire format, from this repository's history.
+//! The build from before the last change to a storage or wire format, taken from this repository's history.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -6,16 +6,16 @@ use std::process::{Command, Stdio};
 /// The exit code of `.ci/previous` in a clone that lacks the commit.
 const NO_HISTORY: i32 = 3;
 
-/// The commit, as `tests/fixtures/compat/previous` names it.
+/// Returns the commit specified in `tests/fixtures/compat/previous`.
 pub fn commit() -> String {
     let pinned = super::root().join("tests/fixtures/compat/previous");
     std::fs::read_to_string(pinned).expect("the pinned commit").trim().to_owned()
 }
 
-/// The previous build's binary, built now where the cache doesn't have it; else says why there is none.
+/// Returns the previous build's binary, building it if it isn't cached, or the reason why it is unavailable.
 ///
 /// # Panics
-/// The history is here and doesn't build.
+/// Panics if the commit is present but fails to build.
 pub fn binary() -> Result<PathBuf, String> {
     // The test's binary is in `<target>/debug/deps`, beside the compiled libraries that both builds share.
     let own = std::env::current_exe().expect("the test's own path");

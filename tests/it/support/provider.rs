@@ -22,7 +22,7 @@ pub struct Provider {
 }
 
 impl Provider {
-    /// Starts a provider; says `NOT RUN` and returns `None` where this machine can't have one.
+    /// Starts a provider. If it is unavailable on this machine, prints `NOT RUN` and returns `None`.
     pub async fn start() -> Option<Self> {
         let mut command = Command::new("node");
         command.arg(program("oidc-provider", "a test with an OpenID provider")?);
@@ -38,23 +38,23 @@ impl Provider {
         json!({"issuer_url": self.url, "client_id": "gateway", "client_secret": CLIENT_SECRET})
     }
 
-    /// Calls one of the controls that the script lists.
+    /// Calls one of the control endpoints listed in the script.
     pub async fn control(&self, name: &str, body: Value) -> Value {
         self.controls.create(&format!("/test/{name}"), &body).await
     }
 
-    /// Returns a valid token of Ann's, but for these claims.
+    /// Returns a valid token for Ann, with these claims overridden.
     pub async fn token(&self, claims: Value) -> String {
         self.token_signed_with("RS256", claims).await
     }
 
-    /// As [`Provider::token`], with another algorithm.
+    /// Like [`Provider::token`], with a different algorithm.
     pub async fn token_signed_with(&self, algorithm: &str, claims: Value) -> String {
         let tokens = self.control("tokens", json!({"claims": claims, "alg": algorithm})).await;
         tokens[0].as_str().expect("a token").to_owned()
     }
 
-    /// Approves a device code on the provider's pages, as this person.
+    /// Approves a device code on the provider's pages, as this user.
     pub async fn approve(&self, user_code: &str, name: &str) {
         let typed = [("user_code", user_code), ("login", name)];
         let page = Browser::new().visit(&format!("{}/device", self.url), &typed).await;

@@ -9,14 +9,14 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-/// The pause between two probes of a node. After a failed probe, the node gets no new connections.
+/// The interval between probes of a node. After a failed probe, the node gets no new connections.
 pub const PROBE_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a probe may take.
+/// Timeout for a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A running balancer, which ends when dropped.
+/// A running load balancer, which stops when dropped.
 pub struct Proxy {
-    /// Where clients connect.
+    /// The URL that clients connect to.
     pub url: String,
     _tasks: JoinSet<()>,
 }
@@ -27,7 +27,7 @@ struct Backend {
 }
 
 impl Proxy {
-    /// Starts a balancer before nodes with these HTTP ports.
+    /// Starts a load balancer in front of the nodes with these HTTP ports.
     pub async fn start(ports: &[u16]) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("a bound address"));

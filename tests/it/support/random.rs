@@ -1,10 +1,10 @@
-//! Seeded randomness: every scenario prints its seed, `PEAT_TEST_SEED` repeats it.
+//! Seeded randomness. Every scenario prints its seed, and `PEAT_TEST_SEED` reproduces the run.
 
-/// SplitMix64: small, and the same everywhere.
+/// SplitMix64, which is small and gives the same sequence on every platform.
 pub struct Random(u64);
 
 impl Random {
-    /// Takes the seed from `PEAT_TEST_SEED`, or makes one, and prints it.
+    /// Reads the seed from `PEAT_TEST_SEED` or generates one, and prints it.
     pub fn announced(scenario: &str) -> Self {
         let seed = std::env::var("PEAT_TEST_SEED")
             .ok()
@@ -18,7 +18,7 @@ impl Random {
         Self(seed)
     }
 
-    /// A generator of its own for one task.
+    /// Creates a separate generator for one task.
     pub fn seeded(seed: u64) -> Self {
         Self(seed)
     }

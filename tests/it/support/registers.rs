@@ -1,8 +1,8 @@
-//! Clients of all nodes that read and write registers, and keep a history of what they saw.
+//! Clients that read and write registers on all nodes, and record a history of their operations.
 //!
-//! A register is an organisation's display name. Several clients write the same register through
-//! different nodes, each value once ever, and read through other nodes; [`history::check`] then
-//! says whether one order explains the history.
+//! A register is an organization's display name. Several clients write unique values to the same
+//! register through different nodes, and read through other nodes. [`history::check`] then
+//! determines whether the history is linearizable.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,14 +19,14 @@ use super::wait_for;
 
 /// The number of registers that all clients share.
 const REGISTERS: usize = 4;
-/// Clients of each node. A client keeps to its node, so that a node that can't answer holds up only
-/// its own clients. All clients share the registers.
+/// Number of clients per node. Each client is pinned to its node, so that an unresponsive node blocks
+/// only its own clients. All clients share the registers.
 const CLIENTS_PER_NODE: usize = 3;
-/// One of this many operations is a write.
+/// Average number of reads per write.
 const READS_PER_WRITE: u64 = 2;
-/// Between two operations of a client, so that a stall is the cluster's and not ours.
+/// Pause between a client's operations, so that any stall is caused by the cluster, not by the test.
 const PAUSE: Duration = Duration::from_millis(5);
-/// How long a client waits before it calls an outcome unknown.
+/// How long a client waits before it treats the outcome as unknown.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// The initial value of every register.
 const INITIAL: &str = "0";
@@ -73,12 +73,12 @@ impl Registers {
         Self { shared, apis, clients }
     }
 
-    /// Acknowledged writes so far.
+    /// Returns the number of writes acknowledged so far.
     pub fn acknowledged(&self) -> u64 {
         self.shared.acknowledged.load(Ordering::SeqCst)
     }
 
-    /// Waits until `more` writes were acknowledged from now on.
+    /// Waits until `more` additional writes have been acknowledged.
     pub async fn progress(&self, more: u64, limit: Duration) {
         let goal = self.acknowledged() + more;
         wait_for("acknowledged writes", limit, || async {
@@ -90,13 +90,13 @@ impl Registers {
         .await;
     }
 
-    /// Ends the clients, reads every register through every node, and checks the whole history.
+    /// Stops the clients, reads every register through every node, and checks the whole history.
     pub async fn finish(self) -> Totals {
         self.finish_without(&[]).await
     }
 
-    /// Ends the clients and checks their history, without asking the nodes at these positions, from
-    /// 0, which are gone.
+    /// Stops the clients and checks their history, skipping the removed nodes at these zero-based
+    /// positions.
     pub async fn finish_without(self, gone: &[usize]) -> Totals {
         self.shared.running.store(false, Ordering::SeqCst);
         for client in self.clients {
@@ -108,7 +108,7 @@ impl Registers {
                 wait_for("a last read", Duration::from_secs(30), || async {
                     match read(api, register, &self.shared).await {
                         true => Ok(()),
-                        false => Err("no answer".to_owned()),
+                        false => Err("no response".to_owned()),
                     }
                 })
                 .await;
@@ -116,7 +116,7 @@ impl Registers {
         }
         let operations = self.shared.operations.lock().unwrap_or_else(PoisonError::into_inner);
         let totals =
-            history::check(&operations, INITIAL).expect("one order explains what was seen");
+            history::check(&operations, INITIAL).expect("the history is linearizable");
         println!("history: {totals:?}");
         assert!(totals.written > 0 && totals.read > 0, "{totals:?}");
         totals
@@ -157,7 +157,7 @@ async fn write(api: &Api, register: usize, value: String, shared: &Shared) -> bo
     done
 }
 
-/// A read that fails tells nothing and isn't noted.
+/// Reads a register. A failed read carries no information and isn't recorded.
 async fn read(api: &Api, register: usize, shared: &Shared) -> bool {
     let began = shared.start.elapsed();
     match api.get(&format!("/orgs/{}", name(register))).await {
@@ -171,7 +171,7 @@ async fn read(api: &Api, register: usize, shared: &Shared) -> bool {
 }
 
 fn index(answer: &Answer) -> u64 {
-    let text = answer.header("x-peat-index").expect("every answer names its index");
+    let text = answer.header("x-peat-index").expect("every response has an index");
     text.parse().expect("a log index")
 }
 

@@ -1,4 +1,5 @@
-//! Real Kafka, NATS, Redis and Postgres servers, started by `.ci/server`, and read with other clients than the gateway's.
+//! Real Kafka, NATS, Redis and Postgres servers, started by `.ci/server` and read with clients that are
+//! separate from the gateway's.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -14,12 +15,13 @@ use serde_json::{Value, json};
 use super::deliveries::lines;
 use super::{not_run, ports, root, wait_for};
 
-/// How long a server may take to listen.
+/// Timeout for a server to start listening.
 const START_LIMIT: Duration = Duration::from_secs(120);
-/// The exit code by which `.ci/server` says that the server isn't installed.
+/// The exit code of `.ci/server` if the server isn't installed.
 const MISSING: i32 = 3;
 
-/// The gateway's program as `.ci/dev` and `.ci/bench` run it: with servers, whose addresses follow its arguments.
+/// Returns the gateway command as `.ci/dev` and `.ci/bench` run it: with servers, whose addresses are appended
+/// to its arguments.
 pub fn with_servers() -> Command {
     let mut command = Command::new(root().join(".ci/with-servers"));
     command.arg(env!("CARGO_BIN_EXE_peat-gateway")).env_remove("PEAT_TEST_SEED");
@@ -43,7 +45,7 @@ impl Kind {
         format!("{self:?}").to_lowercase()
     }
 
-    /// The address of such a server on a port of loopback.
+    /// Returns the address of this kind of server on a loopback port.
     pub fn address(self, port: u16) -> String {
         match self {
             Kind::Kafka => format!("127.0.0.1:{port}"),
@@ -64,7 +66,7 @@ impl Kind {
     }
 }
 
-/// A server; its data outlives a restart.
+/// A server whose data survives a restart.
 pub struct Server {
     pub kind: Kind,
     pub port: u16,
@@ -74,13 +76,13 @@ pub struct Server {
 }
 
 impl Server {
-    /// Prepares a server and starts nothing.
+    /// Prepares a server without starting it.
     pub fn prepare(kind: Kind) -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
         Self { kind, port: ports::free(), second_port: ports::free(), directory, child: None }
     }
 
-    /// Where the server's files are.
+    /// Returns the server's directory.
     pub fn directory(&self) -> &Path {
         self.directory.path()
     }
@@ -92,14 +94,14 @@ impl Server {
         fs::set_permissions(path, fs::Permissions::from_mode(0o600)).expect("its mode");
     }
 
-    /// Starts the server with further settings; `None`, after saying so, where it isn't installed.
+    /// Starts the server with additional settings. If it isn't installed, reports that and returns `None`.
     pub async fn started(mut self, settings: &str) -> Option<Self> {
         self.write("settings", settings);
         self.spawn();
         self.listens().await.then_some(self)
     }
 
-    /// Starts the server again, after a crash where it still runs.
+    /// Restarts the server, killing it first if it is still running.
     pub async fn restart(&mut self) {
         self.kill();
         self.spawn();
@@ -122,7 +124,7 @@ impl Server {
             let ended = self
                 .child
                 .as_mut()
-                .and_then(|child| child.try_wait().expect("a child can be asked"));
+                .and_then(|child| child.try_wait().expect("the child's status"));
             let log = fs::read_to_string(self.directory().join("log")).unwrap_or_default();
             // Postgres listens before accepting logins.
             let is_ready =
@@ -130,7 +132,7 @@ impl Server {
             std::future::ready(match ended {
                 Some(status) => {
                     self.child = None;
-                    assert_eq!(status.code(), Some(MISSING), "{:?} ended: {log}", self.kind);
+                    assert_eq!(status.code(), Some(MISSING), "{:?} exited: {log}", self.kind);
                     not_run(&format!("delivery to {:?}", self.kind), log.trim());
                     Ok(false)
                 }
@@ -145,16 +147,16 @@ impl Server {
         .await
     }
 
-    /// Ends the server as a crash does.
+    /// Kills the server, simulating a crash.
     pub fn kill(&mut self) {
         let Some(mut child) = self.child.take() else { return };
-        // After SIGKILL the other processes of Postgres would live on.
+        // SIGKILL would leave Postgres's other processes running.
         let signal = if self.kind == Kind::Postgres { Signal::QUIT } else { Signal::KILL };
         kill_process(Pid::from_child(&child), signal).ok();
         child.wait().ok();
     }
 
-    /// Runs the server's own command line client (`kcat`, `redis-cli`, `psql`), and returns what it printed.
+    /// Runs the server's command-line client (`kcat`, `redis-cli`, `psql`), and returns its output.
     pub fn ask(&self, arguments: &[&str]) -> String {
         let address = self.kind.address(self.port);
         let (program, options): (_, &[&str]) = match self.kind {
@@ -172,13 +174,13 @@ impl Server {
         String::from_utf8(output.stdout).expect("text")
     }
 
-    /// All events that the server has stored, in its own order.
+    /// Returns all events that the server has stored, in the server's order.
     pub async fn events(&self) -> Vec<Vec<u8>> {
         let text = match self.kind {
             Kind::Nats => return self.messages().await,
             Kind::Kafka => self.ask(&["-t", "peat.field"]),
             Kind::Redis => self.ask(&["XRANGE", "peat", "-", "+"]),
-            // By the transaction that wrote each row.
+            // Order by the transaction that wrote each row.
             Kind::Postgres => self.ask(&[
                 "SELECT to_json(e) FROM peat.events e ORDER BY xmin::text::bigint, sequence",
             ]),
@@ -188,7 +190,7 @@ impl Server {
 
     async fn messages(&self) -> Vec<Vec<u8>> {
         let client =
-            async_nats::connect(self.kind.address(self.port)).await.expect("nats-server answers");
+            async_nats::connect(self.kind.address(self.port)).await.expect("nats-server responds");
         let stream = async_nats::jetstream::new(client)
             .get_stream("peat-gw-cdc-acme-peat")
             .await

@@ -1,4 +1,4 @@
-//! Clients of which no request may fail: writers and readers that note every failure and the longest gap.
+//! Clients whose requests must all succeed: writers and readers that record every failure and the longest gap.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -28,8 +28,8 @@ struct Gaps {
 }
 
 impl Steady {
-    /// Creates an organisation per writer and starts writers and as many readers, each with a connection
-    /// of its own to one of `urls`.
+    /// Creates one organization per writer, and starts the writers and an equal number of readers, each with
+    /// its own connection to one of `urls`.
     pub async fn start(urls: &[String], clients: usize) -> Self {
         let api = Api::new(urls.to_vec());
         for number in 0..clients {
@@ -51,12 +51,12 @@ impl Steady {
         Self { shared, tasks }
     }
 
-    /// How many writes were acknowledged so far.
+    /// Returns the number of writes acknowledged so far.
     pub fn acknowledged(&self) -> u64 {
         self.shared.acknowledged()
     }
 
-    /// Waits until `more` further writes were acknowledged.
+    /// Waits until `more` additional writes have been acknowledged.
     pub async fn go_on(&self, more: u64) {
         let target = self.shared.acknowledged() + more;
         super::wait_for("acknowledged writes", Duration::from_secs(60), || async {
@@ -66,7 +66,7 @@ impl Steady {
         .await;
     }
 
-    /// Begins to look for the longest gap between two acknowledged writes.
+    /// Resets the measurement of the longest gap between acknowledged writes.
     pub fn reset_gap(&self) {
         let mut gaps = self.shared.gaps.lock().unwrap_or_else(PoisonError::into_inner);
         *gaps = Gaps { last: Instant::now(), longest: Duration::ZERO };
@@ -96,11 +96,11 @@ impl Steady {
             let found = super::wait_for("a read", Duration::from_secs(30), || api.get_json(&path));
             let found = found.await["display_name"].clone();
             let expected = written.load(Ordering::SeqCst).to_string();
-            assert_eq!(found, expected.as_str(), "{path} doesn't hold what was acknowledged last");
+            assert_eq!(found, expected.as_str(), "{path} lacks its last acknowledged write");
         }
         let reads = self.shared.reads.load(Ordering::SeqCst);
-        println!("{} writes and {reads} reads were answered", self.shared.acknowledged());
-        assert!(reads > 0, "nobody could read");
+        println!("{} writes and {reads} reads succeeded", self.shared.acknowledged());
+        assert!(reads > 0, "no read succeeded");
     }
 }
 
@@ -130,7 +130,7 @@ async fn write(shared: Arc<Shared>, number: usize, api: Api) {
                 gaps.longest = gaps.longest.max(gaps.last.elapsed());
                 gaps.last = Instant::now();
             }
-            Written::Refused(why) => shared.failed(format!("write refused: {why}")),
+            Written::Refused(why) => shared.failed(format!("write rejected: {why}")),
             Written::Unknown(why) => shared.failed(format!("write unknown: {why}")),
         }
     }

@@ -1,18 +1,18 @@
-//! Reads what `strace` saw, and checks that nothing was acknowledged before it was on the disk (INV-1).
+//! Parses `strace` output, and checks that no write was acknowledged before it was durable (INV-1).
 //!
-//! Every value that is written carries a marker of its own. In the trace of a node the marker is
-//! seen in a write to the log, then an `fdatasync` of that file begins and ends with 0: from then
-//! on the value is durable on that node. The marker in an acknowledgement must come after enough
-//! nodes have synced the value. A traced process goes on only after its tracer has noted the call,
-//! so an effect is never noted before its cause.
+//! Every written value carries a unique marker. The value is durable on a node once its trace shows the
+//! marker in a write to the log, followed by an `fdatasync` of that file that returns 0. An
+//! acknowledgment that contains the marker must come after enough nodes have synced the value. A traced
+//! process continues only after its tracer has recorded the call, so an effect is never recorded before
+//! its cause.
 //!
-//! The crate of the store uses this file too; it needs nothing but the standard library.
+//! The storage crate also uses this file, so it depends only on the standard library.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The prefix of every marker. The rest, up to [`MARKER_LENGTH`], is unique.
 pub const MARKER_PREFIX: &str = "mark-";
-/// Length of every marker, so that none is the beginning of another.
+/// Length of every marker. It is fixed so that no marker is a prefix of another.
 pub const MARKER_LENGTH: usize = 16;
 
 /// Returns the marker with this number.
@@ -20,7 +20,7 @@ pub fn marker(number: usize) -> String {
     format!("{MARKER_PREFIX}{number:0width$}", width = MARKER_LENGTH - MARKER_PREFIX.len())
 }
 
-/// What `strace` must be given to write a trace that can be read here; the traced command follows.
+/// Returns the `strace` command prefix that writes a trace in the expected format. Append the traced command.
 ///
 /// The traced process stays the child of the process that starts strace (`-D`).
 pub fn strace(trace: &std::path::Path, more: &[&str]) -> Vec<String> {
@@ -52,25 +52,25 @@ pub fn strace(trace: &std::path::Path, more: &[&str]) -> Vec<String> {
 #[derive(Debug)]
 struct Call {
     name: String,
-    /// What the descriptor is: a path, a socket, a pipe.
+    /// What the file descriptor refers to: a path, a socket or a pipe.
     target: String,
     arguments: String,
-    /// Lines of the trace on which it began and ended.
+    /// The trace lines on which the call began and ended.
     lines: (usize, usize),
-    /// Microseconds since 1970 at which it began and ended.
+    /// When the call began and ended, in Unix microseconds.
     times: (u128, u128),
-    /// What the call returned; `None` where strace made that up instead of the kernel.
+    /// The return value, or `None` if strace injected it.
     result: Option<i64>,
 }
 
-/// What one node did.
+/// The system calls of one node.
 #[derive(Debug, Default)]
 pub struct Trace {
     calls: Vec<Call>,
 }
 
 impl Trace {
-    /// Reads a trace; lines that don't belong to finished calls are passed over.
+    /// Parses a trace, skipping lines that don't belong to completed calls.
     pub fn parse(text: &str) -> Self {
         let mut open: BTreeMap<String, (String, usize, u128)> = BTreeMap::new();
         let mut calls = Vec::new();
@@ -94,7 +94,7 @@ impl Trace {
         Self { calls }
     }
 
-    /// When this node had each marker on its disk.
+    /// Returns when each marker became durable on this node.
     fn durable(&self) -> BTreeMap<&str, u128> {
         let mut durable = BTreeMap::new();
         // Markers by file that no sync has covered yet, with the line on which their write ended.
@@ -105,7 +105,7 @@ impl Trace {
         for call in by_end {
             if call.writes() && call.is_log() && call.result.is_some_and(|count| count > 0) {
                 for marker in markers(&call.arguments) {
-                    // The first is the entry; a file that is written over may repeat it.
+                    // The first occurrence is the log entry. An overwritten file may repeat it.
                     if seen.insert(marker) {
                         waiting.entry(&call.target).or_default().push((marker, call.lines.1));
                     }
@@ -124,7 +124,7 @@ impl Trace {
         durable
     }
 
-    /// When this node first sent each marker in what counts as an acknowledgement.
+    /// Returns when this node first sent each marker in an acknowledgment.
     fn acknowledged(&self, is_acknowledgement: fn(&str, &str) -> bool) -> BTreeMap<&str, u128> {
         let mut acknowledged = BTreeMap::new();
         for call in &self.calls {
@@ -152,14 +152,14 @@ impl Call {
     }
 }
 
-/// Checks that every acknowledged marker was on the disks of `quorum` nodes before. Returns how many
-/// acknowledgements there were.
+/// Checks that every marker was durable on `quorum` nodes before it was acknowledged. Returns the
+/// number of acknowledgments.
 ///
-/// `is_acknowledgement` gets a write's destination (`socket:[…]`, a path) and the bytes, as strace
-/// shows them.
+/// `is_acknowledgement` receives a write's destination (`socket:[…]` or a path) and its bytes, as
+/// strace prints them.
 ///
 /// # Errors
-/// The acknowledgements that came too early.
+/// Lists the acknowledgments that were sent too early.
 pub fn check(
     nodes: &[Trace],
     quorum: usize,
@@ -184,7 +184,7 @@ pub fn check(
     if early.is_empty() { Ok(count) } else { Err(early) }
 }
 
-/// All markers in a text, each once.
+/// Returns the distinct markers in a text.
 fn markers(text: &str) -> BTreeSet<&str> {
     text.match_indices(MARKER_PREFIX)
         .filter_map(|(at, _)| text.get(at..at + MARKER_LENGTH))
@@ -247,7 +247,7 @@ mod tests {
     const ANSWER: &str = r#"12 writev(9<socket:[77]>, [{iov_base="HTTP/1.1 200 OK", iov_len=15}, {iov_base="MARK", iov_len=16}], 2) = 31"#;
 
     #[test]
-    fn an_answer_after_the_sync_is_accepted() {
+    fn a_response_after_the_sync_is_accepted() {
         assert_eq!(verdict(&[WRITE, SYNC, ANSWER]), Ok(1));
         let slow = [
             WRITE,
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_before_the_end_of_a_sync_that_covers_it_is_found() {
+    fn a_response_before_its_covering_sync_completes_is_detected() {
         let found = |lines: &[&str]| assert!(verdict(lines).is_err(), "{lines:?}");
         found(&[WRITE, ANSWER, SYNC]);
         found(&[ANSWER, WRITE, SYNC]);
@@ -294,7 +294,7 @@ mod tests {
         assert_eq!(check(&nodes, 2, sent), Ok(1));
         let mut nodes = [node(true), node(false), node(false)];
         answer(&mut nodes[0]);
-        let early = check(&nodes, 2, sent).expect_err("one node is no quorum");
+        let early = check(&nodes, 2, sent).expect_err("one node is not a quorum");
         assert!(early[0].contains("when 1 of 2 nodes had it"), "{early:?}");
     }
 }

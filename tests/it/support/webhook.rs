@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 /// A receiver on a free loopback port.
 pub struct Receiver {
-    /// Where sinks deliver to.
+    /// The URL that sinks deliver to.
     pub url: String,
     state: Arc<Seen>,
     server: tokio::task::JoinHandle<()>,
@@ -26,22 +26,22 @@ struct Seen {
     secret: Mutex<Option<String>>,
     accepted: Mutex<Vec<(String, Vec<u8>)>>,
     rejected: Mutex<Vec<String>>,
-    /// Bodies that contain this are refused.
+    /// Bodies that contain this string are rejected.
     refused: Mutex<Option<String>>,
-    /// Every request gets this answer.
+    /// If set, every request gets this status.
     failure: Mutex<Option<StatusCode>>,
-    /// The number of deliveries after which answers are held back; `None` answers all.
+    /// The number of deliveries after which responses are withheld. `None` responds to all.
     held: watch::Sender<Option<usize>>,
     waiting: AtomicUsize,
 }
 
 impl Receiver {
-    /// Starts the receiver; requests are refused until [`Receiver::trust`] names the secret.
+    /// Starts the receiver. Requests fail until [`Receiver::trust`] sets the secret.
     pub async fn start() -> Self {
         Self::start_at("127.0.0.1").await
     }
 
-    /// Starts the receiver at another address than loopback.
+    /// Starts the receiver on a non-loopback address.
     pub async fn start_at(host: &str) -> Self {
         let listener = TcpListener::bind((host, 0)).await.expect("a free port");
         let url = format!("http://{}/events", listener.local_addr().expect("its address"));
@@ -53,17 +53,17 @@ impl Receiver {
         Self { url, state, server }
     }
 
-    /// Sets the secret that signatures must be made with.
+    /// Sets the secret used to verify signatures.
     pub fn trust(&self, secret: &str) {
         *self.state.secret.lock().expect("no panic under the lock") = Some(secret.to_owned());
     }
 
-    /// Refuses events whose body contains this, or none any more.
+    /// Rejects events whose body contains `part`. `None` stops rejecting.
     pub fn refuse(&self, part: Option<&str>) {
         *self.state.refused.lock().expect("no panic under the lock") = part.map(str::to_owned);
     }
 
-    /// Answers every request with this status, or works again.
+    /// Responds to every request with `status`. `None` restores normal operation.
     pub fn fail(&self, status: Option<StatusCode>) {
         *self.state.failure.lock().expect("no panic under the lock") = status;
     }
@@ -78,27 +78,27 @@ impl Receiver {
         self.accepted().into_iter().flat_map(events).collect()
     }
 
-    /// Keeps back the answers to all deliveries but the first `answered`; they count as arrived all the same.
+    /// Withholds the responses to all deliveries after the first `answered`. They still count as received.
     pub fn hold_after(&self, answered: usize) {
         self.state.held.send_replace(Some(answered));
     }
 
-    /// Lets all answers go.
+    /// Sends all withheld responses.
     pub fn release(&self) {
         self.state.held.send_replace(None);
     }
 
-    /// How many deliveries wait for their answer.
+    /// Returns the number of deliveries that are waiting for a response.
     pub fn waiting(&self) -> usize {
         self.state.waiting.load(Ordering::SeqCst)
     }
 
-    /// What arrived with a good signature: webhook id and body, in order of arrival.
+    /// Returns the webhook ID and body of each delivery with a valid signature, in order of arrival.
     pub fn accepted(&self) -> Vec<(String, Vec<u8>)> {
         self.state.accepted.lock().expect("no panic under the lock").clone()
     }
 
-    /// Why requests were refused, once a secret was set.
+    /// Returns the signature verification errors.
     pub fn rejected(&self) -> Vec<String> {
         self.state.rejected.lock().expect("no panic under the lock").clone()
     }
@@ -134,7 +134,7 @@ async fn receive(State(seen): State<Arc<Seen>>, headers: HeaderMap, body: Bytes)
                 accepted.len()
             };
             seen.waiting.fetch_add(1, Ordering::SeqCst);
-            // The receiver ends with the test, so the sender is there.
+            // The receiver lives until the test ends, so the sender is never dropped here.
             seen.held
                 .subscribe()
                 .wait_for(|held| held.is_none_or(|answered| number <= answered))
