@@ -1,5 +1,5 @@
-// Judges histories of registers with Porcupine, so that the suite's own search has somebody to disagree
-// with. Reads one history a line as JSON, answers each with a line: true, false or unknown.
+// Checks register histories with Porcupine, as an independent reference for the suite's own search.
+// Reads one JSON history per line, and prints one line for each: true, false or unknown.
 package main
 
 import (
@@ -14,7 +14,7 @@ import (
 
 type step struct {
 	Began int64 `json:"began"`
-	// Missing where nobody knows the outcome: it may happen at any later time, or never.
+	// Absent if the outcome is unknown: the operation may take effect at any later time, or never.
 	Ended  *int64 `json:"ended"`
 	Action string `json:"action"`
 	// The value that the operation expects or saw; empty if the register is missing.

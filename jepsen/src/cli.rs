@@ -9,10 +9,10 @@ use crate::check::Verdict;
 use crate::terminal::Options;
 use crate::{doctor, modes, mutants};
 
-/// Puts a cluster of real peat-gateway nodes through real faults, and checks what clients, sinks and mesh
-/// nodes saw.
+/// Injects faults into a cluster of real peat-gateway nodes, and checks what clients, sinks and mesh nodes
+/// observed.
 ///
-/// Exit codes: 0 everything held, 1 a promise was broken, 2 it can't be told.
+/// Exit codes: 0 all guarantees held, 1 a guarantee was violated, 2 inconclusive.
 #[derive(Parser, Debug)]
 #[command(name = "pg-jepsen", version)]
 struct Arguments {
@@ -22,64 +22,64 @@ struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Command {
-    /// Shows which faults this machine can make
+    /// Show which faults this machine supports
     Doctor,
-    /// Less than a minute: the leader dies, sleeps and is cut off, and all nodes lose power at once
+    /// Kill, pause and partition the leader, then cut power to all nodes (under a minute)
     Smoke(Options),
-    /// Five minutes: five nodes, every class of faults
+    /// Run every fault class against five nodes (five minutes)
     Ci(Options),
-    /// An hour of runs, each with another seed and another choice of faults
+    /// Run repeatedly for an hour, each time with a different seed and set of faults
     Nightly(Options),
-    /// Runs until it is stopped, or for --hours
+    /// Run repeatedly until interrupted or until --hours have elapsed
     Soak {
         #[command(flatten)]
         options: Options,
-        /// Stop after so many hours
+        /// Stop after this many hours
         #[arg(long, default_value_t = 8.0)]
         hours: f64,
     },
-    /// Repeats a stored run: the same settings and faults on a new cluster
+    /// Repeat a stored run on a new cluster, with the same settings and faults
     Run {
-        /// A directory of results
+        /// Results directory of the stored run
         stored: PathBuf,
         #[command(flatten)]
         options: Options,
     },
-    /// Judges a stored history again
+    /// Recheck a stored history
     Replay {
-        /// A directory of results
+        /// Results directory of the stored run
         stored: PathBuf,
     },
-    /// Looks for the fewest faults that still break what a stored run broke
+    /// Find the smallest set of faults that still reproduces a stored run's violation
     Shrink {
-        /// A directory of results
+        /// Results directory of the stored run
         stored: PathBuf,
         #[command(flatten)]
         options: Options,
     },
-    /// Plants bugs in a gateway that is built for it, and looks whether they are caught
+    /// Inject known bugs into a gateway built with the `mutants` feature, and check that they are detected
     Mutants {
         #[command(flatten)]
         options: Options,
-        /// Plant only the bugs with these names
+        /// Inject only the bugs with these names
         #[arg(long, value_delimiter = ',')]
         only: Vec<String>,
     },
-    /// One run, inside of the namespaces
+    /// Perform one run inside the namespaces
     #[command(hide = true)]
     Inside {
-        /// The directory with its settings
+        /// Directory that contains the run's settings
         directory: PathBuf,
     },
-    /// The probes of `doctor`, inside of the namespaces
+    /// Run the probes of `doctor` inside the namespaces
     #[command(hide = true)]
     Probe,
 }
 
-/// Runs the command that was asked for; returns the exit code.
+/// Runs the requested command and returns the exit code.
 ///
 /// # Errors
-/// The machine or the suite fails.
+/// The suite itself fails, or the machine can't run it.
 pub fn run() -> Result<u8> {
     let verdict = match Arguments::parse().command {
         Command::Doctor => return doctor::run(),

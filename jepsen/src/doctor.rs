@@ -1,4 +1,4 @@
-//! Which faults this machine can make: each mechanism is tried, not guessed.
+//! Determines which faults this machine supports by exercising each mechanism.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,25 +13,25 @@ use crate::terminal::say;
 
 type Probe = fn() -> Result<()>;
 
-/// Mechanisms, the faults that need them, and how each is tried.
+/// Each mechanism, the faults that need it, and its probe.
 const PROBES: [(&str, &str, Probe); 11] = [
     ("network namespaces and TAP devices", "everything", network),
-    ("loop-mounted ext4 with a power plug", "power-cut, disk-full, wipe, set-back, bit-flip", plug),
+    ("loop-mounted ext4 with forced shutdown", "power-cut, disk-full, wipe, set-back, bit-flip", plug),
     ("strace", "sync-fault, power-cut-at-sync", strace),
     ("libfaketime", "clock", clock),
     ("control group cpu", "starve", || group("cpu")),
     ("control group memory", "starve", || group("memory")),
     ("control group blkio", "slow-disk", || group("blkio")),
     ("control group freezer", "pause", || group("freezer")),
-    ("errors of ext4 on demand", "read-only", errors),
-    ("nats-server", "deliveries into JetStream", || program("nats-server")),
+    ("ext4 error injection", "read-only", errors),
+    ("nats-server", "delivery to JetStream", || program("nats-server")),
     ("prlimit", "starve", || program("prlimit")),
 ];
 
-/// Prints which faults are available. Returns the exit code: 0 if all are, else 2.
+/// Prints which faults are available. Returns the exit code: 0 if all are, otherwise 2.
 ///
 /// # Errors
-/// Namespaces can't be made.
+/// The namespaces can't be created.
 pub fn run() -> Result<u8> {
     Ok(u8::try_from(isolation::run_inside(&["probe"])?).unwrap_or(2))
 }
@@ -50,7 +50,7 @@ pub fn probe() -> Result<u8> {
     Ok(if all { 0 } else { 2 })
 }
 
-/// Runs every probe. Returns for each mechanism `yes` or the failure, and the faults that need the
+/// Runs every probe. For each mechanism, returns `yes` or the error, and the faults that need the
 /// mechanism.
 #[must_use]
 pub fn try_all() -> BTreeMap<&'static str, (String, &'static str)> {
@@ -60,15 +60,15 @@ pub fn try_all() -> BTreeMap<&'static str, (String, &'static str)> {
 }
 
 fn program(name: &str) -> Result<()> {
-    if command::exists(name) { Ok(()) } else { bail!("there is no {name}") }
+    if command::exists(name) { Ok(()) } else { bail!("{name} is not installed") }
 }
 
 fn network() -> Result<()> {
-    // Where a run is under way already, a second device of that name is as good a proof.
+    // If a run is already in progress, creating a second device with this name proves the same thing.
     command::run("ip", &["netns", "add", "probe"])?;
     let made = std::thread::spawn(|| system::tap("probe0")).join();
     command::run("ip", &["netns", "del", "probe"])?;
-    made.map_err(|_| anyhow::anyhow!("the probe panicked"))?.context("make a TAP device")?;
+    made.map_err(|_| anyhow::anyhow!("the probe panicked"))?.context("create a TAP device")?;
     Ok(())
 }
 
@@ -81,7 +81,7 @@ fn plug() -> Result<()> {
     let left = std::fs::read(disk.mount.join("unsynced")).unwrap_or_default();
     disk.unmount()?;
     std::fs::remove_file(&disk.image)?;
-    if left.is_empty() { Ok(()) } else { bail!("what wasn't synced survived the cut") }
+    if left.is_empty() { Ok(()) } else { bail!("unsynced data survived the power cut") }
 }
 
 fn strace() -> Result<()> {
@@ -123,25 +123,25 @@ fn strace() -> Result<()> {
 fn clock() -> Result<()> {
     let library = crate::harness::node::FAKE_CLOCK;
     if !Path::new(library).exists() {
-        bail!("there is no libfaketime (Debian: faketime)");
+        bail!("libfaketime is not installed (Debian: faketime)");
     }
     let output = Command::new("date")
         .arg("+%Y")
         .envs([("LD_PRELOAD", library), ("FAKETIME", "@2050-01-01 00:00:00")])
         .output()?;
-    if output.stdout.starts_with(b"2050") { Ok(()) } else { bail!("the clock didn't move") }
+    if output.stdout.starts_with(b"2050") { Ok(()) } else { bail!("libfaketime had no effect") }
 }
 
 fn group(controller: &str) -> Result<()> {
     if cgroup::has(controller) {
         Ok(())
     } else {
-        bail!("there is no control group (version 1) for it")
+        bail!("the cgroup v1 controller is not available")
     }
 }
 
 fn errors() -> Result<()> {
-    let disks = std::fs::read_dir("/sys/fs/ext4").context("look for mounted ext4")?;
+    let disks = std::fs::read_dir("/sys/fs/ext4").context("list mounted ext4 file systems")?;
     let can = disks.flatten().any(|disk| disk.path().join("trigger_fs_error").exists());
     if can { Ok(()) } else { bail!("the kernel has no trigger_fs_error") }
 }

@@ -1,12 +1,12 @@
 //! A Jepsen-style chaos suite for peat-gateway. It is not the Jepsen library.
 //!
 //! ```text
-//!   clients, mesh nodes ──► switch ──► real gateway nodes, each on a disk of its own ──► sinks
+//!   clients, mesh nodes ──► switch ──► real gateway nodes, each with a separate disk ──► sinks
 //!        │                    ▲                     ▲                                      │
 //!        │                    └────── faults ───────┘                                      │
 //!        └───────────────────────► history ◄───────────────────────────────────────────────┘
 //!                                     │
-//!                                  checkers ──► true, false or unknown; a page to read at 3 a.m.
+//!                                  checkers ──► true, false or unknown; an HTML report
 //! ```
 //!
 //! The suite sees the product as a user does: processes, their HTTP API, what sinks receive. The

@@ -7,7 +7,7 @@ fn main() -> ExitCode {
         Ok(code) => ExitCode::from(code),
         Err(error) => {
             eprintln!("pg-jepsen: {error:#}");
-            // The suite itself failed: that says nothing of the product.
+            // The suite itself failed, so the result for the product is inconclusive.
             ExitCode::from(2)
         }
     }

@@ -1,4 +1,4 @@
-//! Modes: how long, how many nodes, which faults.
+//! Run modes, which set the duration, the number of nodes and the faults.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -17,15 +17,15 @@ use crate::run;
 use crate::settings::Settings;
 use crate::terminal::{Options, say};
 
-/// Settings that all modes begin with.
+/// Returns the default settings that all modes start from.
 pub(crate) fn settings(options: &Options, mode: &str, seed: u64) -> Result<Settings> {
     let beside = || {
-        let own = std::env::current_exe().context("find this program")?;
+        let own = std::env::current_exe().context("find the current executable")?;
         Ok::<_, anyhow::Error>(own.with_file_name("peat-gateway"))
     };
     let gateway = options.gateway.clone().map_or_else(beside, Ok)?;
     let gateway = gateway.canonicalize().with_context(|| {
-        format!("find the gateway {}: build it, or name it with --gateway", gateway.display())
+        format!("find the gateway {}: build it, or set its path with --gateway", gateway.display())
     })?;
     let previous = options.previous.as_ref().map(|path| path.canonicalize()).transpose();
     Ok(Settings {
@@ -50,23 +50,23 @@ fn seed(options: &Options) -> Result<u64> {
     options.seed.map_or_else(|| Random::fresh_seed().context("choose a seed"), Ok)
 }
 
-/// Runs once in namespaces of its own, and says how it went.
+/// Performs one run in new namespaces, and returns its results.
 ///
 /// # Errors
 /// The machine or the suite fails, or the run is interrupted.
 pub fn attempt(settings: &Settings, directory: &Path) -> Result<Results> {
-    std::fs::create_dir_all(directory).with_context(|| format!("make {}", directory.display()))?;
+    std::fs::create_dir_all(directory).with_context(|| format!("create {}", directory.display()))?;
     let directory = directory.canonicalize()?;
     std::fs::write(directory.join("settings.json"), serde_json::to_vec_pretty(settings)?)?;
     // An earlier run's results must not be mistaken for this run's.
     std::fs::remove_file(directory.join("results.json")).ok();
-    let path = directory.to_str().context("the directory's name isn't text")?;
+    let path = directory.to_str().context("the directory path is not valid UTF-8")?;
     let code = isolation::run_inside(&["inside", path])?;
     if code == isolation::INTERRUPTED {
-        bail!("interrupted; {} holds what was seen until then", directory.display());
+        bail!("interrupted; the partial history is in {}", directory.display());
     }
     read_results(&directory)
-        .with_context(|| format!("the run ended with code {code}; see {}", directory.display()))
+        .with_context(|| format!("the run exited with status {code}; see {}", directory.display()))
 }
 
 fn read_results(directory: &Path) -> Result<Results> {
@@ -83,7 +83,7 @@ pub fn inside(directory: &Path) -> Result<Verdict> {
     Ok(run::run(&serde_json::from_slice(&settings)?, directory)?.verdict)
 }
 
-/// Says how a run went, what is wrong first.
+/// Prints each checker's verdict and first problem, followed by a summary of the run.
 fn report(results: &Results, directory: &Path) -> Result<()> {
     for finding in &results.findings {
         let problem = finding.problems.first().map(|problem| problem.says.clone());
@@ -97,7 +97,7 @@ fn report(results: &Results, directory: &Path) -> Result<()> {
     }
     let figures = &results.figures;
     say(&format!(
-        "\n{}: seed {}, {} faults, {} changes acknowledged, {} events delivered. Read {}",
+        "\n{}: seed {}, {} faults, {} changes acknowledged, {} events delivered. Report: {}",
         word(results.verdict),
         results.settings.seed,
         figures.faults.iter().filter(|fault| fault.outcome == "installed").count(),
@@ -118,8 +118,8 @@ fn place(options: &Options, mode: &str, seed: u64) -> PathBuf {
     options.out.join(format!("{mode}-{seed}"))
 }
 
-/// The leader dies, sleeps and is cut off; a sink forgets to answer; and all nodes lose power at
-/// once.
+/// Kills, pauses and partitions the leader, injects a sink fault, and cuts power to all nodes
+/// simultaneously.
 ///
 /// # Errors
 /// See [`attempt`].
@@ -152,7 +152,7 @@ pub(crate) fn smoke_schedule(seed: u64) -> Schedule {
     }
 }
 
-/// Five nodes, every class of faults.
+/// Runs every fault class against five nodes.
 ///
 /// # Errors
 /// See [`attempt`].
@@ -187,16 +187,16 @@ fn classes(options: &Options) -> Vec<Class> {
     }
 }
 
-/// Seconds with faults in one run of a long mode.
+/// Duration of the fault phase in each run of a long mode.
 const ROUND_S: u64 = 90;
-/// Classes of faults in one run of a long mode. A subset finds other bugs than all classes
+/// Number of fault classes in each run of a long mode. A subset finds different bugs than all classes
 /// together.
 const CLASSES_PER_ROUND: usize = 8;
 
 /// A long mode ends after this many consecutive runs that served no client.
 const IN_VAIN_MAX: usize = 3;
 
-/// Runs for some hours, each run with another seed, other faults, and three or five nodes.
+/// Runs repeatedly for `hours`, each time with a different seed and faults, on three or five nodes.
 ///
 /// # Errors
 /// See [`attempt`].
@@ -232,14 +232,14 @@ pub fn long(options: &Options, mode: &str, hours: f64) -> Result<Verdict> {
         std::fs::write(root.join("index.html"), overview::page(mode, first, &all))?;
         let in_vain = all.iter().rev().take_while(|(_, results)| results.figures.changes == 0);
         if in_vain.count() == IN_VAIN_MAX {
-            say(&format!("{IN_VAIN_MAX} runs in a row served nobody, so there are no more"))?;
+            say(&format!("stopping: no write was acknowledged in {IN_VAIN_MAX} consecutive runs"))?;
             break;
         }
     }
     let (summary, verdict) = overview::summary(&all, &every);
     std::fs::write(root.join("summary.json"), serde_json::to_vec_pretty(&summary)?)?;
     let page = root.join("index.html");
-    say(&format!("\n{}: {} runs. Read {}", word(verdict), all.len(), page.display()))?;
+    say(&format!("\n{}: {} runs. Report: {}", word(verdict), all.len(), page.display()))?;
     Ok(verdict)
 }
 
@@ -263,7 +263,7 @@ pub fn again(stored: &Path, options: &Options) -> Result<Verdict> {
     once(&settings, options)
 }
 
-/// Judges a stored history again, and writes its page anew.
+/// Rechecks a stored history, and regenerates its report.
 ///
 /// # Errors
 /// The stored run is missing or can't be read.
@@ -276,13 +276,13 @@ pub fn replay(stored: &Path) -> Result<Verdict> {
     Ok(results.verdict)
 }
 
-/// How often a smaller schedule is tried, since a fault doesn't trigger a bug every time.
+/// Number of attempts per reduced schedule, since a fault doesn't trigger a bug every time.
 const TRIES: usize = 3;
 
-/// Leaves out parts of a schedule as long as the same checker objects (delta debugging, Zeller 1999).
+/// Removes parts of a schedule for as long as the same checker still fails (delta debugging, Zeller 1999).
 ///
 /// # Errors
-/// The stored run broke nothing, or see [`attempt`].
+/// The stored run has no violation, or see [`attempt`].
 pub fn shrink(stored: &Path, options: &Options) -> Result<Verdict> {
     let results = read_results(stored)?;
     let wrong = |results: &Results| {
@@ -291,7 +291,7 @@ pub fn shrink(stored: &Path, options: &Options) -> Result<Verdict> {
     };
     let before = wrong(&results);
     if before.is_empty() {
-        bail!("nothing was wrong in {}", stored.display());
+        bail!("the run in {} has no violation to reproduce", stored.display());
     }
     let settings = stored_settings(stored, options)?;
     let mut kept: Vec<usize> =
@@ -313,7 +313,7 @@ pub fn shrink(stored: &Path, options: &Options) -> Result<Verdict> {
                 say(&format!(
                     "{} faults: {}",
                     rest.len(),
-                    if same { "still wrong" } else { "fine" }
+                    if same { "still fails" } else { "not reproduced" }
                 ))?;
                 if same {
                     smaller = Some((rest.clone(), directory));
@@ -334,7 +334,7 @@ pub fn shrink(stored: &Path, options: &Options) -> Result<Verdict> {
             None => parts = (parts * 2).min(kept.len()),
         }
     }
-    say("\nFaults that are enough:")?;
+    say("\nSmallest set of faults that reproduces the violation:")?;
     for planned in settings.schedule.only(|planned| kept.contains(&planned.number)).all() {
         say(&format!("  at {} ms: {}", planned.at_ms, planned.describe()))?;
     }

@@ -1,7 +1,8 @@
-//! Planted bugs, each with the checker that must object: a suite that can't see a known bug won't
-//! see an unknown one.
+//! Injected bugs, each with the checkers that must detect it. A suite that misses a known bug would also
+//! miss an unknown one.
 //!
-//! The gateway must be built with them (`cargo build --features mutants --target-dir …`); a release build refuses to be.
+//! The gateway must be built with them (`cargo build --features mutants --target-dir …`). Release builds
+//! reject this feature.
 
 use anyhow::{Result, bail};
 
@@ -11,147 +12,147 @@ use crate::nemesis::{Class, schedule};
 use crate::random::Random;
 use crate::terminal::{Options, say};
 
-/// A bug that can be planted.
+/// A bug that can be injected.
 pub struct Mutant {
     /// What `PG_JEPSEN_MUTANT` is set to.
     pub name: &'static str,
-    /// What the gateway does wrong with this bug, in words for the report.
+    /// A description of the bug, for the report.
     pub does: &'static str,
-    /// Checkers of which one must object.
+    /// At least one of these checkers must fail.
     pub caught_by: &'static [&'static str],
-    /// Classes of faults that make the bug show.
+    /// Fault classes that expose the bug.
     pub faults: &'static [Class],
 }
 
-/// Every planted bug.
+/// All injectable bugs.
 pub const MUTANTS: [Mutant; 18] = [
     Mutant {
         name: "AcknowledgedBeforeSync",
         does: "an append counts as durable before it is synced",
-        // Usually a leader meets a follower that has lost acknowledged entries, and ends.
+        // Usually the leader detects that a follower has lost acknowledged entries, and exits.
         caught_by: &["processes", "versions", "linear", "audit", "state"],
         faults: &[Class::PowerCut, Class::PowerCutAtSync],
     },
     Mutant {
         name: "StaleReadAsLinearizable",
-        does: "a linearizable read is answered from what the node has",
+        does: "a linearizable read is served from the node's local state",
         caught_by: &["versions", "linear"],
         faults: &[Class::Partition, Class::SlowLink],
     },
     Mutant {
         name: "LeaderUnconfirmed",
-        does: "a leader takes its own word for a quorum's when it answers reads",
+        does: "a leader serves reads without confirming its leadership with a quorum",
         caught_by: &["versions", "linear"],
         faults: &[Class::Partition, Class::Pause],
     },
     Mutant {
         name: "OldEpochAccepted",
-        does: "a deposed leader goes on, and its work is taken",
+        does: "a deposed leader keeps working, and its writes are accepted",
         caught_by: &["cursors", "leaders", "delivery"],
         faults: &[Class::Pause, Class::Partition, Class::TransferStorm],
     },
     Mutant {
         name: "UnknownTriedAgain",
-        does: "a write of unknown outcome is made again without the client's asking",
+        does: "a write with an unknown outcome is retried without the client requesting it",
         caught_by: &["audit", "versions", "linear"],
         faults: &[Class::Kill, Class::Partition, Class::TransferStorm],
     },
     Mutant {
         name: "CursorBeforeDelivery",
-        does: "a cursor moves when a delivery begins",
+        does: "a cursor advances when a delivery starts",
         caught_by: &["cursors", "delivery"],
         faults: &[Class::Sink, Class::Kill],
     },
     Mutant {
         name: "RefusalAsDelivery",
-        does: "an event that a sink refuses is taken for delivered",
+        does: "an event that a sink rejects is treated as delivered",
         caught_by: &["cursors", "delivery"],
         faults: &[Class::Sink],
     },
     Mutant {
         name: "RetryBehindOthers",
-        does: "a delivery that failed goes behind those that wait",
+        does: "a failed delivery is requeued after the pending ones",
         caught_by: &["delivery"],
         faults: &[Class::Sink],
     },
     Mutant {
         name: "KeyLogged",
-        does: "the key that seals secrets is logged",
+        does: "the key that encrypts secrets is logged",
         caught_by: &["secrets"],
         faults: &[Class::Kill],
     },
     Mutant {
         name: "AuditEntryLeftOut",
-        does: "now and then an entry of the audit log isn't written",
+        does: "an audit log entry is occasionally not written",
         caught_by: &["audit"],
         faults: &[Class::Kill],
     },
     Mutant {
         name: "SecretsNotSealed",
-        does: "secrets are stored as they are",
+        does: "secrets are stored in plaintext",
         caught_by: &["secrets"],
         faults: &[Class::Kill],
     },
     Mutant {
         name: "VoteNotSaved",
-        does: "a vote is given, and never written down",
+        does: "a vote is granted but never persisted",
         caught_by: &["leaders", "versions", "linear", "processes"],
         faults: &[Class::MajorityShift],
     },
     Mutant {
         name: "ReplicatedWhenSent",
-        does: "a write is acknowledged when it is sent to the others, before they have it",
+        does: "a write is acknowledged once it is sent to the followers, before they have stored it",
         caught_by: &["versions", "linear", "audit", "state"],
         faults: &[Class::Partition, Class::Kill],
     },
     Mutant {
         name: "CursorNotReplicated",
-        does: "what sinks have acknowledged stays in the leader's memory",
+        does: "sink acknowledgments are kept only in the leader's memory",
         caught_by: &["cursors", "liveness"],
         faults: &[Class::Kill],
     },
     Mutant {
         name: "SnapshotIncomplete",
-        does: "snapshots leave out the rows of documents",
+        does: "snapshots omit document rows",
         caught_by: &["state", "processes", "liveness"],
         faults: &[Class::Wipe, Class::SnapshotInstall],
     },
     Mutant {
         name: "TokenUseForgotten",
-        does: "that an enrolment token was used isn't written",
+        does: "the use of an enrollment token is not recorded",
         caught_by: &["tokens"],
         faults: &[Class::Kill],
     },
     Mutant {
         name: "LinksInClear",
-        does: "nodes talk without TLS, whatever certificates they have",
+        does: "nodes communicate without TLS even if they have certificates",
         caught_by: &["secrets"],
         faults: &[Class::Kill],
     },
     Mutant {
         name: "LossIgnored",
-        does: "a node that has lost what it had synced goes on as if it had not",
+        does: "a node that has lost synced data continues as if it had not",
         caught_by: &["processes", "state", "versions", "linear", "audit", "liveness"],
         faults: &[Class::BitFlip],
     },
 ];
 
-/// The most runs that are spent on catching one planted bug.
+/// Maximum number of runs spent on detecting one injected bug.
 const RUNS_MAX: u64 = 4;
-/// Seconds with faults in each run.
+/// Duration of the fault phase in each run.
 const CHAOS_S: u64 = 25;
 
-/// Plants each bug until it is caught, and shows the table; `true` where all were.
+/// Runs with each bug until it is detected, and prints a table. The verdict is `true` if all were detected.
 ///
 /// # Errors
 /// See [`attempt`]; or a name is unknown.
 pub fn run(options: &Options, only: &[String]) -> Result<Verdict> {
     if let Some(name) = only.iter().find(|name| MUTANTS.iter().all(|mutant| mutant.name != **name))
     {
-        bail!("there is no planted bug {name}");
+        bail!("unknown bug name: {name}");
     }
     let mut missed = 0;
-    say("| planted bug | what it does | caught by | after |\n|---|---|---|---|")?;
+    say("| injected bug | effect | detected by | after |\n|---|---|---|---|")?;
     for mutant in MUTANTS
         .iter()
         .filter(|mutant| only.is_empty() || only.iter().any(|name| name == mutant.name))
@@ -159,7 +160,7 @@ pub fn run(options: &Options, only: &[String]) -> Result<Verdict> {
         let caught = plant(mutant, options)?;
         missed += usize::from(caught.is_none());
         let (by, after) = caught.map_or_else(
-            || ("**nobody**".to_owned(), String::new()),
+            || ("**not detected**".to_owned(), String::new()),
             |(by, after)| (by, format!("{after:.0} s")),
         );
         say(&format!("| `{}` | {} | {by} | {after} |", mutant.name, mutant.does))?;
@@ -167,7 +168,7 @@ pub fn run(options: &Options, only: &[String]) -> Result<Verdict> {
     Ok(if missed == 0 { Verdict::True } else { Verdict::False })
 }
 
-/// The checkers that objected, and after how many seconds of running clusters.
+/// Returns the checkers that detected the bug, and the total run time in seconds until they did.
 fn plant(mutant: &Mutant, options: &Options) -> Result<Option<(String, f64)>> {
     let mut took = 0.0;
     for number in 0..RUNS_MAX {

@@ -1,11 +1,11 @@
-//! Seeded randomness: a run's seed decides its schedule, its loads and its switch.
+//! Seeded randomness: a run's seed determines its schedule, its workloads and the switch's random choices.
 
-/// SplitMix64: small, and the same everywhere.
+/// SplitMix64: small, and identical on every platform.
 #[derive(Clone, Debug)]
 pub struct Random(u64);
 
 impl Random {
-    /// A generator that begins at a seed.
+    /// Returns a generator with the given seed.
     #[must_use]
     pub fn seeded(seed: u64) -> Self {
         Self(seed)
@@ -14,12 +14,12 @@ impl Random {
     /// Returns a seed from the system's randomness.
     ///
     /// # Errors
-    /// The system gives no random bytes.
+    /// The system's random source can't be read.
     pub fn fresh_seed() -> std::io::Result<u64> {
         use std::io::Read;
         let mut bytes = [0; 4];
         std::fs::File::open("/dev/urandom")?.read_exact(&mut bytes)?;
-        // Short enough to be typed again.
+        // Short enough to retype.
         Ok(u32::from_le_bytes(bytes).into())
     }
 
@@ -32,7 +32,7 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// Returns a number below `bound`, which isn't 0.
+    /// Returns a number below `bound`, which must not be 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.number() % bound
     }
@@ -42,7 +42,7 @@ impl Random {
         low + self.below(high - low)
     }
 
-    /// Returns `true` so many times in a hundred.
+    /// Returns `true` with a probability of `chance` percent.
     pub fn percent(&mut self, chance: u64) -> bool {
         self.below(100) < chance
     }

@@ -19,22 +19,22 @@ pub struct Settings {
     pub gateway: PathBuf,
     /// An earlier build of the gateway, for rolling restarts between two builds.
     pub previous: Option<PathBuf>,
-    /// Seconds of work without faults.
+    /// Duration of the warm-up phase, which has no faults, in seconds.
     pub warm_up_s: u64,
-    /// Seconds with faults.
+    /// Duration of the fault phase, in seconds.
     pub chaos_s: u64,
     /// The number of clients that read and write registers.
     pub clients: usize,
-    /// The pause between two operations of a client, milliseconds.
+    /// The pause between a client's operations, in milliseconds.
     pub pause_ms: u64,
     /// The number of mesh nodes that write documents.
     pub mesh_nodes: usize,
-    /// Changes that each mesh node writes a second.
+    /// Changes per second written by each mesh node.
     pub mesh_rate: u32,
     /// The faults of the run, with their times.
     pub schedule: Schedule,
     /// The classes of faults that must have been installed for the verdict `true`.
     pub required: Vec<Class>,
-    /// A bug that is planted in the gateway, which must be built with the feature `mutants`.
+    /// A bug to inject into the gateway, which must be built with the `mutants` feature.
     pub mutant: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! What all commands share: their options, and the output of results.
+//! Options and output shared by all commands.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -8,16 +8,16 @@ use clap::Args;
 
 use crate::nemesis::Class;
 
-/// What every mode takes.
+/// Options common to all modes.
 #[derive(Args, Clone, Debug, Default)]
 pub struct Options {
-    /// Repeats the choices of an earlier run
+    /// Random seed, to repeat the choices of an earlier run
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Where results go
+    /// Directory to write results to
     #[arg(long, default_value = "pg-jepsen-results")]
     pub out: PathBuf,
-    /// The gateway's binary; by default the one beside this program
+    /// Path of the gateway binary; defaults to the one next to this program
     #[arg(long)]
     pub gateway: Option<PathBuf>,
     /// An earlier build of the gateway, for rolling restarts between two builds
@@ -26,15 +26,15 @@ pub struct Options {
     /// Number of gateway nodes
     #[arg(long, value_parser = clap::value_parser!(u8).range(3..=9))]
     pub nodes: Option<u8>,
-    /// Seconds with faults, in each run
+    /// Duration of each run's fault phase, in seconds
     #[arg(long)]
     pub seconds: Option<u64>,
-    /// Only these classes of faults
+    /// Inject only these fault classes
     #[arg(long, value_delimiter = ',')]
     pub faults: Vec<Class>,
 }
 
-/// Writes a line of results; what is said meanwhile goes to stderr.
+/// Writes a line of results to stdout. Diagnostics go to stderr instead.
 ///
 /// # Errors
 /// Writing to stdout fails, for example because the pipe is closed.

@@ -1,4 +1,4 @@
-//! Stored histories, good and bad: each checker must find its kind of violation.
+//! Runs the checkers on stored good and bad histories. Each checker must detect its kind of violation.
 //!
 //! `histories/<checker>/<verdict>-<what>.jsonl`; the second line of a bad history names the
 //! expected finding.
@@ -10,7 +10,7 @@ use peat_gateway_jepsen::check::{self, Demands, Verdict};
 use peat_gateway_jepsen::history;
 
 fn stored() -> Vec<(String, PathBuf)> {
-    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo names it when it runs tests");
+    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it when running tests");
     let root = Path::new(&own).join("histories");
     let mut found = Vec::new();
     for checker in std::fs::read_dir(root).expect("the histories").flatten() {
@@ -24,7 +24,7 @@ fn stored() -> Vec<(String, PathBuf)> {
 }
 
 #[test]
-fn every_checker_judges_its_stored_histories_right() {
+fn every_checker_returns_the_expected_verdict_for_its_stored_histories() {
     let mut seen: BTreeMap<String, [usize; 3]> = BTreeMap::new();
     for (checker, path) in stored() {
         let events = history::read(&path).expect("a history");
@@ -38,14 +38,14 @@ fn every_checker_judges_its_stored_histories_right() {
             Some("good") => (Verdict::True, 0),
             Some("bad") => (Verdict::False, 1),
             Some("unknown") => (Verdict::Unknown, 2),
-            _ => panic!("{name} begins with none of the verdicts"),
+            _ => panic!("{name} doesn't start with good, bad or unknown"),
         };
         assert_eq!(finding.verdict, expected, "{checker}/{name}: {finding:#?}");
         if expected == Verdict::False {
             let wanted = text.lines().find_map(|line| line.strip_prefix("# finds: "));
-            let wanted = wanted.expect("a bad history says what is to be found in it");
+            let wanted = wanted.expect("a bad history names its expected finding");
             let said = finding.problems.iter().any(|problem| problem.says.contains(wanted));
-            assert!(said, "{checker}/{name}: nobody said {wanted:?}: {finding:#?}");
+            assert!(said, "{checker}/{name}: no problem contains {wanted:?}: {finding:#?}");
         }
         seen.entry(checker).or_default()[kind] += 1;
     }
@@ -57,7 +57,7 @@ fn every_checker_judges_its_stored_histories_right() {
 }
 
 #[test]
-fn an_empty_history_proves_nothing() {
+fn empty_history_has_an_unknown_verdict() {
     let findings = check::all(&[], &Demands::default());
     assert_eq!(check::verdict(&findings), Verdict::Unknown);
 }

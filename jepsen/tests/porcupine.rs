@@ -1,6 +1,6 @@
-//! The search for an order, compared with an independent one: Porcupine, the checker that etcd's own tests use.
+//! Compares the suite's linearizability search with Porcupine, the checker that etcd's own tests use.
 
-#![expect(clippy::print_stdout, reason = "tests say what they saw, or why they were not run")]
+#![expect(clippy::print_stdout, reason = "tests print their results, or why they were skipped")]
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -12,10 +12,10 @@ use peat_gateway_jepsen::random::Random;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-/// The number of histories that both checkers judge.
+/// The number of histories given to both checkers.
 const HISTORIES: usize = 400;
-/// The comparison says little without at least this many linearizable histories, and as many
-/// others.
+/// Minimum number of linearizable histories, and of non-linearizable ones, for a meaningful
+/// comparison.
 const EACH_MIN: usize = 60;
 
 #[test]
@@ -41,14 +41,14 @@ fn the_search_and_porcupine_agree_on_generated_histories() {
             Decision::Not { .. } => theirs == "false",
             Decision::GaveUp => false,
         };
-        assert!(same, "we say {ours:?}, Porcupine says {theirs}: {history:#?}");
+        assert!(same, "our verdict is {ours:?}, Porcupine's is {theirs}: {history:#?}");
         if theirs == "true" { good += 1 } else { bad += 1 }
     }
-    println!("{good} linearizable histories and {bad} others: the same verdict on each");
+    println!("both checkers agree on {good} linearizable and {bad} non-linearizable histories");
     assert!(good >= EACH_MIN && bad >= EACH_MIN, "{good} good and {bad} bad are too few");
 }
 
-/// Generates overlapping operations on a correct register, and sometimes falsifies an answer.
+/// Generates overlapping operations on a correct register, and sometimes falsifies a result.
 fn generate(random: &mut Random) -> Vec<Step> {
     let count = random.between(8, 60);
     let clients = random.between(2, 7);
@@ -56,7 +56,7 @@ fn generate(random: &mut Random) -> Vec<Step> {
     for client in 0..clients {
         let mut now = client;
         for _ in 0..count / clients {
-            // No two moments are equal: client numbers are in them.
+            // Timestamps include the client number, so no two are equal.
             let began = now + clients * random.between(1, 40);
             let happened = began + clients * random.between(1, 30);
             now = happened + clients * random.between(1, 30);
@@ -97,7 +97,7 @@ fn generate(random: &mut Random) -> Vec<Step> {
     steps
 }
 
-/// Changes what one read saw, or forgets that a write happened.
+/// Changes the result of one read, or drops one write.
 fn lie(steps: &mut Vec<Step>, random: &mut Random) {
     let at = usize::try_from(random.below(steps.len() as u64)).expect("a small number");
     if let Action::Read(value) = &mut steps[at].action {
@@ -107,7 +107,7 @@ fn lie(steps: &mut Vec<Step>, random: &mut Random) {
     }
 }
 
-/// Asks Porcupine for a verdict on each.
+/// Returns Porcupine's verdict for each history.
 fn ask(program: &Path, histories: &[Vec<Step>]) -> Vec<String> {
     let mut child = Command::new(program)
         .stdin(Stdio::piped())
@@ -117,8 +117,8 @@ fn ask(program: &Path, histories: &[Vec<Step>]) -> Vec<String> {
     let mut stdin = child.stdin.take().expect("a pipe");
     let lines: String = histories.iter().map(|steps| format!("{}\n", form(steps))).collect();
     let writer = std::thread::spawn(move || stdin.write_all(lines.as_bytes()));
-    let output = child.wait_with_output().expect("it ends");
-    writer.join().expect("no panic").expect("it reads everything");
+    let output = child.wait_with_output().expect("Porcupine exits");
+    writer.join().expect("no panic").expect("Porcupine reads all input");
     assert!(output.status.success(), "{}", output.status);
     let verdicts: Vec<_> =
         String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect();
@@ -141,9 +141,9 @@ fn form(steps: &[Step]) -> Value {
     steps.iter().map(form).collect()
 }
 
-/// Builds the program once for each of its versions; says why where that can't be done.
+/// Builds the program once per version of its source. Returns the reason if it can't be built.
 fn porcupine() -> Result<PathBuf, String> {
-    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo names it when it runs tests");
+    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it when running tests");
     let source = Path::new(&own).join("porcupine");
     let mut hasher = Sha256::new();
     for file in ["go.mod", "go.sum", "main.go"] {
@@ -168,9 +168,9 @@ fn porcupine() -> Result<PathBuf, String> {
         .map_err(|error| format!("Go can't be run: {error}"))?;
     if !output.status.success() {
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        // Without a network the module can't be had; a program that doesn't compile is a fault.
+        // The module can't be downloaded without a network, but a compile error is a test failure.
         assert!(!said.contains("main.go:"), "{said}");
-        return Err(format!("it can't be built: {}", said.trim()));
+        return Err(format!("the build failed: {}", said.trim()));
     }
     std::fs::rename(&unfinished, &program).expect("the finished program");
     Ok(program)

@@ -1,6 +1,7 @@
-//! The suite itself, as its users run it: a cluster, the worst of faults, a verdict.
+//! Runs the suite end to end, as a user would: starts a cluster, injects the most severe faults, and checks
+//! the verdict.
 
-#![expect(clippy::print_stdout, reason = "tests say what they saw, or why they were not run")]
+#![expect(clippy::print_stdout, reason = "tests print their results, or why they were skipped")]
 
 use std::path::Path;
 use std::process::Command;
@@ -9,14 +10,14 @@ use peat_gateway_jepsen::check::Verdict;
 use peat_gateway_jepsen::report::Results;
 
 #[test]
-fn smoke_finds_nothing_wrong_and_misses_no_fault() {
+fn smoke_run_installs_every_fault_and_finds_no_violation() {
     if !rustix::process::geteuid().is_root() {
         println!("NOT RUN on this machine: the chaos suite's smoke run (it needs root)");
         return;
     }
     let program = Path::new(env!("CARGO_BIN_EXE_pg-jepsen"));
     let gateway = program.with_file_name("peat-gateway");
-    assert!(gateway.exists(), "build the whole workspace: there is no {}", gateway.display());
+    assert!(gateway.exists(), "build the whole workspace: {} is missing", gateway.display());
     let root = tempfile::tempdir().expect("a directory");
     let out = root.path().display().to_string();
     let output = Command::new(program).args(["smoke", "--out", &out]).output().expect("it starts");
@@ -25,7 +26,7 @@ fn smoke_finds_nothing_wrong_and_misses_no_fault() {
     let results = root.path().join("smoke-1/results.json");
     if output.status.code() != Some(0) {
         // The run's files are kept, so that the failure can be examined.
-        println!("everything of this run is in {}", root.keep().display());
+        println!("the files of this run are in {}", root.keep().display());
     }
     assert_eq!(output.status.code(), Some(0), "{said}");
     let results: Results =

@@ -1,7 +1,7 @@
 //! Checks that a tenant and all of its records are deleted atomically.
 //!
-//! A tenant's name is used once, so a deleted record never returns. The deletion is one command: no
-//! reader may see the tenant without its sinks or formations, or a sink or formation without the
+//! Tenant names are never reused, so a deleted record never reappears. The deletion is a single command:
+//! no reader may see the tenant without its sinks or formations, or a sink or formation without the
 //! tenant.
 
 use std::collections::BTreeMap;
@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use super::Finding;
 use crate::history::{EntitySeen, Operation, Outcome, What};
 
-/// What was learnt of one tenant.
+/// Observations of one tenant.
 #[derive(Default)]
 struct Tenant<'h> {
-    /// Entities and the index at which each was made.
+    /// The log index at which each entity was created.
     made: BTreeMap<&'h str, u64>,
-    /// Indexes at which the record was seen to be there, with the end of the look and the event.
+    /// Reads that found the record.
     present: Vec<Look<'h>>,
     /// Reads that missed a record created before the read began.
     missing: Vec<Look<'h>>,
@@ -31,7 +31,7 @@ struct Look<'h> {
 }
 
 pub(super) fn check(operations: &[Operation<'_>]) -> Finding {
-    let mut finding = Finding::new("atomic", "looks at tenants and what they own");
+    let mut finding = Finding::new("atomic", "operations on tenants and their records");
     let mut tenants: BTreeMap<&str, Tenant<'_>> = BTreeMap::new();
     let mut made_by: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for operation in operations {
@@ -85,14 +85,14 @@ fn judge(name: &str, tenant: &Tenant<'_>, finding: &mut Finding) {
             && log >= deleted
         {
             let says = format!(
-                "{} was there at index {log}, but the tenant was deleted at {deleted}",
+                "{} was present at index {log}, but the tenant was deleted at {deleted}",
                 called(present.entity)
             );
             finding.wrong(says, &[event, present.event]);
         }
         if let Some(missing) = first_missing.filter(|missing| missing.ended < present.began) {
             let says = format!(
-                "{} was there after {} had gone",
+                "{} was still present after {} was reported missing",
                 called(present.entity),
                 called(missing.entity)
             );
@@ -102,7 +102,7 @@ fn judge(name: &str, tenant: &Tenant<'_>, finding: &mut Finding) {
             && log < *made
         {
             let says = format!(
-                "{} was there at index {log}, before its creation at {made}",
+                "{} was present at index {log}, before its creation at {made}",
                 called(present.entity)
             );
             finding.wrong(says, &[present.event]);

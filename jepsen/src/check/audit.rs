@@ -1,4 +1,4 @@
-//! The audit log: chains computed again from what the API shows, and one entry for each mutation.
+//! Checks the audit log: recomputes the hash chains from API responses, and expects one entry per mutation.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -8,7 +8,7 @@ use super::Finding;
 use super::cbor::Array;
 use crate::history::{AuditEntry, AuditPage, Event, Operation, Outcome, What};
 
-/// The number by which each action enters an entry's hash.
+/// The number that represents each action in an entry's hash.
 const ACTIONS: [(&str, u64); 34] = [
     ("initialize_cluster", 0),
     ("claim_epoch", 1),
@@ -73,7 +73,7 @@ pub(super) fn check(events: &[Event], operations: &[Operation<'_>]) -> Finding {
 
 /// Checks that two nodes have the same audit entries.
 fn same(left: &AuditPage, right: &AuditPage, events: &[u64], finding: &mut Finding) {
-    // Nodes of an older build show no number of the action.
+    // Older builds don't return the action number.
     let shown_by_all = |entry: &AuditEntry| AuditEntry { action_number: None, ..entry.clone() };
     let differs = left
         .entries
@@ -89,18 +89,19 @@ fn same(left: &AuditPage, right: &AuditPage, events: &[u64], finding: &mut Findi
     }
 }
 
-/// Numbers without gaps, each entry naming the hash of the one before, each hash that of its content.
+/// Checks that entry numbers have no gaps, that each entry references the previous entry's hash, and that
+/// each hash matches the entry's content.
 fn chain(page: &AuditPage, event: u64, finding: &mut Finding) {
     let mut previous = hex::encode([0; 32]);
     for (entry, number) in page.entries.iter().zip(1..) {
         let fault = if entry.number != number {
             Some("is missing")
         } else if entry.previous != previous {
-            Some("doesn't name the hash of the one before")
+            Some("doesn't reference the previous entry's hash")
         } else {
             match hash(entry) {
                 Some(hash) if hash == entry.hash => None,
-                Some(_) => Some("has a hash that isn't its content's"),
+                Some(_) => Some("has a hash that doesn't match its content"),
                 None => {
                     let unknown = format!("this build doesn't know the action {:?}", entry.action);
                     if !finding.notes.contains(&unknown) {
@@ -150,8 +151,8 @@ fn hash(entry: &AuditEntry) -> Option<String> {
     Some(hex::encode(hasher.finalize()))
 }
 
-/// Checks that each acknowledged mutation has exactly one entry, at the index that its answer
-/// named.
+/// Checks that each acknowledged mutation has exactly one entry, at the index that its response
+/// reported.
 fn mutations(
     operations: &[Operation<'_>],
     entries: &HashMap<&str, Vec<&AuditEntry>>,
@@ -166,18 +167,18 @@ fn mutations(
             What::Entity(seen) if seen.step != "look" => (&seen.tenant, &seen.request, seen.log),
             _ => continue,
         };
-        // The chain of an organisation that was never read tells nothing.
+        // The organization's chain was never read, so there is nothing to check against.
         if !chains.contains_key(subject.as_str()) {
             continue;
         }
         let found = entries.get(request.as_str()).map_or(&[][..], Vec::as_slice);
         let done: Vec<_> = found.iter().filter(|entry| entry.result == "done").collect();
         let fault = match (operation.outcome(), done.as_slice()) {
-            (Outcome::Done, []) => "was acknowledged and has no entry".to_owned(),
-            (Outcome::Refused, [_, ..]) => "was refused, but an entry says it was done".to_owned(),
-            (_, [_, _, ..]) => format!("was done {} times", done.len()),
+            (Outcome::Done, []) => "was acknowledged but has no audit entry".to_owned(),
+            (Outcome::Refused, [_, ..]) => "was rejected but is audited as done".to_owned(),
+            (_, [_, _, ..]) => format!("was applied {} times", done.len()),
             (Outcome::Done, [entry]) if log.is_some_and(|log| log != entry.index) => {
-                format!("happened at {log:?}, but its entry says {}", entry.index)
+                format!("was applied at {log:?}, but its audit entry has index {}", entry.index)
             }
             _ => continue,
         };
@@ -191,7 +192,7 @@ mod tests {
     use crate::history::AuditEntry;
 
     #[test]
-    fn the_published_vectors_have_their_hashes() {
+    fn hashes_match_the_published_test_vectors() {
         for line in include_str!("../../../tests/fixtures/audit/chain.jsonl").lines() {
             let entry: AuditEntry = serde_json::from_str(line).unwrap();
             assert_eq!(hash(&entry), Some(entry.hash));
@@ -199,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_with_an_action_of_a_newer_build_is_not_judged() {
+    fn entry_with_unknown_action_has_no_hash() {
         let entry = AuditEntry { action: "dance".to_owned(), ..AuditEntry::default() };
         assert_eq!(hash(&entry), None);
     }

@@ -1,4 +1,5 @@
-//! The little of CBOR (RFC 8949) that an audit entry's hash needs: written here again, on purpose.
+//! The subset of CBOR (RFC 8949) needed to hash an audit entry. Deliberately independent of the product's
+//! encoder.
 
 /// A CBOR array that is encoded item by item.
 pub(super) struct Array {
@@ -6,7 +7,7 @@ pub(super) struct Array {
 }
 
 impl Array {
-    /// Begins an array of so many items.
+    /// Starts an array with the given number of items.
     pub(super) fn of(items: u64) -> Self {
         let mut array = Self { bytes: Vec::new() };
         array.head(4, items);
@@ -19,14 +20,14 @@ impl Array {
         self
     }
 
-    /// Adds a text.
+    /// Adds a text string.
     pub(super) fn text(mut self, text: &str) -> Self {
         self.head(3, text.len() as u64);
         self.bytes.extend_from_slice(text.as_bytes());
         self
     }
 
-    /// Adds an array that is finished.
+    /// Adds a complete nested array.
     pub(super) fn array(mut self, inner: Self) -> Self {
         self.bytes.extend(inner.bytes);
         self
@@ -36,7 +37,7 @@ impl Array {
         self.bytes
     }
 
-    /// A major type with its argument in the shortest form.
+    /// Writes a major type and its argument in the shortest encoding.
     fn head(&mut self, major: u8, argument: u64) {
         let major = major << 5;
         let bytes = argument.to_be_bytes();
@@ -64,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_texts_are_as_the_standard_shows_them() {
+    fn numbers_and_strings_match_the_rfc_examples() {
         let of = |number| hex::encode(&Array::of(1).number(number).bytes()[1..]);
         for (number, expected) in [
             (0, "00"),

@@ -1,5 +1,5 @@
-//! After the last write, a document is what its device has, or is marked diverged, and a consumer
-//! that replays a sink has the same content as the API.
+//! Checks that, after the last write, each document matches its device's copy or is marked diverged, and
+//! that a consumer replaying a sink ends up with the same content as the API.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -38,7 +38,7 @@ pub(super) fn check(events: &[Event]) -> Finding {
         }
     }
     if !is_drained {
-        finding.unknown("sinks were not given the time to get everything");
+        finding.unknown("the run ended before the sinks were drained");
     }
     finding.needs_something()
 }

@@ -1,4 +1,5 @@
-//! A run proves something only if its faults really happened, and clients were served meanwhile.
+//! Checks that the required faults were installed and that clients were served while they were active.
+//! Otherwise the run proves nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,8 +32,8 @@ pub(super) fn check(events: &[Event], operations: &[Operation<'_>], demands: &De
     for wanted in &demands.faults {
         if !installed.contains_key(wanted.as_str()) {
             let why = skipped.iter().find(|(class, _)| class == wanted).map(|(_, why)| *why);
-            let why = why.unwrap_or("it was never tried");
-            finding.unknown(format!("{wanted} was required and not installed: {why}"));
+            let why = why.unwrap_or("it was never attempted");
+            finding.unknown(format!("{wanted} was required but not installed: {why}"));
         }
     }
     let served = operations.iter().any(|operation| {

@@ -1,4 +1,4 @@
-//! Cursors: never back, and never past what the sink has acknowledged.
+//! Checks that a cursor never moves backward, and never advances past what its sink has acknowledged.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -6,9 +6,9 @@ use super::Finding;
 use crate::history::{CursorSeen, Event, What};
 
 pub(super) fn check(events: &[Event]) -> Finding {
-    let mut finding = Finding::new("cursors", "looks at cursors");
+    let mut finding = Finding::new("cursors", "cursor reads");
     let mut newest: BTreeMap<&str, (&CursorSeen, u64)> = BTreeMap::new();
-    // By live sink: the sequences that it has acknowledged, and up to where there is no gap.
+    // The sequence numbers that each live sink has acknowledged, including the contiguous prefix.
     let mut acknowledged: HashMap<&str, Acknowledged> = HashMap::new();
     for event in events {
         match &event.what {
@@ -69,7 +69,7 @@ fn passed(sink: &Acknowledged, cursor: &CursorSeen, event: u64, finding: &mut Fi
     }
 }
 
-/// Sequences that a sink has acknowledged.
+/// Sequence numbers that a sink has acknowledged.
 #[derive(Default)]
 struct Acknowledged {
     /// Every sequence up to and including this one is acknowledged.

@@ -1,7 +1,7 @@
-//! From a mesh node's document to every sink: nothing lost, in order, repeated only byte for byte.
+//! Checks delivery from mesh nodes to every sink: no loss, no reordering, and byte-identical duplicates.
 //!
-//! The truth is what the mesh nodes themselves have saved: every change of every document with full
-//! history, in order. The gateway is asked nothing.
+//! The source of truth is what the mesh nodes saved themselves: every change of every full-history
+//! document, in order. The gateway is not queried.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -34,20 +34,21 @@ pub(super) fn check(events: &[Event]) -> Finding {
         complete(sink, deliveries, &truth, drained, &mut finding);
     }
     if truth.is_empty() {
-        finding.unknown("nobody said what mesh nodes have written");
+        finding.unknown("the history has no record of what the mesh nodes wrote");
     } else if !drained && !sinks.is_empty() {
-        finding.unknown("sinks were not given the time to get everything");
+        finding.unknown("the run ended before the sinks were drained");
     }
     let changes: usize = truth.iter().map(|written| written.changes.len()).sum();
     finding.notes.push(format!(
-        "{changes} changes written into {} documents, {} sinks, {repeated} deliveries were repetitions",
+        "{changes} changes written to {} documents, {} sinks, {repeated} duplicate deliveries",
         truth.len(),
         sinks.len()
     ));
     finding.needs_something()
 }
 
-/// First deliveries of a document follow one another without gaps; repetitions are the same bytes.
+/// Checks that a document's first deliveries are in sequence without gaps, and that duplicates are
+/// byte-identical. Returns the number of duplicates.
 fn order<'h>(
     sink: &str,
     deliveries: &[(&'h Delivery, u64)],
@@ -60,7 +61,7 @@ fn order<'h>(
     for (delivery, event) in deliveries {
         let (body, first) = *bodies.entry(&delivery.event).or_insert((&delivery.body, *event));
         if body != delivery.body {
-            let says = format!("{sink}: event {} came again with other bytes", delivery.event);
+            let says = format!("{sink}: event {} was redelivered with different bytes", delivery.event);
             finding.wrong(says, &[first, *event]);
         }
         if !seen.insert(&delivery.event) {
@@ -70,7 +71,7 @@ fn order<'h>(
         let (newest, before) = newest.entry(&delivery.document).or_insert((0, *event));
         if delivery.document_sequence != *newest + 1 {
             let says = format!(
-                "{sink}: {} got its number {} right after {newest}",
+                "{sink}: {} received sequence number {} directly after {newest}",
                 delivery.document, delivery.document_sequence
             );
             finding.wrong(says, &[*before, *event]);
@@ -80,7 +81,7 @@ fn order<'h>(
     repeated
 }
 
-/// Checks that a sink got exactly the written changes, in their writer's order.
+/// Checks that a sink received exactly the changes that were written, in the order they were written.
 fn complete(
     sink: &str,
     deliveries: &[(&Delivery, u64)],
@@ -102,14 +103,14 @@ fn complete(
         let other = arrived.iter().zip(wanted).find(|((got, _), wanted)| got != wanted);
         if let Some(((got, event), wanted)) = other {
             let says = format!(
-                "{sink}: {} has {got} in the place of {wanted}, which {} wrote",
+                "{sink}: {} has {got} instead of {wanted}, which {} wrote",
                 written.document, written.node
             );
             finding.wrong(says, &[*event]);
         } else if arrived.len() > written.changes.len() {
             let event = arrived[written.changes.len()].1;
             let says =
-                format!("{sink}: {} never wrote so much into {}", written.node, written.document);
+                format!("{sink}: received more changes than {} wrote to {}", written.node, written.document);
             finding.wrong(says, &[event]);
         } else if arrived.len() < written.changes.len() && drained {
             let says = format!(
@@ -123,7 +124,7 @@ fn complete(
         }
     }
     for (document, changes) in arrived {
-        let says = format!("{sink}: nobody wrote {document}");
+        let says = format!("{sink}: no mesh node wrote {document}");
         finding.wrong(says, &[changes[0].1]);
     }
 }

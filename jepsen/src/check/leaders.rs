@@ -1,8 +1,8 @@
-//! Leaders: one a term, one node an epoch, and a deposed leader's late work counts for nothing.
+//! Checks that there is one leader per term and one node per epoch, and that a deposed leader is fenced.
 //!
-//! A deposed leader may still deliver events already in flight; sinks can't refuse that. But no
-//! cursor may rest on such a delivery: the newer leader must deliver the event too, unless the
-//! event had been acknowledged before.
+//! A deposed leader may still deliver events that are already in flight, and sinks can't reject them. But
+//! a cursor must not advance because of such a delivery: the new leader must also deliver the event, unless
+//! it had already been acknowledged.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -10,7 +10,7 @@ use super::Finding;
 use crate::history::{Delivery, Event, What, phase};
 
 pub(super) fn check(events: &[Event]) -> Finding {
-    let mut finding = Finding::new("leaders", "sightings of leaders, and deliveries with an epoch");
+    let mut finding = Finding::new("leaders", "leader observations and deliveries with an epoch");
     let mut terms: BTreeMap<u64, (&str, u64)> = BTreeMap::new();
     let mut epochs: BTreeMap<u64, (&str, u64)> = BTreeMap::new();
     let mut by_sink: BTreeMap<&str, Vec<(&Delivery, u64, u64)>> = BTreeMap::new();
@@ -50,21 +50,22 @@ pub(super) fn check(events: &[Event]) -> Finding {
         late += late_work(sink, deliveries, drained, &mut finding);
     }
     finding.notes.push(format!(
-        "{} terms with a leader, {} epochs that delivered, {late} deliveries by leaders that were deposed",
+        "{} terms with a leader, {} epochs with deliveries, {late} deliveries by deposed leaders",
         terms.len(),
         epochs.len()
     ));
     finding.needs_something()
 }
 
-/// Returns how many deliveries came late; each must have been made by the newer leader too, or before.
+/// Returns the number of late deliveries. Each such event must also have been delivered earlier, or by the
+/// new leader.
 fn late_work(
     sink: &str,
     deliveries: &[(&Delivery, u64, u64)],
     drained: bool,
     finding: &mut Finding,
 ) -> usize {
-    // Where a sink is read at the end, it has the order of epochs and nothing is late.
+    // A sink that is read back at the end of the run is in epoch order, so it has no late deliveries.
     let live = |delivery: &&(&Delivery, u64, u64)| delivery.0.live && delivery.0.acknowledged;
     let mut newest = 0;
     let mut counted: HashMap<&str, bool> = HashMap::new();
@@ -81,7 +82,7 @@ fn late_work(
     for (delivery, event) in late.iter().filter(|_| drained) {
         if counted.get(delivery.event.as_str()) == Some(&false) {
             let says = format!(
-                "{sink}: only a deposed leader delivered event {}, and it was counted",
+                "{sink}: only a deposed leader delivered event {}, but it counted as delivered",
                 delivery.event
             );
             finding.wrong(says, &[**event]);

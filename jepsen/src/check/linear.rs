@@ -1,13 +1,13 @@
 //! Checks registers for linearizability by searching for an order that explains the history,
 //! without using log indexes.
 //!
-//! The algorithm is Wing and Gong's with Lowe's cache of tried states ("Testing for
-//! linearizability", 2017). The search is exponential where many operations overlap, so loads keep
-//! registers short and few clients on each; a search that takes too long says `unknown`.
+//! The algorithm is Wing and Gong's, with Lowe's cache of visited states ("Testing for
+//! linearizability", 2017). The search is exponential when many operations overlap, so the workloads keep
+//! each register's history short and its clients few. A search that takes too long reports `unknown`.
 //!
-//! Operations of unknown outcome stay open for ever and may be left out. An unknown write that
-//! nobody read can't help any other operation, so it is left out from the start; without that, a
-//! handful of unknown writes would make the search hopeless.
+//! Operations with an unknown outcome stay open indefinitely and may be omitted from the order. Such a
+//! write can't explain any other operation if its value was never read, so it is dropped up front.
+//! Otherwise, a handful of them would make the search intractable.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -16,13 +16,13 @@ use super::versions::Versions;
 use super::{Finding, Verdict};
 use crate::history::Outcome;
 
-/// Steps of one search before it gives up.
+/// Maximum number of steps in one search.
 const STEPS_MAX: u64 = 3_000_000;
 
-/// What a search says.
+/// The result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// There is an order.
+    /// An order of the operations explains the history.
     Linearizable,
     /// No order of the operations explains the history.
     Not {
@@ -63,12 +63,12 @@ pub(super) fn check(registers: &Registered, versions: &Versions) -> Finding {
             Decision::Not { explained, stuck } => {
                 let words = steps.iter().find(|step| step.event == stuck).map(Step::words);
                 let mut says = format!(
-                    "{key}: no order explains the {} after {explained} others",
+                    "{key}: no order explains the {} after {explained} other operations",
                     words.unwrap_or_default()
                 );
-                // Where time went back, each register's own indexes may still look right.
+                // If the log index went backward across registers, each register may still look correct by itself.
                 if in_order && versions.finding.verdict == Verdict::True {
-                    says.push_str("; the checker `versions` disagrees, so one of both has a bug");
+                    says.push_str("; the `versions` checker disagrees, so one of the two has a bug");
                 }
                 finding.wrong(says, &[stuck]);
             }
@@ -82,7 +82,7 @@ pub(super) fn check(registers: &Registered, versions: &Versions) -> Finding {
     finding.needs_something()
 }
 
-/// An operation as the search needs it: values are numbers, nothing is 0.
+/// An operation in the form that the search uses: values are numbers, and 0 means absent.
 #[derive(Clone, Copy)]
 enum Op {
     Create(u32),
@@ -92,7 +92,7 @@ enum Op {
     Read(u32),
 }
 
-/// Searches for an order of one register's steps, which begins with nothing.
+/// Searches for a linearization of one register's operations. The register initially doesn't exist.
 #[must_use]
 pub fn search(steps: &[Step]) -> Searched {
     let read: HashSet<&str> = steps
@@ -151,13 +151,13 @@ struct Search {
     ops: Vec<Op>,
     /// For each entry: its operation, and whether it is a call.
     entries: Vec<(usize, bool)>,
-    /// For each operation: its entries.
+    /// For each operation: the indexes of its call and return entries.
     places: Vec<(usize, Option<usize>)>,
     events: Vec<u64>,
     next: Vec<usize>,
     previous: Vec<usize>,
     head: usize,
-    /// Operations that must be explained and aren't yet.
+    /// Number of completed operations that are not yet linearized.
     left: usize,
 }
 
@@ -170,7 +170,8 @@ impl Search {
                 times.push((step.ended, 1, op));
             }
         }
-        // Calls before returns at one moment: then they overlap, which is the weaker claim.
+        // At equal timestamps, calls sort before returns. The operations then overlap, which is the weaker
+        // constraint.
         times.sort_unstable();
         let entries: Vec<_> = times.iter().map(|(_, side, op)| (*op, *side == 0)).collect();
         let mut places = vec![(0, None); ops.len()];
@@ -206,7 +207,7 @@ impl Search {
         }
     }
 
-    /// Undoes the newest [`Self::unlink`] that isn't undone.
+    /// Undoes the most recent [`Self::unlink`] that is still in effect.
     fn relink(&mut self, at: usize) {
         let (before, after) = (self.previous[at], self.next[at]);
         if before == END {

@@ -1,9 +1,9 @@
-//! Once everything is healed, the cluster must make progress: safety alone is easy for a dead one.
+//! Checks that the cluster makes progress after all faults are healed. A dead cluster is trivially safe.
 
 use super::Finding;
 use crate::history::{Event, Kind, What, phase};
 
-/// Acknowledged changes that must follow the healing.
+/// Minimum number of changes that must be acknowledged after healing.
 const PROGRESS_MIN: u64 = 10;
 
 pub(super) fn check(events: &[Event]) -> Finding {
@@ -17,10 +17,10 @@ pub(super) fn check(events: &[Event]) -> Finding {
                 phase::DRAINED => drained = true,
                 name => {
                     if let Some(why) = name.strip_prefix(phase::STUCK) {
-                        let says = format!("the cluster wasn't well in time{why}");
+                        let says = format!("the cluster did not recover in time{why}");
                         finding.wrong(says, &[event.index]);
                     } else if let Some(why) = name.strip_prefix(phase::BROKEN_OFF) {
-                        finding.unknown(format!("the run broke off{why}"));
+                        finding.unknown(format!("the run was aborted{why}"));
                     }
                 }
             },
@@ -33,7 +33,7 @@ pub(super) fn check(events: &[Event]) -> Finding {
         }
     }
     if !healed || !drained {
-        finding.unknown("the run ended before everything was healed and had arrived");
+        finding.unknown("the run ended before all faults were healed and the sinks were drained");
     } else if finding.checked < PROGRESS_MIN {
         let says = format!("only {} changes were acknowledged after healing", finding.checked);
         finding.wrong(says, &[]);

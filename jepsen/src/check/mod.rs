@@ -1,23 +1,23 @@
-//! Judges of a history. They do no IO, know nothing of the product's code, and have a model of their own.
+//! History checkers. They do no I/O, share no code with the product, and have their own model.
 //!
 //! | checker | what must hold |
 //! |---|---|
-//! | `versions` | the log indexes that answers name explain every register's history |
-//! | `linear` | a search finds an order that explains it, without looking at any index |
-//! | `atomic` | what belongs to a tenant goes with it, at once |
-//! | `tokens` | a token admits as many devices as it is made for, and no use is lost |
-//! | `delivery` | every change of a mesh node is in every sink, per document in order, repeated only byte for byte |
-//! | `content` | a latest-only document ends as its device has it, or is marked diverged; a replay of each sink gives the same |
-//! | `cursors` | a cursor never goes back, and never passes what its sink has acknowledged |
-//! | `leaders` | one leader a term, one node an epoch, and a deposed leader's late work counts for nothing |
-//! | `audit` | each mutation has exactly one entry, in chains whose hashes are computed again, the same on all nodes |
-//! | `secrets` | no secret is on a disk, between nodes or in a log |
-//! | `state` | equal applied index, equal state |
-//! | `processes` | nothing panicked, and nothing ended that no fault had ended |
-//! | `liveness` | after healing, the cluster makes progress and everything arrives |
-//! | `coverage` | every required fault was installed, and clients were served meanwhile |
+//! | `versions` | the log indexes in responses are consistent with every register's history |
+//! | `linear` | a search finds a linearization of every register's history, without using indexes |
+//! | `atomic` | a tenant and its records are deleted atomically |
+//! | `tokens` | a token admits as many devices as it allows, and no use is lost |
+//! | `delivery` | every mesh node change reaches every sink, in order per document; duplicates are byte-identical |
+//! | `content` | a latest-only document matches its device or is marked diverged; replaying each sink gives the same |
+//! | `cursors` | a cursor never moves backward, and never advances past what its sink has acknowledged |
+//! | `leaders` | one leader per term, one node per epoch, and a deposed leader's late deliveries don't count |
+//! | `audit` | each mutation has exactly one entry; the hash chains verify and are identical on all nodes |
+//! | `secrets` | no secret appears on a disk, in traffic between nodes or in a log |
+//! | `state` | nodes at the same applied index have the same state |
+//! | `processes` | no process panicked, and none exited except because of a fault |
+//! | `liveness` | after healing, the cluster makes progress and all events are delivered |
+//! | `coverage` | every required fault was installed, and clients were served while faults were active |
 //!
-//! A checker that can't decide says `unknown`, never `true`. The verdict on a run is the worst of all.
+//! A checker that can't decide reports `unknown`, never `true`. A run's verdict is the worst of all checkers.
 
 mod atomic;
 mod audit;
@@ -41,15 +41,15 @@ use crate::history::{Event, operations};
 pub use linear::{Decision, Searched, search};
 pub use registers::{Action, Registered, Step};
 
-/// What a checker says. The greater, the worse.
+/// A checker's result, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
-    /// The promise held.
+    /// The guarantee held.
     True,
-    /// The checker can't decide, or saw too little.
+    /// The checker can't decide, or had too little data.
     Unknown,
-    /// The promise was broken.
+    /// The guarantee was violated.
     False,
 }
 
@@ -58,33 +58,33 @@ pub enum Verdict {
 pub struct Finding {
     /// The checker's name in reports.
     pub checker: String,
-    /// Whether the checker's promise held.
+    /// Whether the checker's guarantee held.
     pub verdict: Verdict,
-    /// How many things the checker looked at.
+    /// Number of items checked.
     pub checked: u64,
-    /// What `checked` counts, as a word for reports.
+    /// The unit of `checked`, for reports.
     pub unit: String,
     /// The violations found, up to `PROBLEMS_MAX`.
     pub problems: Vec<Problem>,
-    /// The number of all violations, including any left out of `problems`.
+    /// Total number of violations, including any omitted from `problems`.
     pub problems_total: usize,
-    /// Why the verdict is unknown, or what else is worth knowing.
+    /// Why the verdict is unknown, and any other remarks.
     pub notes: Vec<String>,
 }
 
-/// A violation of a checker's promise.
+/// A violation of a checker's guarantee.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// The violation, in a sentence.
+    /// A one-sentence description of the violation.
     pub says: String,
     /// The events that show the violation, by index.
     pub events: Vec<u64>,
 }
 
-/// How many problems of one checker are kept: the first ones tell the most.
+/// Maximum number of problems kept per checker. The first ones are the most informative.
 const PROBLEMS_MAX: usize = 20;
 
-/// Which faults a run must have had for `true`.
+/// The faults that a run must include to get the verdict `true`.
 #[derive(Clone, Debug, Default)]
 pub struct Demands {
     /// The classes of faults that must have been installed.
@@ -117,17 +117,17 @@ impl Finding {
         self.notes.push(why.into());
     }
 
-    /// A checker that saw nothing proves nothing.
+    /// Downgrades the verdict to `unknown` if nothing was checked.
     fn needs_something(mut self) -> Self {
         if self.checked == 0 && self.verdict == Verdict::True {
-            let nothing = format!("there were no {} to look at", self.unit);
+            let nothing = format!("there were no {} to check", self.unit);
             self.unknown(nothing);
         }
         self
     }
 }
 
-/// Asks every checker.
+/// Runs every checker.
 #[must_use]
 pub fn all(events: &[Event], demands: &Demands) -> Vec<Finding> {
     let operations = operations(events);
@@ -152,7 +152,7 @@ pub fn all(events: &[Event], demands: &Demands) -> Vec<Finding> {
     ]
 }
 
-/// The worst verdict.
+/// Returns the worst verdict.
 #[must_use]
 pub fn verdict(findings: &[Finding]) -> Verdict {
     findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Unknown)

@@ -1,4 +1,4 @@
-//! Checkers that only have to compare what was observed.
+//! Checkers that only compare observations.
 
 use std::collections::HashMap;
 
@@ -12,11 +12,11 @@ pub(super) fn secrets(events: &[Event]) -> Finding {
         let What::Canary(scan) = &event.what else { continue };
         finding.checked += scan.bytes;
         for secret in &scan.found {
-            finding.wrong(format!("{secret} is in clear in the {}", scan.place), &[event.index]);
+            finding.wrong(format!("{secret} appears in plaintext in the {}", scan.place), &[event.index]);
         }
         if !scan.control {
             finding.unknown(format!(
-                "not even what is there in clear was found in the {}",
+                "the scan did not find the plaintext control string in the {}",
                 scan.place
             ));
         }
@@ -24,7 +24,7 @@ pub(super) fn secrets(events: &[Event]) -> Finding {
     finding.needs_something()
 }
 
-/// Equal applied index, equal state.
+/// Checks that nodes at the same applied index have the same state.
 pub(super) fn state(events: &[Event]) -> Finding {
     let mut finding = Finding::new("state", "state hashes");
     let mut states: HashMap<u64, (&str, &str, u64)> = HashMap::new();
@@ -50,9 +50,9 @@ pub(super) fn state(events: &[Event]) -> Finding {
     finding.needs_something()
 }
 
-/// Nothing panicked, and nothing ended that no fault had ended.
+/// Checks that no process panicked, and that none exited except because of a fault.
 pub(super) fn processes(events: &[Event]) -> Finding {
-    let mut finding = Finding::new("processes", "ends of processes");
+    let mut finding = Finding::new("processes", "process exits");
     for event in events {
         let What::Process(process) = &event.what else { continue };
         finding.checked += 1;

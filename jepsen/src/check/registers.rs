@@ -1,4 +1,4 @@
-//! Registers as the model has them: a value, or nothing.
+//! The register model: a register either holds a value or doesn't exist.
 
 use std::collections::BTreeMap;
 
@@ -15,35 +15,35 @@ pub enum Action {
     Cas(String, String),
     /// Deletes the existing register.
     Delete,
-    /// A read that saw this value; `None` where the register didn't exist.
+    /// A read that returned this value; `None` if the register didn't exist.
     Read(Option<String>),
 }
 
 /// An operation on one register.
 #[derive(Clone, Debug)]
 pub struct Step {
-    /// Index of the event that tells the most about the operation.
+    /// Index of the operation's completion event, or of its invocation if it never completed.
     pub event: u64,
     /// When the client sent the operation.
     pub began: u64,
-    /// When the answer came; `u64::MAX` where the outcome is unknown.
+    /// When the response arrived; `u64::MAX` if the outcome is unknown.
     pub ended: u64,
-    /// Whether the operation was done, was refused, or has an unknown outcome.
+    /// Whether the operation succeeded, was rejected, or has an unknown outcome.
     pub outcome: Outcome,
     /// What the operation wrote or saw.
     pub action: Action,
-    /// The log index that its answer named.
+    /// The log index reported in the response.
     pub log: Option<u64>,
-    /// For reads the revision that was seen, for `cas` the expected revision.
+    /// For reads, the revision returned; for `cas`, the expected revision.
     pub revision: Option<u64>,
-    /// Whether the operation is a read that may see an old value.
+    /// Whether the operation is a stale read.
     pub stale: bool,
 }
 
 /// All registers with their steps, in the order in which they were sent.
 pub type Registered = BTreeMap<String, Vec<Step>>;
 
-/// Sorts operations by register. Reads that failed tell nothing and are left out.
+/// Groups operations by register. Failed reads carry no information and are omitted.
 pub(super) fn of(operations: &[Operation<'_>]) -> Registered {
     let mut registers = Registered::new();
     for operation in operations {

@@ -1,23 +1,23 @@
-//! Enrolment tokens: a token for two devices admits two, across failovers and crashes.
+//! Checks that an enrollment token admits exactly as many devices as it allows, across failovers and crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Finding;
 use crate::history::{Operation, Outcome, What};
 
-/// What was seen of one token.
+/// Observations of one token.
 #[derive(Default)]
 struct Token<'h> {
     uses_max: usize,
     admitted: BTreeSet<&'h str>,
     unknown: BTreeSet<&'h str>,
-    /// The first event that says that the token admits nobody more.
+    /// The first event that reports the token as exhausted.
     spent: Option<u64>,
     last: u64,
 }
 
 pub(super) fn check(operations: &[Operation<'_>]) -> Finding {
-    let mut finding = Finding::new("tokens", "devices that asked to be enrolled");
+    let mut finding = Finding::new("tokens", "enrollment requests");
     let mut tokens: BTreeMap<&str, Token<'_>> = BTreeMap::new();
     for operation in operations {
         let What::Enroll(asked) = &operation.last().what else { continue };
@@ -43,12 +43,12 @@ pub(super) fn check(operations: &[Operation<'_>]) -> Finding {
     for (id, token) in &tokens {
         let (admitted, most) = (token.admitted.len(), token.uses_max);
         if admitted > most {
-            let says = format!("token {id} is for {most} devices and admitted {admitted}");
+            let says = format!("token {id} allows {most} devices but admitted {admitted}");
             finding.wrong(says, &[token.last]);
         }
         let used = token.admitted.union(&token.unknown).count();
         if let Some(spent) = token.spent.filter(|_| used < most) {
-            let says = format!("token {id} is for {most} devices and refused after {used} at most");
+            let says = format!("token {id} allows {most} devices but was rejected after at most {used}");
             finding.wrong(says, &[spent]);
         }
     }

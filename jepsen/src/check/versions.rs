@@ -1,12 +1,12 @@
-//! Registers by the log's own order: fast, and sharp about indexes.
+//! Checks registers against the order of the log. This is fast, and also detects incorrect indexes.
 //!
-//! Every answer names the log index that it reflects, and a read also the index of the register's
-//! last change. So every observed change has a place in the log, and a history of a million
-//! operations is checked in the time that sorting takes. What must hold:
+//! Every response reports the log index that it reflects, and a read also reports the index of the
+//! register's last change. Every observed change therefore has a position in the log, and a history of a
+//! million operations can be checked in the time it takes to sort it. The invariants are:
 //!
-//! - an operation that began after another had ended has no lower index, over all registers;
-//! - a read shows the newest change at or below its index;
-//! - a value comes from a write that was not refused, and had begun by then;
+//! - an operation that started after another completed doesn't have a lower index, across all registers;
+//! - a read returns the latest change at or below its index;
+//! - a value that is read comes from a write that had already started and was not rejected;
 //! - a creation finds no value, a write finds a value, and a compare-and-set finds the expected
 //!   revision.
 
@@ -16,10 +16,10 @@ use super::registers::{Action, Registered, Step};
 use super::{Finding, Verdict};
 use crate::history::Outcome;
 
-/// The finding, and which registers are in order.
+/// The finding, and the registers that failed the check.
 pub(super) struct Versions {
     pub(super) finding: Finding,
-    /// Registers whose history no order of indexes explains.
+    /// Registers whose history is inconsistent with the log indexes.
     pub(super) wrong: BTreeSet<String>,
 }
 
@@ -59,13 +59,13 @@ fn time(registers: &Registered, finding: &mut Finding) {
             _ => step.log <= newest.log,
         };
         if back {
-            let says = format!("time went back: after {} came {}", newest.words(), step.words());
+            let says = format!("index went backward: {} was followed by {}", newest.words(), step.words());
             finding.wrong(says, &[newest.event, step.event]);
         }
     }
 }
 
-/// Whether an answer reports a missing register. The index of such an answer is only approximate.
+/// Whether a response reports a missing register. The index of such a response is only approximate.
 fn is_absence(step: &Step) -> bool {
     matches!(step.action, Action::Read(None))
 }
@@ -109,7 +109,7 @@ fn register(key: &str, steps: &[Step], finding: &mut Finding) {
         if let Some(value) = known.value
             && let Some(before) = places.insert(value, *at)
         {
-            let says = format!("{key}: {value} was written once, but is at {before} and at {at}");
+            let says = format!("{key}: {value} was written once, but appears at {before} and at {at}");
             finding.wrong(says, &[known.event]);
         }
     }
@@ -122,22 +122,22 @@ fn shown(value: Option<&str>) -> &str {
     value.unwrap_or("nothing")
 }
 
-/// Checks that a value read comes from a write that had begun and was not refused.
+/// Checks that a value that was read comes from a write that had started and was not rejected.
 fn origin(key: &str, value: &str, read: &Step, writer: Option<&Step>, finding: &mut Finding) {
     let Some(writer) = writer else {
-        finding.wrong(format!("{key}: nobody ever wrote {value}"), &[read.event]);
+        finding.wrong(format!("{key}: {value} was read but never written"), &[read.event]);
         return;
     };
     if writer.outcome == Outcome::Refused {
-        let says = format!("{key}: the {} was refused, and was read", writer.words());
+        let says = format!("{key}: the {} was rejected, but its value was read", writer.words());
         finding.wrong(says, &[writer.event, read.event]);
     } else if writer.began > read.ended {
-        let says = format!("{key}: {value} was read before anybody wrote it");
+        let says = format!("{key}: {value} was read before it was written");
         finding.wrong(says, &[writer.event, read.event]);
     }
 }
 
-/// What stood in the register must fit what an operation did or saw.
+/// Checks that an operation is consistent with the register's content at the operation's index.
 fn preconditions(
     key: &str,
     step: &Step,
@@ -150,7 +150,7 @@ fn preconditions(
         let Some((at, newest)) = changes.range(..=log).next_back() else { return };
         if Some(*at) != step.revision {
             let says = format!(
-                "{key}: read of {value} at index {log}, but {} was there from {at} on",
+                "{key}: read of {value} at index {log}, but the register has held {} since index {at}",
                 shown(newest.value)
             );
             finding.wrong(says, &[newest.event, step.event]);
@@ -161,7 +161,7 @@ fn preconditions(
         return;
     }
     let before = changes.range(..log).next_back();
-    // A change whose outcome is unknown, and which nobody read, may stand between.
+    // A change with an unknown outcome that was never read may have happened in between.
     let hidden = |fits: fn(&Action) -> bool| {
         steps.iter().any(|other| {
             other.outcome == Outcome::Unknown && other.began < step.ended && fits(&other.action)
@@ -170,15 +170,15 @@ fn preconditions(
     let held = before.and_then(|(_, known)| known.value);
     let fault = match &step.action {
         Action::Create(_) if held.is_some() && !hidden(|a| matches!(a, Action::Delete)) => {
-            Some(format!("it held {} already", shown(held)))
+            Some(format!("the register already held {}", shown(held)))
         }
         Action::Write(_) | Action::Delete
             if held.is_none() && !hidden(|a| matches!(a, Action::Create(_))) =>
         {
-            Some("there was nothing".to_owned())
+            Some("the register did not exist".to_owned())
         }
         Action::Cas(..) if before.map(|(at, _)| *at) != step.revision => Some(format!(
-            "it named revision {}, but {} was there from {} on",
+            "it expected revision {}, and the register has held {} since index {}",
             step.revision.unwrap_or_default(),
             shown(held),
             before.map_or(0, |(at, _)| *at)
@@ -188,7 +188,7 @@ fn preconditions(
     if let Some(fault) = fault {
         let mut events = vec![step.event];
         events.extend(before.map(|(_, known)| known.event));
-        finding.wrong(format!("{key}: {} was done, but {fault}", step.words()), &events);
+        finding.wrong(format!("{key}: {} succeeded, but {fault}", step.words()), &events);
     }
 }
 

@@ -1,7 +1,7 @@
-//! A client of the HTTP API that tells three outcomes apart: done, not done, and unknown.
+//! An HTTP API client that distinguishes three outcomes: succeeded, failed, and unknown.
 //!
-//! One blocking connection for each client, written here: a library that retries, pools or races
-//! connections by itself would make histories that never happened.
+//! Each client has one blocking connection, implemented here: a library that retries, pools or races
+//! connections on its own would produce histories that never happened.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -9,61 +9,61 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-/// How long connecting may take.
+/// Timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
-/// The largest response body that the client reads.
+/// Maximum size of a response body.
 const BODY_BYTES_MAX: usize = 64 << 20;
 
-/// A complete HTTP response of a gateway node.
+/// A complete HTTP response from a gateway node.
 #[derive(Clone, Debug, Default)]
 pub struct Answer {
     /// The response's HTTP status code.
     pub status: u16,
-    /// Headers, names in lower case.
+    /// Headers, with lowercase names.
     headers: Vec<(String, String)>,
     /// The whole body, not yet parsed.
     pub body: Vec<u8>,
 }
 
 impl Answer {
-    /// The body as JSON; `null` where it is none.
+    /// Returns the body as JSON, or `null` if it isn't valid JSON.
     #[must_use]
     pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or(Value::Null)
     }
 
-    /// A header's text.
+    /// Returns a header's value.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
     }
 
-    /// The log index that the answer reflects.
+    /// Returns the log index that the response reflects.
     #[must_use]
     pub fn log(&self) -> Option<u64> {
         self.header("x-peat-index")?.parse().ok()
     }
 
-    /// Returns the status and the problem's code, if any, as one short text.
+    /// Returns the status and the error code, if any, as a short string.
     #[must_use]
     pub fn summary(&self) -> String {
         let code = self.json()["code"].as_str().unwrap_or_default().to_owned();
         format!("{} {code}", self.status).trim_end().to_owned()
     }
 
-    /// Whether the outcome is unknown: time ran out after the request had been proposed.
+    /// Whether the outcome is unknown, as when a request times out after it was proposed.
     #[must_use]
     pub fn is_unknown(&self) -> bool {
         matches!(self.status, 500 | 504)
     }
 }
 
-/// Why there is no answer.
+/// Why no response was received.
 #[derive(Clone, Debug)]
 pub enum Silence {
     /// Nothing was sent.
     NotSent(String),
-    /// The request was sent, and may have been done.
+    /// The request was sent, and may have been applied.
     Lost(String),
 }
 
@@ -71,7 +71,7 @@ impl std::fmt::Display for Silence {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::NotSent(why) => write!(formatter, "not sent: {why}"),
-            Self::Lost(why) => write!(formatter, "no answer: {why}"),
+            Self::Lost(why) => write!(formatter, "no response: {why}"),
         }
     }
 }
@@ -90,21 +90,21 @@ pub struct Request<'r> {
     pub method: &'r str,
     /// Path and query.
     pub path: &'r str,
-    /// Headers beyond the ones that the client always sends.
+    /// Headers in addition to those that the client always sends.
     pub headers: &'r [(&'r str, String)],
     /// A JSON body.
     pub body: Option<&'r Value>,
 }
 
 impl Client {
-    /// Returns a client of one node that gives up after `patience`. An empty token makes the client
+    /// Returns a client for one node, with `patience` as its request timeout. An empty token makes the client
     /// anonymous.
     #[must_use]
     pub fn new(address: SocketAddr, token: &str, patience: Duration) -> Self {
         Self { address, token: token.to_owned(), patience, connection: None }
     }
 
-    /// Goes to another node.
+    /// Switches to another node.
     pub fn turn_to(&mut self, address: SocketAddr) {
         if self.address != address {
             self.address = address;
@@ -115,15 +115,15 @@ impl Client {
     /// Sends a GET request.
     ///
     /// # Errors
-    /// There is no answer in time.
+    /// No response arrives before the timeout.
     pub fn get(&mut self, path: &str) -> Result<Answer, Silence> {
         self.send(&Request { method: "GET", path, headers: &[], body: None })
     }
 
-    /// Sends a request and waits for its answer.
+    /// Sends a request and waits for the response.
     ///
     /// # Errors
-    /// No answer arrives in time.
+    /// No response arrives before the timeout.
     pub fn send(&mut self, request: &Request<'_>) -> Result<Answer, Silence> {
         let until = Instant::now() + self.patience;
         let mut connection = match self.connection.take() {
@@ -199,7 +199,8 @@ fn receive(connection: &mut BufReader<TcpStream>, until: Instant) -> std::io::Re
     Ok(answer)
 }
 
-/// Time is for the whole answer: a slow link must not stretch it byte by byte.
+/// Sets the read timeout to the time remaining. The deadline covers the whole response, so that a slow link
+/// can't extend it byte by byte.
 fn wait(connection: &BufReader<TcpStream>, until: Instant) -> std::io::Result<()> {
     let left = until.saturating_duration_since(Instant::now());
     if left.is_zero() {
@@ -222,7 +223,7 @@ fn part(
     body: &mut Vec<u8>,
 ) -> std::io::Result<()> {
     if length > BODY_BYTES_MAX {
-        return Err(std::io::Error::other("the answer is too long"));
+        return Err(std::io::Error::other("the response is too large"));
     }
     let begin = body.len();
     body.resize(begin + length, 0);

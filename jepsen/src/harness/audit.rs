@@ -1,4 +1,4 @@
-//! Reads audit chains as a client can: page by page, the newest entry first.
+//! Reads audit chains through the API, page by page, newest entry first.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use crate::history::{AuditEntry, AuditPage};
 const PAGE: usize = 1_000;
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// Reads a chain as one node has it; an empty name is the cluster's own.
+/// Reads one node's copy of a chain. An empty name selects the cluster's chain.
 ///
 /// # Errors
-/// The node doesn't answer in time.
+/// The node doesn't respond in time.
 pub fn chain(cluster: &Cluster, place: Place, name: &str) -> Result<AuditPage> {
     let path = if name.is_empty() { "/cluster/audit" } else { &format!("/orgs/{name}/audit") };
     let mut entries: Vec<AuditEntry> = Vec::new();

@@ -1,11 +1,11 @@
-//! Control groups (version 1) that starve a node of processor, memory or disk, or freeze it.
+//! Control groups (cgroup v1) that starve a node of CPU, memory or disk I/O, or freeze it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-/// Set inside the namespaces only, to the id of the harness's process outside.
+/// Set only inside the namespaces, to the PID of the outer harness process.
 pub(super) const OWNER_VARIABLE: &str = "PG_JEPSEN_INSIDE";
 const ROOT: &str = "/sys/fs/cgroup";
 const PREFIX: &str = "pg-jepsen-";
@@ -33,16 +33,16 @@ impl Group {
         Path::new(ROOT).join(controller).join(&self.name)
     }
 
-    /// Puts a process into the group of one controller, and sets a limit of it.
+    /// Moves a process into one controller's group, and sets a limit on the group.
     ///
     /// # Errors
-    /// The controller isn't there, or refuses.
+    /// The controller is unavailable, or rejects the limit.
     pub fn limit(&self, pid: u32, controller: &str, file: &str, value: &str) -> Result<()> {
         let path = self.path(controller);
-        fs::create_dir_all(&path).with_context(|| format!("make {}", path.display()))?;
+        fs::create_dir_all(&path).with_context(|| format!("create {}", path.display()))?;
         self.set(controller, file, value)?;
         fs::write(path.join("cgroup.procs"), pid.to_string())
-            .with_context(|| format!("put process {pid} into {}", path.display()))
+            .with_context(|| format!("move process {pid} into {}", path.display()))
     }
 
     /// Changes a limit.
@@ -64,22 +64,22 @@ impl Group {
         self.limit(pid, FREEZER, FREEZER_STATE, "FROZEN")
     }
 
-    /// Lets the group's frozen processes run again.
+    /// Resumes the group's frozen processes.
     ///
     /// # Errors
-    /// Nothing was ever frozen.
+    /// The group was never frozen.
     pub fn thaw(&self) -> Result<()> {
         self.set(FREEZER, FREEZER_STATE, "THAWED")
     }
 }
 
-/// Whether a controller of version 1 is there.
+/// Whether a cgroup v1 controller is available.
 #[must_use]
 pub fn has(controller: &str) -> bool {
     Path::new(ROOT).join(controller).join("cgroup.procs").exists()
 }
 
-/// Removes groups of runs that are over.
+/// Removes groups left behind by finished runs.
 pub fn sweep() {
     for controller in CONTROLLERS {
         for entry in fs::read_dir(Path::new(ROOT).join(controller)).into_iter().flatten().flatten()
@@ -93,7 +93,7 @@ pub fn sweep() {
     }
 }
 
-/// Removes the groups of this process's run, which is over.
+/// Removes the groups of this process's run after it has finished.
 pub fn sweep_own() {
     for controller in CONTROLLERS {
         let name = format!("{PREFIX}{}", std::process::id());
@@ -101,7 +101,7 @@ pub fn sweep_own() {
     }
 }
 
-/// A group is removed as an empty directory, whatever files it shows.
+/// Removes a group and its children. A cgroup is removed like an empty directory, despite the files in it.
 fn remove(group: &Path) {
     for child in fs::read_dir(group).into_iter().flatten().flatten() {
         if child.path().is_dir() {
@@ -117,7 +117,7 @@ fn remove(group: &Path) {
     }
 }
 
-/// Returns the id of the process outside the namespaces, after which a run's groups are named.
+/// Returns the PID of the process outside the namespaces. A run's groups are named after it.
 fn owner() -> String {
     std::env::var(OWNER_VARIABLE).unwrap_or_else(|_| std::process::id().to_string())
 }

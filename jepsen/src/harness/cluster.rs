@@ -18,35 +18,35 @@ use super::recorder::Recorder;
 use super::{cgroup, files, isolation};
 use crate::history::{ProcessSeen, What};
 
-/// The administrator's token.
+/// The admin token.
 pub const ADMIN_TOKEN: &str = "canary-admin-token-6f1d2c";
 /// The secret that nodes share.
 pub const CLUSTER_TOKEN: &str = "canary-cluster-token-93ab";
-/// The key that all nodes seal with.
+/// The key encryption key of all nodes.
 pub const KEK: &str = "8d1f0c7be2a94356a7c1d0e4f98b2736451e0fd3c2b1a09f8e7d6c5b4a392817";
 const HTTP_PORT: u16 = 8080;
 const PEER_PORT: u16 = 7400;
 const MESH_PORT: u16 = 11204;
-/// How long an answer to the harness itself may take.
+/// Timeout for the harness's own requests.
 const PATIENCE: Duration = Duration::from_secs(4);
-/// How long the supervisor waits before restarting ended nodes.
+/// How long the supervisor waits before restarting nodes that have exited.
 const RESTART_DELAY: Duration = Duration::from_millis(300);
 /// A node's exit within this time after a fault on that node is attributed to the fault.
 const EXCUSE_LASTS: Duration = Duration::from_secs(20);
 
 /// The configuration of a run's gateway nodes.
 pub struct Plan {
-    /// How many gateway nodes the network has places for.
+    /// Number of gateway nodes that the network has namespaces for.
     pub places: usize,
-    /// How many nodes are members at first.
+    /// Number of initial members.
     pub first: usize,
     /// The path of the `peat-gateway` binary under test.
     pub binary: PathBuf,
-    /// Where logs go.
+    /// The directory for logs.
     pub directory: PathBuf,
     /// Whether the nodes' clocks can be set.
     pub clocks: bool,
-    /// Whether the nodes have a key that seals secrets.
+    /// Whether the nodes have a key to encrypt secrets with.
     pub seals: bool,
     /// Extra environment variables for every node.
     pub environment: BTreeMap<String, String>,
@@ -57,20 +57,20 @@ pub struct Cluster {
     /// The namespaces and links between the nodes.
     pub network: Network,
     nodes: Vec<Mutex<Node>>,
-    /// For each node: until when an end of its process is a fault's doing.
+    /// For each node: the time until which a process exit is attributed to a fault.
     excuses: Mutex<Vec<Option<Instant>>>,
     recorder: Recorder,
-    /// Where file sinks write.
+    /// The output directory of file sinks.
     pub sinks: PathBuf,
     running: Arc<AtomicBool>,
 }
 
-/// A member, as the cluster shows it.
+/// A member, as reported by the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
-    /// The node id that the cluster knows the member by.
+    /// The member's node ID.
     pub id: String,
-    /// The member's place in the harness's network, if it has one.
+    /// The index of the member's network namespace, if it has one.
     pub place: Option<Place>,
     /// `leader`, `follower`, `candidate`, `learner` or `down`.
     pub role: String,
@@ -85,7 +85,7 @@ pub struct Member {
 }
 
 impl Cluster {
-    /// Prepares disks, certificates and nodes. Nothing runs yet.
+    /// Prepares disks, certificates and nodes, without starting any process.
     ///
     /// # Errors
     /// The machine lacks a needed program or kernel feature.
@@ -102,7 +102,7 @@ impl Cluster {
         let mut nodes = Vec::new();
         for (place, host) in hosts.iter().enumerate() {
             let name = network.name(place);
-            let disk = Disk::make(name).with_context(|| format!("make the disk of {name}"))?;
+            let disk = Disk::make(name).with_context(|| format!("create the disk of {name}"))?;
             let data = disk.mount.join("data").display().to_string();
             let log = plan.directory.join(format!("{name}.log"));
             let mut node = Node::new(name, disk, log, plan.binary.clone(), network.enter(place));
@@ -128,7 +128,7 @@ impl Cluster {
                 ("PEAT_WEBHOOK_ALLOW_PRIVATE", "true".to_owned()),
                 ("PEAT_DRAIN_LEAD_MS", "0".to_owned()),
                 ("PEAT_PROMOTE_AFTER_MS", "1000".to_owned()),
-                // Small, so that a node that was away needs a snapshot, and soon.
+                // Small, so that a node that falls behind soon needs a snapshot.
                 ("PEAT_SNAPSHOT_ENTRIES", "400".to_owned()),
                 ("PEAT_LOG_ENTRIES_KEPT", "100".to_owned()),
                 ("PEAT_COMPARISON_INTERVAL_S", "2".to_owned()),
@@ -148,7 +148,7 @@ impl Cluster {
         Ok(Self { network, nodes, excuses, recorder, sinks, running })
     }
 
-    /// Starts the first members, and the supervisor that restarts ended nodes.
+    /// Starts the initial members, and the supervisor that restarts nodes when they exit.
     ///
     /// # Errors
     /// A process can't be started.
@@ -167,12 +167,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// Locks the node at a place, so that no other thread acts on the node meanwhile.
+    /// Locks a node, so that no other thread acts on it concurrently.
     pub fn node(&self, place: Place) -> MutexGuard<'_, Node> {
         self.nodes[place].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How many places for nodes there are.
+    /// Returns the number of node slots.
     #[must_use]
     pub fn places(&self) -> usize {
         self.nodes.len()
@@ -191,12 +191,12 @@ impl Cluster {
         excuses[place] = excuses[place].max(Some(until));
     }
 
-    /// Restarts ended nodes, as systemd or Kubernetes would.
+    /// Restarts nodes that have exited, as systemd or Kubernetes would.
     fn supervise(&self) {
         while self.running.load(Ordering::SeqCst) {
             std::thread::sleep(RESTART_DELAY);
             for place in 0..self.nodes.len() {
-                // A locked node is being worked on by another thread, and is left alone.
+                // Skip a node that another thread has locked.
                 let Ok(mut node) = self.nodes[place].try_lock() else { continue };
                 if let Some(status) = node.ended() {
                     let excuses = self.excuses.lock().unwrap_or_else(PoisonError::into_inner);
@@ -210,13 +210,13 @@ impl Cluster {
                     self.recorder.saw("supervisor", What::Process(seen));
                 }
                 if node.wanted && node.pid().is_none() && node.start().is_err() {
-                    // The node's disk may be gone for the moment; the next round tries again.
+                    // The node's disk may be temporarily unavailable; the next iteration retries.
                 }
             }
         }
     }
 
-    /// Ends all nodes.
+    /// Kills all nodes.
     pub fn stop(&self) {
         self.running.store(false, Ordering::SeqCst);
         for place in 0..self.nodes.len() {
@@ -226,22 +226,22 @@ impl Cluster {
         }
     }
 
-    /// Where a node's API is.
+    /// Returns the address of a node's API.
     #[must_use]
     pub fn address(place: Place) -> SocketAddr {
         SocketAddr::new(network::address(place), HTTP_PORT)
     }
 
-    /// A client of a node, for the harness itself.
+    /// Returns a client for the harness's own requests to a node.
     #[must_use]
     pub fn client(place: Place) -> Client {
         Client::new(Self::address(place), ADMIN_TOKEN, PATIENCE)
     }
 
-    /// Asks nodes in turn until one answers as wanted or time is up.
+    /// Sends a request to each node in turn until it succeeds or `limit` elapses.
     ///
     /// # Errors
-    /// Time is up; the error holds the last answer.
+    /// The request timed out; the error contains the last response.
     pub fn request(
         &self,
         method: &str,
@@ -272,7 +272,7 @@ impl Cluster {
     /// Returns the members as one node sees them.
     ///
     /// # Errors
-    /// The node doesn't answer with the cluster's status.
+    /// The node doesn't return the cluster status.
     pub fn members_at(&self, place: Place) -> Result<Vec<Member>> {
         let answer = Self::client(place).get("/cluster?consistency=stale");
         let answer = answer.map_err(|silence| anyhow!("{silence}"))?;
@@ -296,10 +296,10 @@ impl Cluster {
             .collect())
     }
 
-    /// Returns the members as seen by the first node that answers and knows a leader.
+    /// Returns the members as seen by the first node that responds and reports a leader.
     ///
     /// # Errors
-    /// No node names a leader within `limit`.
+    /// No node reports a leader within `limit`.
     pub fn members(&self, limit: Duration) -> Result<Vec<Member>> {
         let until = Instant::now() + limit;
         let mut last = anyhow!("there are no nodes");
@@ -308,7 +308,7 @@ impl Cluster {
                 Ok(members) if members.iter().any(|member| member.role == "leader") => {
                     return Ok(members);
                 }
-                Ok(_) => last = anyhow!("{} knows no leader", self.network.name(place)),
+                Ok(_) => last = anyhow!("{} reports no leader", self.network.name(place)),
                 Err(error) => last = error,
             }
             if Instant::now() > until {
@@ -319,17 +319,17 @@ impl Cluster {
         Err(last)
     }
 
-    /// The place of the leader of the highest term.
+    /// Returns the index of the leader with the highest term.
     ///
     /// # Errors
-    /// No node names a leader within `limit`.
+    /// No node reports a leader within `limit`.
     pub fn leader(&self, limit: Duration) -> Result<Place> {
         let members = self.members(limit)?;
         let leads = members.iter().filter(|member| member.role == "leader");
         leads.max_by_key(|member| member.term).and_then(|member| member.place).context("no leader")
     }
 
-    /// Puts a node whose data is lost back into the cluster, as a new member in the old one's place.
+    /// Rejoins a node that has lost its data, as a new member that replaces the old one.
     ///
     /// # Errors
     /// The replacement isn't finished within `limit`.
@@ -339,14 +339,14 @@ impl Cluster {
             let mut node = self.node(place);
             node.kill();
             node.disk.wipe()?;
-            // Only founding members get the initial peers; a replacement joins.
+            // Only initial members get the initial peers; a replacement joins.
             node.environment.remove("PEAT_INITIAL_PEERS");
             let others = (0..self.nodes.len()).filter(|other| *other != place);
             let others = others.map(|other| format!("{}:{PEER_PORT}", network::address(other)));
             node.environment.insert("PEAT_JOIN".to_owned(), others.collect::<Vec<_>>().join(","));
             node.start()?;
         }
-        let mut last = anyhow!("it didn't come");
+        let mut last = anyhow!("the node did not rejoin");
         while Instant::now() < until {
             std::thread::sleep(Duration::from_millis(200));
             let Ok(members) = self.members(PATIENCE) else { continue };
@@ -366,6 +366,6 @@ impl Cluster {
                 _ => {}
             }
         }
-        Err(last.context(format!("put {} back into the cluster", self.network.name(place))))
+        Err(last.context(format!("rejoin {} to the cluster", self.network.name(place))))
     }
 }

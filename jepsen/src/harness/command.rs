@@ -1,19 +1,19 @@
-//! Programs of the system that are run to their end.
+//! Runs system commands to completion.
 
 use std::io::Write;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail};
 
-/// Runs a program; its output where it succeeds.
+/// Runs a program, and returns its stdout if it succeeds.
 ///
 /// # Errors
-/// The program can't be started or fails; the error has its stderr.
+/// The program can't be started or fails; the error contains its stderr.
 pub fn run(program: &str, arguments: &[&str]) -> Result<String> {
     feed(program, arguments, "")
 }
 
-/// Runs a program to its end with `input` on stdin, and returns its stdout.
+/// Runs a program to completion with `input` on stdin, and returns its stdout.
 ///
 /// # Errors
 /// See [`run`].
@@ -27,7 +27,7 @@ pub fn feed(program: &str, arguments: &[&str], input: &str) -> Result<String> {
         .spawn()
         .with_context(|| format!("start {}", called()))?;
     if let Some(mut stdin) = child.stdin.take() {
-        // A program that stops reading early says why in its exit status, below.
+        // If the program stops reading early, its exit status reports the failure below.
         stdin.write_all(input.as_bytes()).ok();
     }
     let output = child.wait_with_output().with_context(called)?;
@@ -37,7 +37,7 @@ pub fn feed(program: &str, arguments: &[&str], input: &str) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Whether there is such a program.
+/// Whether the program is on the `PATH`.
 #[must_use]
 pub fn exists(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();

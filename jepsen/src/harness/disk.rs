@@ -1,7 +1,7 @@
-//! A file system for each node, with a power plug: ext4 on an image in memory.
+//! A file system for each node that supports simulated power cuts: ext4 on an in-memory image.
 //!
-//! A cut loses all unsynced writes, like a power cut. Processes are frozen first, so that none sees
-//! an error and reacts. A drive that lies about a flush is not modelled.
+//! As with real power loss, all unsynced writes are lost. Processes are frozen first, so that none can see
+//! an I/O error and react to it. A drive that acknowledges a flush without performing it is not modeled.
 
 use std::fs::File;
 use std::io::Write;
@@ -18,13 +18,13 @@ use crate::random::Random;
 /// Size of a disk image. The file is sparse, so only written blocks take memory.
 const IMAGE_MIB: u64 = 640;
 
-/// Room that a file system may need to note what is reserved.
+/// Space that the file system may need for the metadata of a preallocation.
 const RESERVATION_MIB: u64 = 4;
 
 /// A mounted file system.
 #[derive(Debug)]
 pub struct Disk {
-    /// The file behind the loop device.
+    /// The loop device's backing file.
     pub image: PathBuf,
     /// The directory at which the file system is mounted.
     pub mount: PathBuf,
@@ -33,17 +33,17 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Makes an image with a file system, and mounts it.
+    /// Creates, formats and mounts an image.
     ///
     /// # Errors
     /// The image can't be created, formatted or mounted.
     pub fn make(name: &str) -> Result<Self> {
         let root = Path::new(isolation::ROOM);
         let image = root.join(format!("{name}.img"));
-        let file = File::create(&image).context("make a disk image")?;
-        file.set_len(IMAGE_MIB << 20).context("size a disk image")?;
+        let file = File::create(&image).context("create a disk image")?;
+        file.set_len(IMAGE_MIB << 20).context("resize a disk image")?;
         let mount = root.join(name);
-        std::fs::create_dir_all(&mount).context("make a mount point")?;
+        std::fs::create_dir_all(&mount).context("create a mount point")?;
         run("mkfs.ext4", &["-q", "-F", "-m", "0", &image.display().to_string()])?;
         let mut disk = Self { image, mount, device: String::new() };
         disk.mount()?;
@@ -64,14 +64,14 @@ impl Disk {
         Ok(())
     }
 
-    /// Unmounts the file system. Processes with open files there must have ended.
+    /// Unmounts the file system. Processes with files open on it must have exited.
     ///
     /// # Errors
     /// A process still uses the disk.
     pub fn unmount(&self) -> Result<()> {
         let mount = self.mount.display().to_string();
         let mut last = None;
-        // A killed process lets go of its files a moment after it was waited for.
+        // A killed process releases its files shortly after it is reaped.
         for _ in 0..50 {
             match run("umount", &[&mount]) {
                 Ok(_) => return Ok(()),
@@ -99,7 +99,7 @@ impl Disk {
     /// The file system can't be unmounted or mounted again, or there is no copy.
     pub fn set_back(&mut self) -> Result<()> {
         self.unmount()?;
-        std::fs::rename(self.copy(), &self.image).context("put a copy of a disk back")?;
+        std::fs::rename(self.copy(), &self.image).context("restore the copy of a disk image")?;
         self.mount()
     }
 
@@ -112,19 +112,19 @@ impl Disk {
     /// # Errors
     /// The file system can't be shut down.
     pub fn cut(&self) -> Result<()> {
-        system::shut_down(&self.mount).with_context(|| format!("cut {}", self.mount.display()))
+        system::shut_down(&self.mount).with_context(|| format!("cut power to {}", self.mount.display()))
     }
 
-    /// Writes a file of no use until this many MiB are free, as another user of the disk would.
+    /// Writes a filler file until only `free_mib` MiB are free, as another user of the disk might.
     ///
     /// # Errors
-    /// The file can't be made.
+    /// The file can't be created.
     pub fn fill_up_to(&self, free_mib: u64) -> Result<()> {
         let space = statvfs(&self.mount)?;
-        // What remains is written, byte by byte if need be: a reservation needs room for itself.
+        // A preallocation needs space for its own metadata, so the remainder is filled with ordinary writes.
         let kept = free_mib.max(RESERVATION_MIB) << 20;
         let reserved = (space.f_bavail * space.f_frsize).saturating_sub(kept);
-        let mut file = File::create(self.filler()).context("make the filler")?;
+        let mut file = File::create(self.filler()).context("create the filler file")?;
         if reserved > 0 {
             fallocate(&file, FallocateFlags::empty(), 0, reserved).context("fill the disk")?;
         }
@@ -147,11 +147,11 @@ impl Disk {
         self.mount.join("filler")
     }
 
-    /// Makes the kernel take the file system for damaged, and remount it read-only under the
-    /// running node.
+    /// Makes the kernel treat the file system as corrupt and remount it read-only while the node is
+    /// running.
     ///
     /// # Errors
-    /// This kernel can't.
+    /// The kernel doesn't support this.
     pub fn fail(&self) -> Result<()> {
         let trigger = Path::new("/sys/fs/ext4").join(self.device_name()).join("trigger_fs_error");
         std::fs::write(&trigger, "1").with_context(|| format!("write to {}", trigger.display()))
@@ -160,9 +160,9 @@ impl Disk {
     /// Checks and repairs the unmounted file system, as a machine does after an error.
     ///
     /// # Errors
-    /// The file system can't be mended.
+    /// The file system can't be repaired.
     pub fn repair(&self) -> Result<()> {
-        // Exit code 1 says that something was mended.
+        // Exit code 1 means that errors were corrected.
         let image = self.image.display().to_string();
         run("sh", &["-c", &format!("e2fsck -fy {image} >/dev/null 2>&1 || test $? = 1")])?;
         Ok(())
@@ -184,7 +184,7 @@ impl Disk {
         Ok(number.with_context(|| format!("find the number of {name}"))?.trim().to_owned())
     }
 
-    /// Flips bits in one of the database's files, and names that file.
+    /// Flips bits in one of the database's files, and returns a description that names the file.
     ///
     /// # Errors
     /// There is no such file.
@@ -234,7 +234,7 @@ impl Disk {
 pub fn keep(archive: &Path) -> Result<()> {
     let archive = archive.display();
     let pack = format!("cd {} && tar --sparse -czf '{archive}' *.img", isolation::ROOM);
-    run("sh", &["-c", &pack]).context("keep the disks")?;
+    run("sh", &["-c", &pack]).context("archive the disk images")?;
     Ok(())
 }
 

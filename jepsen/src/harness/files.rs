@@ -1,4 +1,4 @@
-//! Makes the nodes' certificates, and reads the output of file sinks.
+//! Generates the nodes' certificates, and reads the output of file sinks.
 
 use std::path::{Path, PathBuf};
 
@@ -9,13 +9,13 @@ use super::recorder::Recorder;
 use super::webhook::delivery;
 use crate::history::{Delivery, What};
 
-/// Writes an authority and one certificate for all hosts: `ca.pem`, `node.pem`, `node.key`.
+/// Writes a CA and one certificate for all hosts: `ca.pem`, `node.pem`, `node.key`.
 ///
 /// # Errors
-/// The certificates can't be made or written.
+/// The certificates can't be generated or written.
 pub fn certificates(directory: &Path, hosts: &[String]) -> Result<()> {
     std::fs::create_dir_all(directory)?;
-    // Good for as long as any clock of a run may show.
+    // Valid at any time that a skewed clock may show during a run.
     let validity = |params: &mut CertificateParams| {
         params.not_before = rcgen::date_time_ymd(2000, 1, 1);
         params.not_after = rcgen::date_time_ymd(2100, 1, 1);
@@ -37,10 +37,10 @@ pub fn certificates(directory: &Path, hosts: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Notes what a file sink has written: a file for each epoch, in their order.
+/// Records the events that a file sink has written. There is one file per epoch, and they are read in order.
 ///
 /// # Errors
-/// A file can't be read or holds something else than events.
+/// A file can't be read, or contains something other than events.
 pub fn collect(root: &Path, sink: &str, recorder: &Recorder) -> Result<usize> {
     let mut files = Vec::new();
     list(root, &mut files)?;

@@ -1,10 +1,10 @@
-//! The harness runs in namespaces of its own, and the kernel ends everything with it.
+//! Runs the harness in its own namespaces, so that the kernel cleans up everything when it exits.
 //!
 //! ```text
 //!   pg-jepsen ci          waits, and removes the control groups
-//!     └ unshare           a mount and a process namespace
-//!         └ pg-jepsen ci  process 1: when it ends, by a panic or SIGKILL too, so does every other process,
-//!                         and with the last one go mounts, images, network namespaces and devices
+//!     └ unshare           a mount namespace and a PID namespace
+//!         └ pg-jepsen ci  PID 1: when it exits, even by panic or SIGKILL, all other processes are killed,
+//!                         which releases the mounts, images, network namespaces and devices
 //! ```
 
 use std::os::unix::process::CommandExt;
@@ -16,39 +16,39 @@ use signal_hook::iterator::Signals;
 
 use super::{cgroup, command};
 
-/// Where everything of a run is mounted; empty outside of the namespaces.
+/// The directory under which a run's file systems are mounted; empty outside the namespaces.
 pub const ROOM: &str = "/run/pg-jepsen";
 /// Exit code after a signal.
 pub const INTERRUPTED: i32 = 130;
 
-/// Whether we are process 1 of our own namespaces.
+/// Whether this process is PID 1 inside the harness's namespaces.
 #[must_use]
 pub fn inside() -> bool {
     std::env::var_os(cgroup::OWNER_VARIABLE).is_some()
 }
 
-/// Runs this program again, inside, with these arguments; returns its exit code, or [`INTERRUPTED`].
+/// Re-executes this program inside the namespaces. Returns its exit code, or [`INTERRUPTED`].
 ///
 /// # Errors
-/// The namespaces can't be made.
+/// The namespaces can't be created.
 pub fn run_inside(arguments: &[&str]) -> Result<i32> {
     if !rustix::process::geteuid().is_root() {
-        bail!("namespaces, mounts and faults need root");
+        bail!("namespaces, mounts and faults require root");
     }
     for program in ["unshare", "setpriv", "ip", "mount", "losetup", "mkfs.ext4"] {
         if !command::exists(program) {
-            bail!("there is no {program} (Debian: util-linux, iproute2, mount, e2fsprogs)");
+            bail!("{program} is not installed (Debian: util-linux, iproute2, mount, e2fsprogs)");
         }
     }
     cgroup::sweep();
-    let program = std::env::current_exe().context("find this program")?;
+    let program = std::env::current_exe().context("find the current executable")?;
     let mut child = Command::new("setpriv")
         .args(["--pdeathsig", "KILL", "unshare", "--mount", "--pid", "--fork"])
         .args(["--kill-child=KILL", "--mount-proc", "--propagation", "private", "--"])
         .arg(program)
         .args(arguments)
         .env(cgroup::OWNER_VARIABLE, std::process::id().to_string())
-        // Ctrl-C is ours alone: nodes must not drain while we clean up.
+        // Only this process receives Ctrl-C: nodes must not start draining during cleanup.
         .process_group(0)
         .stdin(Stdio::null())
         .spawn()
@@ -76,6 +76,6 @@ pub fn run_inside(arguments: &[&str]) -> Result<i32> {
 /// The harness's private `/run` can't be mounted.
 pub fn furnish() -> Result<()> {
     command::run("mount", &["-t", "tmpfs", "-o", "size=75%", "pg-jepsen", "/run"])?;
-    std::fs::create_dir_all(ROOM).context("make the room")?;
-    std::fs::create_dir_all("/run/netns").context("make the place of network namespaces")
+    std::fs::create_dir_all(ROOM).context("create the run directory")?;
+    std::fs::create_dir_all("/run/netns").context("create the network namespace directory")
 }

@@ -13,11 +13,11 @@ use super::network::{self, Network};
 use crate::history::Written;
 
 const FIRST_PORT: u16 = 11_300;
-/// Collections whose every change counts; of others only the latest state travels.
+/// Collections that sync every change. Other collections sync only the latest state.
 const FULL_HISTORY: [&str; 2] = ["sensors:", "messages:"];
 /// The latest-only collection whose documents are never deleted.
 const LATEST_ONLY: [&str; 1] = ["platforms:"];
-/// A saved frame that is a whole document.
+/// The kind of a saved frame that contains a whole document.
 const WHOLE_DOCUMENT: u8 = 1;
 
 /// A mesh node's name, a key, and that node's document.
@@ -45,13 +45,13 @@ pub struct Work<'w> {
     pub rate: u32,
     /// How many changes each node writes.
     pub changes: u64,
-    /// Decides what the nodes write.
+    /// The seed that determines what the nodes write.
     pub seed: u64,
-    /// Where the mesh nodes' logs go.
+    /// The directory for the mesh nodes' logs.
     pub directory: &'w Path,
 }
 
-/// Where the gateway finds mesh nodes: what `static_peers` of their formation must be.
+/// Returns the mesh nodes' addresses, for the `static_peers` of their formation.
 #[must_use]
 pub fn peers(network: &Network, count: usize) -> Vec<String> {
     (0..count).map(|number| format!("unit-{number}@{}", bind(network, number))).collect()
@@ -77,8 +77,8 @@ impl Field {
             let state = Path::new(isolation::ROOM).join(&name);
             let log = work.directory.join(format!("{name}.log"));
             let out = std::fs::File::create(&log)?;
-            // Gentle nodes keep the gateway busy. Nodes like the published ones forget the gateway
-            // and wait, and without `--failures` would give up on it for ever during a partition.
+            // Nodes with the `gentle` profile keep the gateway busy. Nodes that emulate released peat-mesh forget
+            // the gateway and wait, and without `--failures` would give up on it permanently during a partition.
             let like: &[&str] = match number % 2 {
                 0 => &["--like", "gentle"],
                 _ => &["--like", "peat-mesh-0.6", "--failures", "1000000"],
@@ -106,7 +106,7 @@ impl Field {
         Ok(Self { nodes })
     }
 
-    /// How many changes all nodes have written, by their last status lines.
+    /// Returns the total number of changes written, according to each node's last status line.
     #[must_use]
     pub fn written(&self) -> u64 {
         let last = |node: &MeshNode| {
@@ -169,13 +169,14 @@ impl Drop for Field {
     }
 }
 
-/// `u16 BE key length │ key │ u8 kind │ u32 BE length │ saved Automerge document`; `None` for what doesn't count.
+/// Parses `u16 BE key length │ key │ u8 kind │ u32 BE length │ saved Automerge document`. Returns `None`
+/// unless the frame is a whole document whose key has one of the prefixes.
 fn document(bytes: &[u8], prefixes: &[&str]) -> Result<Option<(String, AutoCommit)>> {
-    let Some((length, rest)) = bytes.split_first_chunk::<2>() else { bail!("it is too short") };
+    let Some((length, rest)) = bytes.split_first_chunk::<2>() else { bail!("truncated frame") };
     let length = usize::from(u16::from_be_bytes(*length));
-    let (key, rest) = rest.split_at_checked(length).context("it ends in its key")?;
+    let (key, rest) = rest.split_at_checked(length).context("truncated key")?;
     let key = String::from_utf8(key.to_vec())?;
-    let (head, saved) = rest.split_at_checked(5).context("it ends in its head")?;
+    let (head, saved) = rest.split_at_checked(5).context("truncated header")?;
     if head[0] != WHOLE_DOCUMENT || !prefixes.iter().any(|begin| key.starts_with(begin)) {
         return Ok(None);
     }

@@ -1,14 +1,14 @@
-//! Real processes on networks and disks of their own, and everything that can be done to them.
+//! Runs real processes on isolated networks and disks, and provides the mechanisms for injecting faults.
 //!
 //! ```text
 //!   n1 … n5   gateway nodes ─┐
-//!   c1        clients        ├── one TAP device each ──► switch: delay, loss, cuts; sees every frame
+//!   c1        clients        ├── one TAP device each ──► switch: delay, loss, partitions; sees every frame
 //!   m1        mesh nodes     │
 //!   s1        sinks, NATS   ─┘
 //! ```
 //!
-//! Each place is a network namespace. The places, mounts and processes all live inside the
-//! harness's namespaces, so the kernel cleans up however the harness ends.
+//! Each host in the diagram is a network namespace. These namespaces, the mounts and the processes all live
+//! inside the harness's namespaces, so the kernel cleans up no matter how the harness exits.
 
 pub mod api;
 pub mod audit;

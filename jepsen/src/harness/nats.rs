@@ -1,4 +1,4 @@
-//! A real `nats-server`, and as much of its protocol as reading a stream back needs.
+//! A real `nats-server`, and the subset of its protocol needed to read a stream back.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -19,9 +19,9 @@ use super::{command, isolation};
 use crate::history::{Delivery, What};
 
 const PORT: u16 = 4222;
-/// How long the server may take to listen.
+/// Timeout for the server to start listening.
 const START_LIMIT: Duration = Duration::from_secs(10);
-/// Messages that are asked for before their answers are read.
+/// Number of message requests that are pipelined before their responses are read.
 const ASKED_AT_ONCE: u64 = 200;
 
 /// A running server.
@@ -35,10 +35,10 @@ impl Nats {
     /// Starts the server in the sinks' network namespace.
     ///
     /// # Errors
-    /// The server isn't installed, or doesn't answer.
+    /// The server isn't installed, or doesn't respond.
     pub fn start(network: &Network, log: &Path) -> Result<Self> {
         if !command::exists("nats-server") {
-            bail!("there is no nats-server (Debian: nats-server)");
+            bail!("nats-server is not installed (Debian: nats-server)");
         }
         let through = network.enter(network.sinks());
         let address = SocketAddr::new(network::address(network.sinks()), PORT);
@@ -58,7 +58,7 @@ impl Nats {
         Ok(nats)
     }
 
-    /// Where sinks deliver to.
+    /// Returns the URL that sinks deliver to.
     #[must_use]
     pub fn url(&self) -> String {
         format!("nats://{}", self.address)
@@ -76,10 +76,10 @@ impl Nats {
         Ok(connection)
     }
 
-    /// Notes every message of every stream, in order.
+    /// Records every message of every stream, in order.
     ///
     /// # Errors
-    /// The server doesn't answer as it should.
+    /// The server doesn't respond, or its response is invalid.
     pub fn collect(&self, sink: &str, recorder: &Recorder) -> Result<usize> {
         let mut connection = self.connect()?;
         let names = connection.ask("$JS.API.STREAM.NAMES", &json!({}))?;
@@ -145,7 +145,7 @@ impl Connection {
         self.answer()
     }
 
-    /// The next message: `MSG <subject> <id> <bytes>`.
+    /// Reads the next message: `MSG <subject> <id> <bytes>`.
     fn answer(&mut self) -> Result<Value> {
         loop {
             let line = self.line()?;
@@ -157,7 +157,7 @@ impl Connection {
             let mut body = vec![0; length + 2];
             self.stream.read_exact(&mut body)?;
             return serde_json::from_slice(&body[..length])
-                .context("read an answer of nats-server");
+                .context("parse a response from nats-server");
         }
     }
 }

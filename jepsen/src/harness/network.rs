@@ -1,4 +1,4 @@
-//! Places with an address each, and the links between them.
+//! Network namespaces with one address each, and the links between them.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -18,7 +18,7 @@ use crate::random::Random;
 /// The index of a network namespace: of a gateway node, the clients, the mesh nodes or the sinks.
 pub type Place = usize;
 
-/// Places besides the gateway nodes, by their distance from the end.
+/// The namespaces that follow those of the gateway nodes, in order.
 const OTHERS: [&str; 3] = ["clients", "mesh", "sinks"];
 
 /// The network of a run. Cheap to clone.
@@ -34,10 +34,10 @@ pub struct Network {
 }
 
 impl Network {
-    /// Makes places for so many gateway nodes and for all others, and starts the switch.
+    /// Creates namespaces for the gateway nodes, clients, mesh nodes and sinks, and starts the switch.
     ///
     /// # Errors
-    /// Namespaces or devices can't be made.
+    /// A namespace or device can't be created.
     pub fn make(nodes: usize, search: Wanted, seed: u64) -> Result<Self> {
         let mut names: Vec<String> = (1..=nodes).map(|number| format!("n{number}")).collect();
         names.extend(OTHERS.map(str::to_owned));
@@ -54,7 +54,7 @@ impl Network {
             run("ip", &["netns", "add", network.name(place)])?;
             let device = network.within(place, || system::tap("eth0"))?;
             devices.push(
-                device.with_context(|| format!("make a device for {}", network.name(place)))?,
+                device.with_context(|| format!("create a device for {}", network.name(place)))?,
             );
             network.configure(place)?;
         }
@@ -72,7 +72,8 @@ impl Network {
         Ok(network)
     }
 
-    /// Addresses are known to all from the start: a cut must not look like a lost neighbour.
+    /// Configures the interface with static neighbor entries, so that a partition doesn't look like an ARP
+    /// failure.
     fn configure(&self, place: Place) -> Result<()> {
         let mut batch = format!(
             "link set lo up\nlink set eth0 address {} mtu 9000\naddr add {}/24 dev eth0\nlink set eth0 up\n",
@@ -87,37 +88,37 @@ impl Network {
         Ok(())
     }
 
-    /// What a place is called.
+    /// Returns a namespace's name.
     #[must_use]
     pub fn name(&self, place: Place) -> &str {
         &self.names[place]
     }
 
-    /// How many places are gateway nodes: the first ones.
+    /// Returns the number of gateway nodes, which have the first namespaces.
     #[must_use]
     pub fn nodes(&self) -> usize {
         self.nodes
     }
 
-    /// The place of clients.
+    /// Returns the clients' namespace.
     #[must_use]
     pub fn clients(&self) -> Place {
         self.nodes
     }
 
-    /// The place of mesh nodes.
+    /// Returns the mesh nodes' namespace.
     #[must_use]
     pub fn mesh(&self) -> Place {
         self.nodes + 1
     }
 
-    /// The place of sinks.
+    /// Returns the sinks' namespace.
     #[must_use]
     pub fn sinks(&self) -> Place {
         self.nodes + 2
     }
 
-    /// What a command must begin with to run at a place.
+    /// Returns the prefix that runs a command in a namespace.
     #[must_use]
     pub fn enter(&self, place: Place) -> Vec<String> {
         vec![
@@ -127,18 +128,18 @@ impl Network {
         ]
     }
 
-    /// Runs work on a new thread in a place's network namespace, and waits for the result.
+    /// Runs `work` on a new thread in a network namespace, and waits for the result.
     ///
     /// # Errors
-    /// The place can't be entered, or the thread panics.
+    /// The namespace can't be entered, or the thread panics.
     pub fn within<T: Send>(&self, place: Place, work: impl FnOnce() -> T + Send) -> Result<T> {
         std::thread::scope(|scope| {
             let thread = scope.spawn(|| self.move_to(place).map(|()| work()));
-            thread.join().map_err(|_| anyhow!("the work at {} panicked", self.name(place)))?
+            thread.join().map_err(|_| anyhow!("the thread in namespace {} panicked", self.name(place)))?
         })
     }
 
-    /// Starts a thread that lives at a place.
+    /// Spawns a thread in a network namespace.
     ///
     /// # Errors
     /// A thread can't be spawned.
@@ -152,16 +153,16 @@ impl Network {
         std::thread::Builder::new()
             .name(name.to_owned())
             .spawn(move || {
-                network.move_to(place).expect("a place of ours can be entered");
+                network.move_to(place).expect("the harness can enter its own namespaces");
                 work();
             })
             .with_context(|| format!("start {name}"))
     }
 
-    /// Moves the calling thread and its future children into a place's network namespace for good.
+    /// Permanently moves the calling thread and its future children into a network namespace.
     ///
     /// # Errors
-    /// The place can't be entered.
+    /// The namespace can't be entered.
     pub fn settle(&self, place: Place) -> Result<()> {
         self.move_to(place)
     }
@@ -182,21 +183,21 @@ impl Network {
         }
     }
 
-    /// Lets everything pass again.
+    /// Removes all faults from all links.
     pub fn heal(&self) {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         links.iter_mut().flatten().for_each(|link| *link = Link::default());
     }
 }
 
-/// Both directions between two groups.
+/// Returns the links between two groups, in both directions.
 #[must_use]
 pub fn between(left: &[Place], right: &[Place]) -> Vec<(Place, Place)> {
     let pairs = left.iter().flat_map(|a| right.iter().map(move |b| (*a, *b)));
     pairs.filter(|(a, b)| a != b).flat_map(|(a, b)| [(a, b), (b, a)]).collect()
 }
 
-/// A place's address.
+/// Returns a namespace's IP address.
 #[must_use]
 pub fn address(place: Place) -> IpAddr {
     Ipv4Addr::new(10, 78, 0, number(place)).into()

@@ -1,4 +1,4 @@
-//! One gateway node: a process, its disk, its clock, its log.
+//! One gateway node: its process, disk, clock and log.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -10,33 +10,33 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::disk::Disk;
 
-/// Debian's place of the library that fakes clocks.
+/// The path of libfaketime on Debian.
 pub(crate) const FAKE_CLOCK: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1";
-/// The setting that lets clients of other machines speak plain HTTP.
+/// The setting that allows remote clients to use plain HTTP.
 pub(crate) const ALLOW_PLAIN_HTTP: &str = "PEAT_ALLOW_PLAIN_HTTP";
 
 /// A gateway node.
 pub struct Node {
-    /// The node's name, which also says its place: `n1`.
+    /// The node's name, which is also the name of its network namespace: `n1`.
     pub name: String,
     /// The file system that holds the node's data directory.
     pub disk: Disk,
-    /// The file of the node's log output; appended to over restarts.
+    /// The node's log file, which is appended to across restarts.
     pub log: PathBuf,
     /// The binary that the node's next start runs.
     pub binary: PathBuf,
     /// The environment of the node's next start.
     pub environment: BTreeMap<String, String>,
-    /// Most files that the node may open, from its next start on.
+    /// Maximum number of open files, applied at the node's next start.
     pub files_max: Option<u64>,
-    /// The build that is under test; [`Node::binary`] may be the one before it.
+    /// The build under test; [`Node::binary`] may be the previous build.
     tested: PathBuf,
     /// The command prefix that enters the node's network namespace.
     through: Vec<String>,
     /// The file from which libfaketime reads the node's clock; `None` if the clock isn't faked.
     clock: Option<PathBuf>,
     child: Option<Child>,
-    /// Whether the node should run, and so is started again when it ends.
+    /// Whether the node should be running, and is therefore restarted when it exits.
     pub wanted: bool,
 }
 
@@ -71,7 +71,7 @@ impl Node {
     /// The library isn't installed, or its file can't be written.
     pub fn fake_clock(&mut self, file: &Path) -> Result<()> {
         if !Path::new(FAKE_CLOCK).exists() {
-            anyhow::bail!("there is no libfaketime (Debian: faketime)");
+            anyhow::bail!("libfaketime is not installed (Debian: faketime)");
         }
         self.clock = Some(file.to_path_buf());
         self.set_clock("+0")?;
@@ -80,7 +80,7 @@ impl Node {
             ("LD_PRELOAD", FAKE_CLOCK),
             ("FAKETIME_TIMESTAMP_FILE", &file),
             ("FAKETIME_NO_CACHE", "1"),
-            // Only wall clocks jump; what measures time must not.
+            // Only the wall clock may jump, not the monotonic clock.
             ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
             ("FAKETIME_DONT_RESET", "1"),
         ] {
@@ -97,8 +97,8 @@ impl Node {
         let file = self.clock.as_ref().context("clocks aren't faked in this run")?;
         // The file is renamed into place, so that the node never reads half a setting.
         let unfinished = file.with_extension("new");
-        std::fs::write(&unfinished, text).context("write the clock's file")?;
-        std::fs::rename(&unfinished, file).context("put the clock's file into place")
+        std::fs::write(&unfinished, text).context("write the clock file")?;
+        std::fs::rename(&unfinished, file).context("rename the clock file")
     }
 
     /// Starts the node's process, unless it is running.
@@ -110,7 +110,7 @@ impl Node {
             return Ok(());
         }
         let log =
-            File::options().create(true).append(true).open(&self.log).context("open its log")?;
+            File::options().create(true).append(true).open(&self.log).context("open the log")?;
         let mut words = self.through.clone();
         if let Some(files) = self.files_max {
             words.extend(["prlimit".to_owned(), format!("--nofile={files}")]);
@@ -125,14 +125,14 @@ impl Node {
         if self.binary != self.tested && !allows_plain_http(&self.binary) {
             command.env_remove(ALLOW_PLAIN_HTTP);
         }
-        command.stdout(log.try_clone().context("open its log twice")?).stderr(log);
+        command.stdout(log.try_clone().context("duplicate the log handle")?).stderr(log);
         let child = command.spawn().with_context(|| format!("start {}", self.binary.display()))?;
         self.child = Some(child);
         self.wanted = true;
         Ok(())
     }
 
-    /// Returns the process id while the node runs.
+    /// Returns the PID if the node is running.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
@@ -142,7 +142,7 @@ impl Node {
     pub fn signal(&self, signal: Signal) {
         let pid = self.pid().and_then(|pid| i32::try_from(pid).ok()).and_then(Pid::from_raw);
         if let Some(pid) = pid {
-            // Signalling a process that has just ended fails, which is harmless.
+            // Signaling a process that has just exited fails, which is harmless.
             kill_process(pid, signal).ok();
         }
     }
@@ -155,17 +155,17 @@ impl Node {
         }
     }
 
-    /// Returns the exit status of a process that has ended by itself, once.
+    /// Returns the exit status if the process has exited on its own. Each exit is reported only once.
     pub fn ended(&mut self) -> Option<ExitStatus> {
         let status = self.child.as_mut()?.try_wait().ok()??;
         self.child = None;
         Some(status)
     }
 
-    /// The power cut of this node alone.
+    /// Simulates a power cut on this node only.
     ///
     /// # Errors
-    /// The disk can't be cut or doesn't come back.
+    /// The file system can't be shut down or remounted.
     pub fn lose_power(&mut self) -> Result<()> {
         self.signal(Signal::STOP);
         self.disk.cut()?;
@@ -174,7 +174,7 @@ impl Node {
         self.disk.mount()
     }
 
-    /// Returns the last line of the node's log that explains an exit.
+    /// Returns the last nonempty line of the node's log, to explain an exit.
     #[must_use]
     pub fn last_words(&self) -> String {
         let text = std::fs::read_to_string(&self.log).unwrap_or_default();
@@ -183,7 +183,7 @@ impl Node {
 }
 
 /// Whether a build has the setting that allows plain HTTP. Older builds always allow plain HTTP,
-/// and refuse unknown settings.
+/// and reject unknown settings.
 fn allows_plain_http(build: &Path) -> bool {
     let mut check = Command::new(build);
     check.args(["config", "check"]).env_clear().env(ALLOW_PLAIN_HTTP, "true");

@@ -1,13 +1,13 @@
-//! Waiting for a condition.
+//! Polls for a condition with a timeout.
 
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-/// Tries until it works or time is up, with a pause between two attempts.
+/// Retries until an attempt succeeds or `limit` elapses, with a pause between attempts.
 ///
 /// # Errors
-/// The last failure, and how long was waited.
+/// The last error, annotated with the time spent waiting.
 pub fn until<T>(
     limit: Duration,
     pause: Duration,

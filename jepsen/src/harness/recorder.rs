@@ -1,4 +1,4 @@
-//! Writes each event at once, so that the history survives a crash of the harness.
+//! Writes each event as it occurs, so that the history survives a crash of the harness.
 
 use std::io::Write;
 use std::path::Path;
@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 
 use crate::history::{Event, Kind, What};
 
-/// Where events go. Cheap to clone.
+/// A handle for recording events. Cheap to clone.
 #[derive(Clone)]
 pub struct Recorder {
     began: Instant,
@@ -22,13 +22,13 @@ struct Inner {
 }
 
 impl Recorder {
-    /// Begins a history.
+    /// Starts a new history.
     ///
     /// # Errors
-    /// The file can't be made.
+    /// The file can't be created.
     pub fn begin(path: &Path) -> Result<Self> {
         let file =
-            std::fs::File::create(path).with_context(|| format!("make {}", path.display()))?;
+            std::fs::File::create(path).with_context(|| format!("create {}", path.display()))?;
         let inner = Inner { events: Vec::new(), file: std::io::BufWriter::new(file) };
         Ok(Self { began: Instant::now(), inner: Arc::new(Mutex::new(inner)) })
     }
@@ -39,13 +39,13 @@ impl Recorder {
         u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// Notes an event, with the time at which it is noted.
+    /// Records an event with the current time.
     pub fn note(&self, process: &str, kind: Kind, what: What) {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
-        // The time is taken under the lock: the history is in the order of time.
+        // The timestamp is taken under the lock, so that the history is in chronological order.
         let (index, time) = (inner.events.len() as u64, self.now());
         let event = Event { index, time, kind, process: process.to_owned(), what };
-        // An event that can't be written to the file is still judged from memory.
+        // An event that can't be written to the file is still checked from memory.
         if serde_json::to_writer(&mut inner.file, &event).is_ok() {
             inner.file.write_all(b"\n").ok();
         }
@@ -57,18 +57,18 @@ impl Recorder {
         self.note(process, Kind::Info, what);
     }
 
-    /// Looks at everything so far.
+    /// Calls `look` with all events recorded so far.
     pub fn look<T>(&self, look: impl FnOnce(&[Event]) -> T) -> T {
         look(&self.inner.lock().unwrap_or_else(PoisonError::into_inner).events)
     }
 
-    /// Ends the history and returns it.
+    /// Flushes the history and returns it.
     ///
     /// # Errors
-    /// The file can't be finished.
+    /// The file can't be flushed.
     pub fn finish(&self) -> Result<Vec<Event>> {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
-        inner.file.flush().context("finish the history's file")?;
+        inner.file.flush().context("flush the history file")?;
         Ok(std::mem::take(&mut inner.events))
     }
 }

@@ -1,4 +1,4 @@
-//! Looks for secrets in any of the forms in which they would leak.
+//! Scans for secrets in each encoding in which they might leak.
 
 use std::collections::BTreeSet;
 use std::io::Read;
@@ -9,23 +9,23 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use rustix::fs::SeekFrom;
 
-/// Bytes of a secret that are compared: so many can't be there by chance.
+/// Number of a secret's bytes that are compared; enough to rule out a chance match.
 const FORM_BYTES: usize = 16;
-/// Only every so many positions are looked at; every form has a known part at each offset.
+/// Distance between scanned positions. Each encoding is indexed by one fragment per offset within a stride.
 const STRIDE: usize = 8;
-/// Bytes of a part.
+/// Size of an indexed fragment.
 const PART_BYTES: usize = 4;
-/// Bytes of a file that are read at once.
+/// Size of each read from a file.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// A known text that is stored in clear. A search that doesn't find this text is broken.
+/// A known string that is stored in plaintext. A scan that doesn't find it is broken.
 pub const CONTROL: &str = "control-5f0c1a-in-clear";
 
-/// Secrets in all their forms, ready to be looked for.
+/// An index of secrets in all their encodings.
 #[derive(Debug, Default)]
 pub struct Search {
     forms: Vec<(String, [u8; FORM_BYTES])>,
-    /// By hash of a part: forms and the part's offset in them.
+    /// Maps a fragment's hash to the encodings that contain it, and its offset in each.
     parts: Vec<Vec<(u16, u8)>>,
 }
 
@@ -66,7 +66,7 @@ impl Search {
         }
     }
 
-    /// Names the secrets found in some bytes; the empty name is [`CONTROL`].
+    /// Returns the names of the secrets found in `bytes`; the empty name is [`CONTROL`].
     #[must_use]
     pub fn find(&self, bytes: &[u8]) -> BTreeSet<String> {
         let mut found = BTreeSet::new();
@@ -85,7 +85,7 @@ impl Search {
         found
     }
 
-    /// Names the secrets in a frame, including secrets that began in the previous frame.
+    /// Returns the names of the secrets in a frame, including those that started in the previous frame.
     pub fn stream(&self, stream: &mut Stream, frame: &[u8]) -> BTreeSet<String> {
         const HEADERS: usize = 66;
         let payload = frame.get(HEADERS..).unwrap_or_default();
@@ -93,9 +93,9 @@ impl Search {
         stream.0.extend(payload.iter().take(FORM_BYTES));
         found.extend(self.find(&stream.0));
         stream.0 = payload[payload.len().saturating_sub(FORM_BYTES)..].to_vec();
-        // Between nodes, even the control text must not travel in clear.
+        // Between nodes, even the control string must not be sent in plaintext.
         if found.remove("") {
-            found.insert("what clients wrote".to_owned());
+            found.insert("client data".to_owned());
         }
         found
     }
@@ -160,7 +160,7 @@ mod tests {
     const SECRET: &[u8] = b"a secret of thirty-two bytes >>>";
 
     #[test]
-    fn a_secret_is_found_in_every_form_and_at_every_offset() {
+    fn secret_is_found_in_every_encoding_and_at_every_offset() {
         let search = Search::new(&[("it", SECRET.to_vec())]);
         let within = |before: &[u8]| [before, SECRET, b"..."].concat();
         for offset in 0..20 {
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_that_lies_across_two_frames_is_found() {
+    fn secret_spanning_two_frames_is_found() {
         let search = Search::new(&[("it", SECRET.to_vec())]);
         let headers = [1; 66];
         for cut in 1..16 {

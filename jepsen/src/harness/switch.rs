@@ -1,8 +1,8 @@
-//! The switch: every frame between two places passes through here, or doesn't.
+//! A software switch that forwards, delays or drops every frame between two network namespaces.
 //!
-//! The kernel's own `netem` is missing on many machines. This switch needs only TAP devices,
-//! changes all links between two frames, and sees the traffic: frames between gateway nodes are
-//! searched for secrets.
+//! The kernel's `netem` is missing on many machines. This switch needs only TAP devices, can change all
+//! links atomically between two frames, and sees the traffic: frames between gateway nodes are scanned for
+//! secrets.
 
 use std::collections::BinaryHeap;
 use std::fs::File;
@@ -16,27 +16,27 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use super::secrets::{Search, Stream};
 use crate::random::Random;
 
-/// Longest frame: the devices' MTU and an Ethernet header.
+/// Maximum frame size: the devices' MTU plus an Ethernet header.
 const FRAME_BYTES_MAX: usize = 9_000 + 18;
-/// Frames that are read from one device before the others get their turn.
+/// Maximum number of consecutive frames read from one device before the others get a turn.
 const FRAMES_IN_A_ROW: usize = 64;
 /// A slow link queues frames for up to this time and drops further frames, as a router does.
 const QUEUE_MAX: Duration = Duration::from_millis(400);
 
-/// What a link does to frames, in one direction.
+/// The faults applied to frames in one direction of a link.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Link {
     /// Whether the link drops every frame.
     pub cut: bool,
     /// The delay of every frame, in microseconds.
     pub delay_us: u64,
-    /// The most random extra delay, in microseconds; lets frames overtake one another.
+    /// Maximum random extra delay, in microseconds. It can reorder frames.
     pub jitter_us: u64,
-    /// How many of a thousand frames are lost.
+    /// Frames dropped, per thousand.
     pub loss: u64,
-    /// How many of a thousand frames arrive twice.
+    /// Frames duplicated, per thousand.
     pub duplicate: u64,
-    /// How many of a thousand frames get a flipped bit.
+    /// Frames with a flipped bit, per thousand.
     pub corrupt: u64,
     /// The link's bandwidth in bytes per second; 0 means unlimited.
     pub rate: u64,
@@ -49,40 +49,40 @@ pub struct Counts {
     pub frames: AtomicU64,
     /// The bytes of all frames that reached the switch.
     pub bytes: AtomicU64,
-    /// Frames that the switch didn't pass on.
+    /// Frames that the switch dropped.
     pub dropped: AtomicU64,
-    /// Bytes between gateway nodes that were searched.
+    /// Bytes scanned in traffic between gateway nodes.
     pub searched: AtomicU64,
-    /// Whether a known text was seen between other places.
+    /// Whether the control string was seen in other traffic.
     pub control: AtomicBool,
 }
 
-/// All links, by the places' positions: from, to.
+/// All links, indexed by source and then by destination namespace.
 pub type Links = Arc<Mutex<Vec<Vec<Link>>>>;
 
-/// What frames are searched for.
+/// The secrets that frames are scanned for.
 pub type Wanted = Arc<Mutex<Arc<Search>>>;
 
-/// What the switch is told at its start.
+/// The switch's configuration and shared state.
 pub struct Switch {
-    /// A device for each place.
+    /// One device per namespace.
     pub devices: Vec<File>,
     /// The links' settings, which faults change while the switch runs.
     pub links: Links,
-    /// The number of gateway nodes, which have the first places. Their traffic is searched for
+    /// The number of gateway nodes, which have the first namespaces. Their traffic is scanned for
     /// secrets.
     pub nodes: usize,
-    /// The secrets to search for, including secrets that are made during the run.
+    /// The secrets to scan for, including those created during the run.
     pub search: Wanted,
     /// The names of the secrets found in frames between gateway nodes.
     pub found: Arc<Mutex<std::collections::BTreeSet<String>>>,
     /// The counters that the switch updates while it runs.
     pub counts: Arc<Counts>,
-    /// Decides on losses and the like.
+    /// The source of randomness for loss, jitter, duplication and corruption.
     pub random: Random,
 }
 
-/// A frame that is under way.
+/// A frame in flight.
 struct Late {
     due: Instant,
     number: u64,
@@ -111,13 +111,13 @@ impl Ord for Late {
 /// The switch's own state of a link, apart from the faults set on the link.
 #[derive(Default)]
 struct Traffic {
-    /// When a slow link will have passed all queued frames.
+    /// When a rate-limited link will have sent all queued frames.
     free: Option<Instant>,
     stream: Stream,
 }
 
 impl Switch {
-    /// Passes frames on for ever.
+    /// Forwards frames indefinitely.
     pub fn run(mut self) {
         let places = self.devices.len();
         let mut traffic: Vec<Vec<Traffic>> =
@@ -158,7 +158,7 @@ impl Switch {
         }
     }
 
-    /// Waits for frames, or until one is due; returns the devices that have some.
+    /// Waits until frames arrive or a queued frame is due. Returns the readable devices.
     fn wait(&self, due: Option<Instant>) -> Vec<usize> {
         let mut polled: Vec<_> =
             self.devices.iter().map(|device| PollFd::new(device, PollFlags::IN)).collect();
@@ -176,7 +176,7 @@ impl Switch {
         ready.map(|(at, _)| at).collect()
     }
 
-    /// When a frame arrives: never, once or twice.
+    /// Returns a frame's arrival times: none if it is dropped, two if it is duplicated.
     fn fate(&mut self, link: &Link, length: usize, free: &mut Option<Instant>) -> Vec<Instant> {
         let now = Instant::now();
         if link.cut || (link.loss > 0 && self.random.below(1_000) < link.loss) {
@@ -207,7 +207,7 @@ impl Switch {
         times
     }
 
-    /// Turns one bit, behind the addresses: checksums must notice.
+    /// Randomly flips one bit after the Ethernet header. Checksums must detect this.
     fn spoil(&mut self, link: &Link, frame: &mut [u8]) {
         const ADDRESSES: u64 = 14;
         if link.corrupt > 0 && self.random.below(1_000) < link.corrupt && frame.len() > 60 {
@@ -229,8 +229,8 @@ impl Switch {
     }
 }
 
-/// Returns the places that get a frame. The last byte of a unicast address is a place's number,
-/// from 1; multicast goes to all.
+/// Returns the namespaces that receive a frame. The last byte of a unicast address is the 1-based number of
+/// the namespace; multicast goes to all.
 fn receivers(frame: &[u8], from: usize, places: usize) -> Vec<usize> {
     match frame {
         [0x02, _, _, _, _, number, ..] => {

@@ -1,4 +1,4 @@
-//! The two requests to the kernel for which there is neither a safe function nor a program.
+//! The two ioctls that have neither a safe wrapper nor a command-line tool.
 
 #![expect(unsafe_code, reason = "ioctl takes a pointer; what it points to is checked here")]
 
@@ -8,7 +8,7 @@ use std::path::Path;
 
 use rustix::ioctl::{Setter, ioctl, opcode};
 
-/// Bytes of an interface's name, the final zero included.
+/// Size of an interface name, including the terminating NUL.
 const NAME_BYTES: usize = 16;
 /// A device that carries whole frames (`IFF_TAP`), without a header of its own (`IFF_NO_PI`).
 const TAP_FLAGS: i16 = 0x0002 | 0x1000;
@@ -23,7 +23,7 @@ struct InterfaceRequest {
     rest: [u8; 22],
 }
 
-/// Makes a TAP device in the network namespace of the calling thread. It lives as long as the file.
+/// Creates a TAP device in the calling thread's network namespace. It exists until the file is closed.
 ///
 /// # Errors
 /// There is no `/dev/net/tun`, it can't be opened, or the name is taken.
@@ -41,7 +41,7 @@ pub fn tap(name: &str) -> io::Result<File> {
     Ok(file)
 }
 
-/// Shuts a file system down without writing anything more: what a power cut is to the kernel.
+/// Shuts down a file system without any further writes, which simulates a power cut.
 ///
 /// # Errors
 /// The mount doesn't exist, or its file system can't be shut down (ext4 and xfs can).

@@ -1,4 +1,4 @@
-//! A webhook receiver that can misbehave in all the ways in which receivers do.
+//! A webhook receiver that can simulate the failure modes of real receivers.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
@@ -26,15 +26,15 @@ pub enum Manner {
     Well,
     /// Closes every connection.
     Out,
-    /// Delays each answer by this many milliseconds.
+    /// Delays each response by this many milliseconds.
     Slow(u64),
-    /// Answers with this status to every second request, and stores nothing then.
+    /// Rejects every second request with this status, without storing the event.
     Refuses(u16),
-    /// Ends every third connection in the middle of its answer, having stored the event.
+    /// Stores every third event, then closes the connection in the middle of the response.
     Resets,
     /// Stores every third event without acknowledging it.
     ForgetsToAnswer,
-    /// Acknowledges every third event twice: the second answer belongs to no request.
+    /// Acknowledges every third event twice; the second response matches no request.
     AnswersTwice,
 }
 
@@ -69,14 +69,14 @@ impl Receiver {
         network.spawn(network.sinks(), "webhook", move || {
             for stream in listener.incoming().flatten() {
                 let server = server.clone();
-                // A thread for each connection: gateways keep a handful.
+                // One thread per connection is enough, because gateways open only a few.
                 std::thread::spawn(move || server.serve(stream));
             }
         })?;
         Ok(receiver)
     }
 
-    /// Where sinks deliver to.
+    /// Returns the URL that sinks deliver to.
     #[must_use]
     pub fn url(&self) -> String {
         format!("http://{}:{PORT}/events", network::address(self.network.sinks()))
@@ -137,14 +137,14 @@ impl Receiver {
                 write(&mut stream, "HTTP/1.1 200 OK\r\ncontent-le")?;
                 return None;
             } else {
-                // Long enough for its answer to be missed, short enough for the run to go on.
+                // Long enough for the sender to miss the response, short enough for the run to continue.
                 std::thread::sleep(Duration::from_secs(1));
                 return None;
             }
         }
     }
 
-    /// Notes a delivery before it is acknowledged: a cursor may follow at once.
+    /// Records a delivery before it is acknowledged, because the cursor may advance immediately afterward.
     fn store(&self, headers: &[(String, String)], body: &[u8], peer: IpAddr, answered: bool) {
         let header = |name: &str| {
             headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
@@ -193,10 +193,10 @@ pub fn content_hash(content: &Value) -> String {
     hex::encode(&Sha256::digest(content.to_string())[..12])
 }
 
-/// Reads an event as sinks get it.
+/// Parses an event as it is delivered to sinks.
 ///
 /// # Errors
-/// The body isn't JSON with the promised fields.
+/// The body isn't JSON with the required fields.
 pub fn delivery(body: &[u8]) -> Result<Delivery> {
     let event: Value = serde_json::from_slice(body).context("read an event")?;
     let text = |field: &str| event[field].as_str().map(str::to_owned).context(field.to_owned());

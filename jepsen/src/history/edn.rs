@@ -1,11 +1,11 @@
-//! Jepsen's own form of a history, so that its tools can be asked for a second opinion.
+//! Jepsen's native history format, so that its tools can check a history independently.
 //!
 //! ```clojure
 //! {:index 12, :time 481220417, :type :invoke, :process 3, :f :write, :value {:key "r-1", …}}
 //! ```
 //!
-//! Jepsen numbers processes, and a process whose operation ended with `:info` never acts again: from
-//! then on the client is another process.
+//! Jepsen numbers its processes, and never reuses a process whose operation completed with `:info`. The
+//! client continues under a new process number.
 
 use std::collections::HashMap;
 
@@ -57,7 +57,7 @@ fn form(value: &Value) -> String {
                 .collect();
             format!("{{{}}}", fields.join(", "))
         }
-        // Numbers, booleans and JSON's text escapes are EDN's.
+        // Numbers, booleans and string escapes are the same in JSON and EDN.
         plain => plain.to_string(),
     }
 }
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_whose_outcome_is_unknown_comes_back_as_another() {
+    fn client_gets_new_process_number_after_unknown_outcome() {
         let event = |index, kind| Event {
             index,
             time: index * 10,

@@ -1,13 +1,13 @@
-//! What happened, in the order in which the harness saw it.
+//! The history of a run: all events, in the order in which the harness observed them.
 //!
 //! ```text
 //!   {"index":12,"time":481220417,"type":"invoke","process":"client-3","f":"write","value":{…}}
 //!   {"index":15,"time":483007102,"type":"ok","process":"client-3","f":"write","value":{…,"log":371}}
 //! ```
 //!
-//! As in Jepsen an operation is an `invoke` and, later, one of three completions by the same process: `ok`
-//! (it happened), `fail` (it didn't), `info` (nobody knows; it may still happen). Everything that checkers
-//! need is in here, so a stored history can be judged again by another build, or by other people's tools.
+//! As in Jepsen, an operation is an `invoke` followed by one of three completions from the same process:
+//! `ok` (it took effect), `fail` (it didn't) or `info` (unknown; it may still take effect). The history holds
+//! everything that the checkers need, so another build or a third-party tool can recheck a stored history.
 
 mod edn;
 mod observed;
@@ -29,11 +29,11 @@ pub use pairs::{Operation, Outcome, operations};
 /// One line of a history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {
-    /// The event's place in the history, from 0.
+    /// The event's 0-based position in the history.
     pub index: u64,
     /// Nanoseconds since the run began.
     pub time: u64,
-    /// Whether an operation begins, or how it ended.
+    /// Whether this is an invocation, or which kind of completion.
     #[serde(rename = "type")]
     pub kind: Kind,
     /// The client or watcher that recorded the event.
@@ -43,17 +43,17 @@ pub struct Event {
     pub what: What,
 }
 
-/// Whether an operation begins, or how it ended.
+/// Whether an event is an invocation, or which kind of completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// The operation begins.
+    /// The operation was invoked.
     Invoke,
     /// The operation took effect.
     Ok,
-    /// The operation had no effect, and never will have.
+    /// The operation had no effect, and never will.
     Fail,
-    /// The outcome is unknown. Mere observations are `info` too.
+    /// The outcome is unknown. Observations are also `info`.
     Info,
 }
 
@@ -61,59 +61,59 @@ pub enum Kind {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "f", content = "value", rename_all = "kebab-case")]
 pub enum What {
-    /// A register comes into being.
+    /// Creates a register.
     Create(Change),
-    /// A register gets another value.
+    /// Overwrites a register's value.
     Write(Change),
-    /// A register gets another value if its revision is unchanged since the read.
+    /// Overwrites a register's value if its revision is unchanged since the read.
     Cas(Change),
-    /// A register is deleted.
+    /// Deletes a register.
     Delete(Change),
     /// A linearizable read.
     Read(Seen),
-    /// A read that may be old, but never wrong.
+    /// A read that may be stale, but must be correct for its index.
     StaleRead(Seen),
-    /// A part of a tenant was made, looked for, or (the tenant itself) deleted.
+    /// A tenant or one of its records was created or read, or the tenant was deleted.
     Entity(EntitySeen),
-    /// A device asked to be enrolled.
+    /// A device requested enrollment.
     Enroll(Enrollment),
-    /// A sink got an event.
+    /// A sink received an event.
     Delivery(Delivery),
-    /// How far a sink has got, as the gateway says.
+    /// A sink's cursor, as reported by the gateway.
     Cursor(CursorSeen),
     /// What a mesh node wrote into one document.
     Written(Written),
     /// A latest-only document at the end, on its device and in the API.
     Content(ContentSeen),
-    /// What a node says of a member.
+    /// A member's status, as reported by a node.
     Member(MemberSeen),
     /// Entries of an audit chain.
     Audit(AuditPage),
-    /// Where secrets were looked for.
+    /// The result of a scan for secrets.
     Canary(CanaryScan),
-    /// A process of the product ended, or logged a message that must never appear.
+    /// A gateway process exited, or logged a message that must never appear.
     Process(ProcessSeen),
-    /// A fault was installed, skipped or ended.
+    /// A fault was installed, skipped or removed.
     Fault(FaultSeen),
-    /// The run goes into another phase.
+    /// The run entered a new phase.
     Phase(String),
 }
 
-/// A change of a register.
+/// A change to a register.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
     /// The name of the register that is changed.
     pub key: String,
-    /// The register's new value; a value is written once ever. `None` deletes.
+    /// The register's new value; each value is written only once. `None` deletes the register.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
     /// For `cas`: the value that the client expects in the register.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<String>,
-    /// For `cas`: the revision that the client named.
+    /// For `cas`: the revision that the client expects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected_revision: Option<u64>,
-    /// The request's id, which the audit log repeats.
+    /// The request ID, which also appears in the audit log.
     pub request: String,
     /// The log index at which the change happened.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -128,13 +128,13 @@ pub struct Change {
 pub struct Seen {
     /// The name of the register that is read.
     pub key: String,
-    /// The value that was read; `None` in an `ok`: there is no such register.
+    /// The value that was read. `None` in an `ok` event means that the register doesn't exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
     /// The log index of the register's last change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
-    /// The log index that the answer reflects.
+    /// The log index that the response reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<u64>,
     /// The error, if the operation didn't succeed.
@@ -144,26 +144,26 @@ pub struct Seen {
 
 /// Names of phases.
 pub mod phase {
-    /// Clients work, no faults yet.
+    /// Clients are running, with no faults yet.
     pub const WARM_UP: &str = "warm-up";
-    /// Faults come and go.
+    /// Faults are being installed and removed.
     pub const CHAOS: &str = "chaos";
-    /// Everything is healed; from now on the cluster must make progress.
+    /// All faults are healed; the cluster must make progress from here on.
     pub const HEALED: &str = "healed";
-    /// Writers have ended; sinks must get what is left.
+    /// Writers have stopped; sinks must receive the remaining events.
     pub const DRAIN: &str = "drain";
-    /// Everything arrived and all nodes are equal.
+    /// All events were delivered, and all nodes have the same state.
     pub const DRAINED: &str = "drained";
-    /// The cluster wasn't well in time.
+    /// The cluster didn't recover in time.
     pub const STUCK: &str = "stuck";
-    /// The suite itself could not go on.
+    /// The suite itself failed, and the run was aborted.
     pub const BROKEN_OFF: &str = "broken off";
 }
 
 /// Reads a history.
 ///
 /// # Errors
-/// The file can't be read, or a line isn't an event. A torn last line is that of an interrupted run.
+/// The file can't be read, or a line isn't an event. A torn last line, left by an interrupted run, is ignored.
 pub fn read(path: &Path) -> Result<Vec<Event>> {
     let file = std::fs::File::open(path).with_context(|| format!("open {}", path.display()))?;
     let mut events = Vec::new();
@@ -185,12 +185,12 @@ pub fn read(path: &Path) -> Result<Vec<Event>> {
     Ok(events)
 }
 
-/// Writes a history as Jepsen's tools read it: one map a line.
+/// Writes a history in the format of Jepsen's tools: one map per line.
 ///
 /// # Errors
 /// The file can't be written.
 pub fn write_edn(events: &[Event], path: &Path) -> Result<()> {
-    let file = std::fs::File::create(path).with_context(|| format!("make {}", path.display()))?;
+    let file = std::fs::File::create(path).with_context(|| format!("create {}", path.display()))?;
     let mut out = std::io::BufWriter::new(file);
     for line in edn(events) {
         writeln!(out, "{line}")?;

@@ -1,4 +1,4 @@
-//! What was observed rather than asked for.
+//! Event payloads for observations, as opposed to register operations.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,24 +14,24 @@ pub struct EntitySeen {
     /// Whether the read found the entity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub present: Option<bool>,
-    /// The log index that the answer reflects; missing where it isn't exact.
+    /// The log index that the response reflects; absent if it isn't exact.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<u64>,
-    /// The request's id, which the audit log repeats.
+    /// The request ID, which also appears in the audit log.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub request: String,
 }
 
-/// A device that asks to be enrolled with a token.
+/// A device's request to enroll with a token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Enrollment {
-    /// The token's id.
+    /// The token's ID.
     pub token: String,
     /// How many devices the token admits.
     pub uses_max: usize,
-    /// The device: each has a key of its own.
+    /// The device. Each device has its own key.
     pub device: String,
-    /// What was answered instead of a certificate.
+    /// The error returned instead of a certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
@@ -41,7 +41,7 @@ pub struct Enrollment {
 pub struct Delivery {
     /// The sink at which the event arrived.
     pub sink: String,
-    /// The event's identity.
+    /// The event's ID.
     pub event: String,
     /// The document that the event belongs to.
     pub document: String,
@@ -49,24 +49,24 @@ pub struct Delivery {
     pub kind: String,
     /// The change's hash.
     pub change: String,
-    /// The event's position in the organisation's journal.
+    /// The event's position in the organization's journal.
     pub sequence: u64,
-    /// The event's place in the document's own order.
+    /// The event's sequence number within its document.
     pub document_sequence: u64,
     /// Hash of the delivered bytes.
     pub body: String,
     /// Hash of a snapshot's content.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<String>,
-    /// The leader's epoch, where the sink is told.
+    /// The leader's epoch, if the sink receives it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<u64>,
-    /// The gateway node that sent the event, where the sink can tell.
+    /// The gateway node that sent the event, if the sink can determine it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub from: String,
-    /// Whether the sender was told that the event arrived.
+    /// Whether the sink acknowledged the event.
     pub acknowledged: bool,
-    /// Whether the event's time is the delivery's: some sinks are read at the end.
+    /// Whether the event was recorded at delivery time. Some sinks are only read back at the end of the run.
     pub live: bool,
 }
 
@@ -75,14 +75,14 @@ pub struct Delivery {
 pub struct CursorSeen {
     /// The sink whose cursor was read.
     pub sink: String,
-    /// Every event up to here is acknowledged.
+    /// Every event up to this sequence number is acknowledged.
     pub acknowledged: u64,
-    /// Ranges above that are acknowledged too; both ends included.
+    /// Later ranges that are also acknowledged, with inclusive bounds.
     #[serde(default)]
     pub ahead: Vec<(u64, u64)>,
     /// The epoch that wrote the cursor.
     pub epoch: u64,
-    /// The log index that the answer reflects.
+    /// The log index that the response reflects.
     pub log: u64,
 }
 
@@ -112,10 +112,10 @@ pub struct ContentSeen {
     pub diverged: bool,
 }
 
-/// What a node says of itself.
+/// A node's self-reported status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberSeen {
-    /// The node id that the cluster knows the member by.
+    /// The member's node ID.
     pub node: String,
     /// The node's name, such as `n1`.
     pub name: String,
@@ -130,18 +130,18 @@ pub struct MemberSeen {
     pub state: Option<String>,
 }
 
-/// Entries of an audit chain as one node has them, oldest first.
+/// One node's copy of an audit chain, oldest entry first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditPage {
-    /// The organisation; empty for the cluster's own chain.
+    /// The organization; empty for the cluster's own chain.
     pub chain: String,
-    /// The node that was asked.
+    /// The node that was queried.
     pub node: String,
-    /// All entries from the first on.
+    /// All entries, starting with the first.
     pub entries: Vec<AuditEntry>,
 }
 
-/// An entry of an audit chain, as the API shows it.
+/// An entry of an audit chain, as returned by the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditEntry {
     /// Position in the chain.
@@ -154,53 +154,53 @@ pub struct AuditEntry {
     pub actor: AuditActor,
     /// What was done or attempted.
     pub action: String,
-    /// The action as the hash covers it; older builds don't say.
+    /// The action's number, which is what the hash covers. Older builds don't return it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action_number: Option<u64>,
-    /// What changed and why: each with `name`, `value` and perhaps `before`.
+    /// What changed and why. Each item has `name`, `value` and optionally `before`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub details: Vec<std::collections::BTreeMap<String, String>>,
-    /// The resource that the action was aimed at.
+    /// The resource that the action targeted.
     pub target: String,
-    /// `done` or a refusal's code.
+    /// `done`, or the error code of a rejection.
     pub result: String,
-    /// How many refusals the entry counts.
+    /// Number of rejections that the entry represents.
     pub count: u32,
-    /// Hash of the entry before.
+    /// Hash of the previous entry.
     pub previous: String,
-    /// The entry's hash, which the checker computes again.
+    /// The entry's hash, which the checker recomputes.
     pub hash: String,
 }
 
-/// The caller behind an audit entry, as the API shows it.
+/// The caller of an audit entry, as returned by the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditActor {
     /// The name under which the caller was authenticated.
     pub principal: String,
     /// The client's address.
     pub source: String,
-    /// The request's id.
+    /// The request ID.
     pub request_id: String,
     /// How the principal signed in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
 }
 
-/// A place where secrets were looked for.
+/// The result of scanning one location for secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CanaryScan {
-    /// Where: `disk of n1`, `frames between nodes`, `log of n2`.
+    /// The location: `disk of n1`, `frames between nodes`, `log of n2`.
     pub place: String,
-    /// Bytes that were looked at.
+    /// Number of bytes scanned.
     pub bytes: u64,
     /// Secrets that were found, by name.
     pub found: Vec<String>,
-    /// Whether the search found a text known to be there in clear. Otherwise the search proves
-    /// nothing.
+    /// Whether the scan found a control string that is known to be there in plaintext. If not, the scan
+    /// proves nothing.
     pub control: bool,
 }
 
-/// Something that a process of the product did and never should.
+/// An exit or panic of a gateway process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessSeen {
     /// The name of the node whose process misbehaved.
@@ -217,11 +217,11 @@ pub struct ProcessSeen {
 /// (indeterminate).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultSeen {
-    /// Which entry of the schedule.
+    /// The fault's number in the schedule.
     pub number: usize,
-    /// The fault's class, as in the catalogue.
+    /// The fault's class name.
     pub class: String,
-    /// The fault and its targets in words, or why the fault was skipped.
+    /// A description of the fault and its targets, or the reason it was skipped.
     pub detail: String,
     /// `begin` or `end`.
     pub step: String,

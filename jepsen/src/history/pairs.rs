@@ -1,15 +1,15 @@
-//! Invocations and their completions, put together.
+//! Pairs invocations with their completions.
 
 use std::collections::HashMap;
 
 use super::{Event, Kind};
 
-/// An operation of a client.
+/// A client operation.
 #[derive(Clone, Copy, Debug)]
 pub struct Operation<'h> {
     /// The event that began the operation.
     pub asked: &'h Event,
-    /// The event that completed the operation; missing where the run ended before.
+    /// The event that completed the operation; absent if the run ended first.
     pub answered: Option<&'h Event>,
 }
 
@@ -25,7 +25,7 @@ pub enum Outcome {
 }
 
 impl Operation<'_> {
-    /// Returns how the operation ended; unknown where no answer came.
+    /// Returns the operation's outcome, which is unknown if no response arrived.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         match self.answered.map(|event| event.kind) {
@@ -41,7 +41,7 @@ impl Operation<'_> {
         self.asked.time
     }
 
-    /// Returns when the operation was certainly over; `u64::MAX` where its outcome is unknown.
+    /// Returns when the operation completed; `u64::MAX` if its outcome is unknown.
     #[must_use]
     pub fn ended(&self) -> u64 {
         match self.outcome() {
@@ -50,14 +50,14 @@ impl Operation<'_> {
         }
     }
 
-    /// The event that tells the most about the operation.
+    /// Returns the completion event, or the invocation if there is none.
     #[must_use]
     pub fn last(&self) -> &Event {
         self.answered.unwrap_or(self.asked)
     }
 }
 
-/// Puts operations together, in the order of their invocations.
+/// Pairs events into operations, in order of invocation.
 #[must_use]
 pub fn operations(events: &[Event]) -> Vec<Operation<'_>> {
     let mut open: HashMap<&str, usize> = HashMap::new();

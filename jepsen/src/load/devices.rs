@@ -1,4 +1,4 @@
-//! Devices that enrol: more than each token is for, at the same time, through different nodes.
+//! An enrollment workload: more devices than a token allows enroll concurrently, through different nodes.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_millis(2_500);
 /// The pause between two tokens.
 const PAUSE: Duration = Duration::from_millis(900);
 
-/// Adds a thread that makes tokens, and lets devices try each.
+/// Adds a thread that creates tokens and has several devices try each one.
 ///
 /// # Errors
 /// A thread can't be spawned.
@@ -84,8 +84,8 @@ fn enroll(
     recorder.note(name, kind, What::Enroll(Enrollment { error: ordered.error, ..asked }));
 }
 
-/// Returns a device's enrolment request: its key, and its signature over the formation and the
-/// time.
+/// Returns a device's enrollment request: its key, and its signature over the formation and the
+/// timestamp.
 fn request(name: &str, seed: [u64; 4], token: &str) -> Value {
     let mut secret = [0; 32];
     for (to, from) in secret.chunks_exact_mut(8).zip(seed) {

@@ -14,7 +14,7 @@ use anyhow::{Context, Result};
 use crate::harness::api::{Answer, Client, Request, Silence};
 use crate::history::Kind;
 
-/// Threads that work until they are told to stop.
+/// A group of worker threads that run until they are stopped.
 #[derive(Default)]
 pub struct Crew {
     running: Arc<AtomicBool>,
@@ -22,13 +22,13 @@ pub struct Crew {
 }
 
 impl Crew {
-    /// A crew without threads.
+    /// Returns an empty group.
     #[must_use]
     pub fn new() -> Self {
         Self { running: Arc::new(AtomicBool::new(true)), threads: Vec::new() }
     }
 
-    /// Starts a thread that repeats its work until the crew stops.
+    /// Spawns a thread that calls `work` repeatedly until the group is stopped.
     ///
     /// # Errors
     /// A thread can't be spawned.
@@ -43,10 +43,10 @@ impl Crew {
         Ok(())
     }
 
-    /// Tells all threads to stop, and waits for them.
+    /// Signals all threads to stop, and joins them.
     ///
     /// # Errors
-    /// A thread panicked: a bug of the suite.
+    /// A thread panicked, which is a bug in the suite.
     pub fn stop(self) -> Result<()> {
         self.running.store(false, Ordering::Relaxed);
         for thread in self.threads {

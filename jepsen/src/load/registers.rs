@@ -1,8 +1,8 @@
 //! Clients that read and write registers through all nodes.
 //!
-//! A register is an organisation's display name, shared by a few clients. The clients move to a new
-//! register after some hundred operations or a few unknown outcomes, because the search for an
-//! order grows exponentially with both.
+//! A register is an organization's display name, shared by a few clients. The clients move to a new
+//! register after a few hundred operations or a few unknown outcomes, because the linearizability search
+//! grows exponentially with both.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -18,24 +18,24 @@ use crate::harness::recorder::Recorder;
 use crate::history::{Change, Kind, Seen, What};
 use crate::random::Random;
 
-/// Clients that share a register.
+/// Number of clients that share a register.
 const CLIENTS_PER_REGISTER: usize = 4;
-/// Operations on one register before the next takes its place.
+/// Maximum number of operations on a register before it is replaced.
 const OPERATIONS_MAX: u64 = 300;
-/// Operations of unknown outcome on one register before the next takes its place.
+/// Maximum number of unknown outcomes on a register before it is replaced.
 const UNKNOWN_MAX: u64 = 6;
-/// How long a client waits for an answer.
+/// The request timeout of regular clients.
 const PATIENCE: Duration = Duration::from_millis(2_500);
-/// The timeout of impatient clients. They see the majority recover while other clients still wait
-/// for a node that was cut off.
+/// The request timeout of short-timeout clients. They see the majority recover while other clients are
+/// still waiting for a partitioned node.
 const HURRY: Duration = Duration::from_millis(400);
-/// One in this many clients is impatient. Impatient clients have their own registers, which soon
+/// One in this many clients uses the short timeout. These clients have their own registers, which soon
 /// reach `UNKNOWN_MAX`.
 const HURRIED_OF: usize = 4;
 /// How long a client backs off after a failure.
 const BREATH_MS: u64 = 60;
 
-/// The register that some clients share at the moment.
+/// The register that a group of clients currently shares.
 #[derive(Default)]
 struct Shared {
     key: String,
@@ -44,7 +44,7 @@ struct Shared {
     unknown: u64,
 }
 
-/// A client that makes one register operation after another, and records each.
+/// A client that performs register operations sequentially, and records each one.
 struct Worker {
     name: String,
     home: Place,
@@ -57,12 +57,12 @@ struct Worker {
     pause_ms: u64,
     /// The client's last read, with the revision that the next compare-and-set expects.
     known: Option<(String, String, u64)>,
-    /// Whether the register was missing when it was looked for last.
+    /// Whether the register was missing at the last access.
     missing: bool,
     sent: u64,
 }
 
-/// Adds clients to a crew. `pause_ms` lies between two operations of each.
+/// Adds clients to a worker group. Each client pauses for about `pause_ms` between operations.
 ///
 /// # Errors
 /// A thread can't be spawned.

@@ -13,7 +13,7 @@ use crate::harness::recorder::Recorder;
 use crate::history::{EntitySeen, Kind, What};
 use crate::random::Random;
 
-/// How long a client waits for an answer.
+/// The request timeout.
 const PATIENCE: Duration = Duration::from_millis(2_500);
 /// The pause between two reads of a client.
 const PAUSE: Duration = Duration::from_millis(25);
@@ -87,7 +87,7 @@ struct Maker {
 }
 
 impl Maker {
-    /// The life of one tenant.
+    /// Creates one tenant with its records, then deletes it.
     fn live(&mut self) {
         self.number += 1;
         let tenant = format!("t{}", self.number);
@@ -125,7 +125,7 @@ impl Maker {
         self.things.lock().unwrap_or_else(PoisonError::into_inner).push(thing);
     }
 
-    /// Sends a request once, and returns the answer if the request succeeded.
+    /// Sends a request once, and returns the response body if the request succeeded.
     fn order(
         &mut self,
         tenant: &str,

@@ -1,4 +1,4 @@
-//! Watches members and cursors all the time.
+//! Continuously polls member status and sink cursors.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use crate::harness::cluster::{ADMIN_TOKEN, Cluster, Member};
 use crate::harness::recorder::Recorder;
 use crate::history::{CursorSeen, MemberSeen, What};
 
-/// The pause between two looks at the members.
+/// Interval between polls of the members.
 const MEMBERS_PAUSE: Duration = Duration::from_millis(200);
-/// The pause between two looks at the cursors.
+/// Interval between polls of the cursors.
 const CURSORS_PAUSE: Duration = Duration::from_millis(60);
-/// A node that doesn't answer must not hide the others for long.
+/// The request timeout. An unresponsive node must not delay polling of the others for long.
 const PATIENCE: Duration = Duration::from_millis(1_500);
 
-/// Adds watchers of members and of these sinks, by name and id.
+/// Adds watchers for the members and for the given sinks, which are pairs of name and ID.
 ///
 /// # Errors
 /// A thread can't be spawned.
@@ -60,7 +60,7 @@ pub fn add(
     })
 }
 
-/// Notes what members say of themselves.
+/// Records each member's self-reported status.
 pub fn note(members: &[Member], cluster: &Cluster, recorder: &Recorder) {
     for member in members.iter().filter(|member| member.role != "down") {
         let name = member.place.map_or("?", |place| cluster.network.name(place));
@@ -76,7 +76,7 @@ pub fn note(members: &[Member], cluster: &Cluster, recorder: &Recorder) {
     }
 }
 
-/// Reads a cursor as the API shows it.
+/// Parses a cursor from an API response.
 fn cursor(sink: &str, shown: &Value, log: Option<u64>) -> Option<CursorSeen> {
     Some(CursorSeen {
         sink: sink.to_owned(),

@@ -1,4 +1,4 @@
-//! Faults around the nodes: clocks and sinks.
+//! Faults in the nodes' environment: clocks and sinks.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use super::{Attempt, NotInstalled, World, installed, repeated};
 use crate::harness::webhook::{Manner, Receiver};
 use crate::random::Random;
 
-/// The pause between two jumps of a clock that flickers.
+/// Interval between jumps of a strobing clock.
 const FLICKER: Duration = Duration::from_millis(50);
 
 pub(super) fn clock(world: &World, random: &mut Random) -> Attempt {
@@ -30,7 +30,7 @@ pub(super) fn clock(world: &World, random: &mut Random) -> Attempt {
     }
     set("+1")?;
     let mut ahead = true;
-    let detail = format!("{name}: between 2 s ahead and right, every {} ms", FLICKER.as_millis());
+    let detail = format!("{name}: alternates between +2 s and the correct time every {} ms", FLICKER.as_millis());
     repeated(
         detail,
         FLICKER,
@@ -46,12 +46,12 @@ pub(super) fn sink(world: &World, random: &mut Random) -> Attempt {
     let manner = Receiver::bad_manner(random);
     world.receiver.behave(manner);
     let detail = match manner {
-        Manner::Well => "is well".to_owned(),
+        Manner::Well => "is healthy".to_owned(),
         Manner::Out => "closes every connection".to_owned(),
-        Manner::Slow(ms) => format!("takes {ms} ms"),
-        Manner::Refuses(status) => format!("answers {status} to every second request"),
-        Manner::Resets => "stores, and ends every third answer in its middle".to_owned(),
-        Manner::ForgetsToAnswer => "stores every third event and never says so".to_owned(),
+        Manner::Slow(ms) => format!("delays responses by {ms} ms"),
+        Manner::Refuses(status) => format!("returns {status} for every second request"),
+        Manner::Resets => "stores every third event, then disconnects mid-response".to_owned(),
+        Manner::ForgetsToAnswer => "stores every third event without acknowledging it".to_owned(),
         Manner::AnswersTwice => "acknowledges every third event twice".to_owned(),
     };
     installed(format!("webhook {detail}"), |world| {

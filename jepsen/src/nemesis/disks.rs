@@ -1,4 +1,4 @@
-//! Faults of disks.
+//! Disk faults.
 
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -13,9 +13,9 @@ use crate::harness::patience::until;
 use crate::harness::{cgroup, command};
 use crate::random::Random;
 
-/// How long a node may take to come back as a new member.
+/// Timeout for a node to rejoin as a new member.
 const REPLACE_LIMIT: Duration = Duration::from_secs(60);
-/// How long a node may take to see that its disk was set back.
+/// Timeout for a node to detect that its disk was rolled back.
 const SEEN_LIMIT: Duration = Duration::from_secs(20);
 /// How long a fault waits for its node to sync.
 const SYNC_LIMIT: Duration = Duration::from_secs(4);
@@ -45,13 +45,13 @@ pub(super) fn power_cut(world: &World, lasts: Duration, random: &mut Random) -> 
     })
 }
 
-/// A tracer that injects faults into the syncs of a running process, until the tracer ends.
+/// A tracer that injects faults into a running process's sync calls until it is dropped.
 struct Tracer(Child);
 
 impl Tracer {
     fn attach(pid: u32, inject: &str) -> Result<Self, NotInstalled> {
         if !command::exists("strace") {
-            return Err(NotInstalled::Skipped("there is no strace".to_owned()));
+            return Err(NotInstalled::Skipped("strace is not installed".to_owned()));
         }
         let child = Command::new("strace")
             .args(["-f", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync,fsync", "-e"])
@@ -82,8 +82,8 @@ pub(super) fn power_cut_at_sync(world: &World, lasts: Duration, random: &mut Ran
     let number = random.between(1, 60);
     let before = random.percent(50);
     let mut node = world.cluster.node(place);
-    let pid = node.pid().context("it doesn't run")?;
-    // The process ends before it sees the result; without the call itself nothing was synced.
+    let pid = node.pid().context("the node is not running")?;
+    // The process is killed before it sees the result. If the call itself is skipped, nothing is synced.
     let skip = if before { "retval=0:" } else { "" };
     let tracer = Tracer::attach(pid, &format!("{skip}signal=SIGKILL:when={number}"))?;
     let until = Instant::now() + SYNC_LIMIT;
@@ -128,11 +128,11 @@ pub(super) fn sync_fault(world: &World, lasts: Duration, random: &mut Random) ->
         1 => ("error=ENOSPC:when=1".to_owned(), "one sync fails with ENOSPC".to_owned()),
         _ => {
             let ms = random.between(20, 500);
-            (format!("delay_enter={}", ms * 1_000), format!("every sync takes {ms} ms more"))
+            (format!("delay_enter={}", ms * 1_000), format!("every sync is delayed by {ms} ms"))
         }
     };
     world.cluster.excuse(place, lasts);
-    let pid = world.cluster.node(place).pid().context("it doesn't run")?;
+    let pid = world.cluster.node(place).pid().context("the node is not running")?;
     let tracer = Tracer::attach(pid, &inject)?;
     installed(format!("{}: {what}", world.names(&[place])), move |_| {
         drop(tracer);
@@ -142,19 +142,19 @@ pub(super) fn sync_fault(world: &World, lasts: Duration, random: &mut Random) ->
 
 pub(super) fn slow(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
     if !cgroup::has("blkio") {
-        return Err(NotInstalled::Skipped("there is no control group (v1) for blkio".to_owned()));
+        return Err(NotInstalled::Skipped("no cgroup v1 controller for blkio".to_owned()));
     }
     let place = world.one(random)?;
     let writes = random.between(20, 200);
     let group = world.cluster.group(place);
     let (pid, device) = {
         let node = world.cluster.node(place);
-        (node.pid().context("it doesn't run")?, node.disk.device_number()?)
+        (node.pid().context("the node is not running")?, node.disk.device_number()?)
     };
     world.cluster.excuse(place, lasts);
     let file = "blkio.throttle.write_iops_device";
     group.limit(pid, "blkio", file, &format!("{device} {writes}"))?;
-    let detail = format!("{}: {writes} writes a second", world.names(&[place]));
+    let detail = format!("{}: {writes} writes per second", world.names(&[place]));
     installed(detail, move |_| group.set("blkio", file, &format!("{device} 0")))
 }
 
@@ -225,7 +225,7 @@ pub(super) fn set_back(world: &World, lasts: Duration, random: &mut Random) -> A
                 Err(silence) => bail!("{silence}"),
             }
         })
-        .context("wait until a node sees that its disk was set back")?;
+        .context("wait for the node to detect that its disk was rolled back")?;
         replace(world, place)
     })
 }

@@ -1,4 +1,4 @@
-//! Faults of links.
+//! Network faults.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::harness::network::{Place, between};
 use crate::harness::patience::until;
 use crate::random::Random;
 
-/// A link that flaps is up as long as it is down.
+/// How long a flapping link stays up, and how long it stays down.
 const FLAP: Duration = Duration::from_millis(200);
 
 /// Cuts these links until the end of the fault.
@@ -22,7 +22,7 @@ fn cut(world: &World, detail: String, pairs: Vec<(Place, Place)>) -> Attempt {
     })
 }
 
-/// The nodes apart from one.
+/// Returns all nodes except the given one.
 fn others(world: &World, place: Place) -> Vec<Place> {
     (0..world.cluster.places()).filter(|other| *other != place).collect()
 }
@@ -36,7 +36,7 @@ pub(super) fn partition(world: &World, random: &mut Random) -> Attempt {
     match form {
         "leader" | "one" => {
             let alone = if form == "leader" { world.leader()? } else { nodes[0] };
-            let detail = format!("{} alone", world.names(&[alone]));
+            let detail = format!("{} isolated", world.names(&[alone]));
             cut(world, detail, between(&[alone], &others(world, alone)))
         }
         "halves" => {
@@ -48,7 +48,7 @@ pub(super) fn partition(world: &World, random: &mut Random) -> Attempt {
             let (bridge, rest) = (nodes[0], &nodes[1..]);
             let (left, right) = rest.split_at(rest.len() / 2);
             let detail = format!(
-                "{} | {} meet in {}",
+                "{} | {} bridged by {}",
                 world.names(left),
                 world.names(right),
                 world.names(&[bridge])
@@ -56,7 +56,7 @@ pub(super) fn partition(world: &World, random: &mut Random) -> Attempt {
             cut(world, detail, between(left, right))
         }
         _ => {
-            // Each node reaches its two neighbours, so every node sees a different majority.
+            // Each node reaches its two neighbors, so every node sees a different majority.
             let count = nodes.len();
             let far = |a: usize, b: usize| {
                 !matches!((a + count - b) % count, 0 | 1) && (b + count - a) % count != 1
@@ -73,8 +73,8 @@ pub(super) fn one_way(world: &World, random: &mut Random) -> Attempt {
     let deaf = random.percent(50);
     let pair = |other: Place| if deaf { (other, leader) } else { (leader, other) };
     let pairs = others(world, leader).into_iter().map(pair).collect();
-    let what = if deaf { "hears nobody" } else { "is heard by nobody" };
-    cut(world, format!("{} leads and {what}", world.names(&[leader])), pairs)
+    let what = if deaf { "loses all incoming traffic" } else { "loses all outgoing traffic" };
+    cut(world, format!("leader {} {what}", world.names(&[leader])), pairs)
 }
 
 pub(super) fn flapping(world: &World, random: &mut Random) -> Attempt {
@@ -97,10 +97,11 @@ pub(super) fn flapping(world: &World, random: &mut Random) -> Attempt {
     )
 }
 
-/// Entries that the next leader applies before being cut off, so that there are commits to lose.
+/// Number of entries that the next leader applies before it is isolated, so that there are commits to lose.
 const AT_STAKE: u64 = 20;
 
-/// Only the votes on disk keep the voters from following the deposed leader again.
+/// Isolates the leader, then its successor, and restarts the voters. Only their persisted votes keep them
+/// from following the deposed leader again.
 pub(super) fn majority_shift(world: &World, lasts: Duration) -> Attempt {
     let network = &world.cluster.network;
     let deposed = world.leader()?;
@@ -127,7 +128,7 @@ pub(super) fn majority_shift(world: &World, lasts: Duration) -> Attempt {
     let again: Vec<_> = first.into_iter().filter(|pair| !then.contains(pair)).collect();
     network.change(&again, |link| link.cut = false);
     let detail = format!(
-        "{} alone, then {}, and {} restarted",
+        "{} isolated, then {}, and {} restarted",
         world.names(&[deposed]),
         world.names(&[successor]),
         world.names(&voters)
@@ -143,17 +144,17 @@ fn successor(world: &World, deposed: Place) -> Result<Place> {
     let mut first = None;
     until(TARGET_LIMIT, Duration::from_millis(20), || {
         for place in others(world, deposed) {
-            // A node that doesn't answer is asked again.
+            // An unresponsive node is queried again on the next attempt.
             let members = world.cluster.members_at(place).unwrap_or_default();
             let is_next = |member: &&Member| {
                 member.role == "leader" && member.place.is_some_and(|place| place != deposed)
             };
             let Some(next) = members.iter().find(is_next) else { continue };
             if next.applied >= *first.get_or_insert(next.applied) + AT_STAKE {
-                return next.place.context("it has a place");
+                return next.place.context("the new leader has no network namespace");
             }
         }
-        bail!("nobody else leads and commits")
+        bail!("no other node has become leader and committed entries")
     })
 }
 
@@ -165,16 +166,16 @@ pub(super) fn snapshot_install(world: &World, random: &mut Random) -> Attempt {
         return Err(NotInstalled::Skipped("there is no follower".to_owned()));
     };
     let pairs = between(&[away], &others(world, away));
-    cut(world, format!("{} is away until the log is purged", world.names(&[away])), pairs)
+    cut(world, format!("{} is isolated until the log is purged", world.names(&[away])), pairs)
 }
 
 pub(super) fn sink_from_follower(world: &World) -> Attempt {
     let leader = world.leader()?;
     let pairs = between(&[leader], &[world.cluster.network.sinks()]);
-    cut(world, format!("{} leads and reaches no sink", world.names(&[leader])), pairs)
+    cut(world, format!("leader {} can't reach any sink", world.names(&[leader])), pairs)
 }
 
-/// Links of one node with all others, or all links between nodes.
+/// Picks either all links of one node, or all links between gateway nodes.
 fn some_links(world: &World, random: &mut Random) -> Result<(Vec<(Place, Place)>, String)> {
     if random.percent(50) {
         let nodes: Vec<_> = (0..world.cluster.places()).collect();
@@ -199,7 +200,7 @@ pub(super) fn slow(world: &World, random: &mut Random) -> Attempt {
         (link.delay_us, link.jitter_us, link.rate) = (delay * 1_000, jitter * 1_000, rate);
     });
     let detail = match rate {
-        0 => format!("{links}: {delay} ms and up to {jitter} ms more"),
+        0 => format!("{links}: {delay} ms delay and up to {jitter} ms jitter"),
         rate => format!("{links}: {} kB/s", rate / 1_000),
     };
     installed(detail, move |world| {
@@ -226,7 +227,7 @@ pub(super) fn bad(world: &World, random: &mut Random) -> Attempt {
     });
     let percent = |thousandths: u64| thousandths as f64 / 10.0;
     let detail = format!(
-        "{links}: {} % lost, {} % doubled, {} % damaged, out of order by up to {shuffle} ms",
+        "{links}: {} % lost, {} % duplicated, {} % corrupted, reordered by up to {shuffle} ms",
         percent(loss),
         percent(duplicate),
         percent(corrupt)

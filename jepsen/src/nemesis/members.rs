@@ -1,4 +1,4 @@
-//! Members that come and go, and leadership that is handed on.
+//! Membership changes and leadership transfers.
 
 use std::time::Duration;
 
@@ -10,20 +10,20 @@ use crate::harness::cluster::Cluster;
 use crate::harness::network::Place;
 use crate::random::Random;
 
-/// How long an order may take.
+/// Timeout for a request, including retries.
 const ORDER_LIMIT: Duration = Duration::from_secs(15);
-/// How long a node may take to be a voter again.
+/// Timeout for a node to become a voter again.
 const REJOIN_LIMIT: Duration = Duration::from_secs(60);
 /// The pause between two transfers.
 const TRANSFER_PAUSE: Duration = Duration::from_millis(150);
 
-/// Removes a member for good; its machine comes back as a new one. Half of the time the leader dies in the
-/// middle of the change.
+/// Permanently removes a member, whose machine then rejoins as a new member. In clusters of more than three
+/// members, the leader is killed during the change half of the time.
 pub(super) fn membership(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
     let place = world.one(random)?;
     let members = world.cluster.members(ORDER_LIMIT)?;
     let member = members.iter().find(|member| member.place == Some(place));
-    let id = member.context("it isn't a member")?.id.clone();
+    let id = member.context("the node is not a member")?.id.clone();
     let interrupted = members.len() > 3 && random.percent(50);
     world.cluster.excuse(place, lasts + REJOIN_LIMIT);
     let leader = world.leader()?;
@@ -37,10 +37,10 @@ pub(super) fn membership(world: &World, lasts: Duration, random: &mut Random) ->
         world.cluster.excuse(leader, lasts);
         world.cluster.node(leader).kill();
     }
-    // After a lost answer, the retry reports that the member is gone. Both answers are fine.
-    let answer = order.join().map_err(|_| anyhow::anyhow!("the order panicked"))?;
-    let how = if answer.is_ok() { "removed" } else { "removed, and nobody said so" };
-    let also = if interrupted { ", the leader died meanwhile" } else { "" };
+    // After a lost response, the retry reports that the member is already gone. Either result is fine.
+    let answer = order.join().map_err(|_| anyhow::anyhow!("the request thread panicked"))?;
+    let how = if answer.is_ok() { "removed" } else { "removed without confirmation" };
+    let also = if interrupted { ", leader killed during the change" } else { "" };
     installed(format!("{} {how}{also}", world.names(&[place])), move |world| rejoin(world, place))
 }
 
@@ -49,7 +49,7 @@ fn rejoin(world: &World, place: Place) -> Result<()> {
     world.cluster.replace(place, REJOIN_LIMIT)
 }
 
-/// Hands leadership on again and again, to the closest voter or to a named one.
+/// Transfers leadership repeatedly, either to the most up-to-date voter or to a named one.
 pub(super) fn transfer_storm() -> Attempt {
     let mut turn = 0;
     repeated(
@@ -67,7 +67,7 @@ pub(super) fn transfer_storm() -> Attempt {
                 headers: &[],
                 body: Some(&body),
             };
-            // A refused transfer is expected during the storm.
+            // Rejected transfers are expected during the storm.
             Cluster::client(turn % world.cluster.places()).send(&request).ok();
             Ok(())
         },

@@ -1,12 +1,12 @@
 //! Faults: their classes, and how each is installed and removed.
 //!
 //! ```text
-//!   seed ─► schedule ─┬─ lane "nodes": one after the other, each bounded so that the cluster can recover
+//!   seed ─► schedule ─┬─ lane "nodes": sequential, each bounded so that the cluster can recover
 //!                     └─ lane "around": links, clocks and sinks; overlaps with the first
 //! ```
 //!
-//! A fault is *installed*, *skipped* with the reason, or *indeterminate*. A skipped fault is never
-//! passed over in silence: the run's verdict is `unknown` if the fault was required.
+//! A fault is *installed*, *skipped* with a reason, or *indeterminate*. A skipped fault is never silently
+//! ignored: the run's verdict is `unknown` if the fault was required.
 
 mod around;
 mod disks;
@@ -32,7 +32,7 @@ use crate::random::Random;
 
 pub use schedule::{Planned, Schedule, schedule};
 
-/// Classes of faults, in the order of the catalogue.
+/// Fault classes, in catalog order.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ValueEnum,
 )]
@@ -40,54 +40,54 @@ pub use schedule::{Planned, Schedule, schedule};
 pub enum Class {
     /// SIGKILL to the leader, a follower, a minority or all.
     Kill,
-    /// What isn't synced is gone, on one node, a minority or all.
+    /// One node, a minority or all nodes lose power, and with it all unsynced data.
     PowerCut,
     /// A power cut right before or right after a sync.
     PowerCutAtSync,
-    /// A leader sleeps for longer than its lease, and goes on as if nothing had happened.
+    /// A node is paused for longer than the leader lease, then resumes unaware of the pause.
     Pause,
-    /// Links are cut: around one node, between halves, so that halves meet in one node, in a ring.
+    /// A network partition: one isolated node, two halves, two halves bridged by one node, or a ring.
     Partition,
     /// The leader loses either all incoming or all outgoing traffic.
     OneWay,
-    /// A link that comes and goes.
+    /// A node's links repeatedly go down and come back up.
     Flapping,
-    /// The leader is cut off, then the next one is, and the first meets voters that have just restarted.
+    /// The leader is isolated, then its successor, and the first leader reconnects to freshly restarted voters.
     MajorityShift,
-    /// Delay, jitter, or few bytes a second.
+    /// Delay, jitter, or limited bandwidth.
     SlowLink,
-    /// Frames are lost, doubled, out of order or damaged.
+    /// Frames are dropped, duplicated, reordered or corrupted.
     BadLink,
-    /// Wall clocks jump, flicker, or run at another speed.
+    /// Wall clocks jump, strobe, or run at a different rate.
     Clock,
-    /// No room left.
+    /// The disk runs out of space.
     DiskFull,
-    /// Syncs fail or take long.
+    /// Syncs fail or are slow.
     SyncFault,
-    /// Few writes a second.
+    /// Write IOPS are throttled.
     SlowDisk,
-    /// The file system is read-only of a sudden.
+    /// The file system suddenly becomes read-only.
     ReadOnly,
     /// Bits flip in files of a stopped node.
     BitFlip,
-    /// A disk is lost; its node comes back as a new one.
+    /// A disk is lost, and its node rejoins as a new member.
     Wipe,
     /// A disk is rolled back, as on a restored machine. The node must detect the rollback, and is
     /// replaced.
     SetBack,
-    /// Members go and come, the leader among them, and the current leader may die meanwhile.
+    /// A member, possibly the leader, is removed and rejoins. The leader may be killed during the change.
     Membership,
-    /// Leadership is handed on again and again.
+    /// Leadership is transferred repeatedly.
     TransferStorm,
-    /// All nodes are restarted in turn; with a previous build at hand, through that build.
+    /// All nodes are restarted in turn, by way of the previous build if one is given.
     RollingRestart,
-    /// A node is away until only a snapshot helps it.
+    /// A node is isolated until it needs a snapshot to catch up.
     SnapshotInstall,
-    /// A sink is away, slow, refuses, or forgets to acknowledge what it stored.
+    /// A sink is down, is slow, rejects events, or fails to acknowledge events that it stored.
     Sink,
-    /// The leader can't reach the sinks, others can.
+    /// The leader can't reach the sinks, but the followers can.
     SinkFromFollower,
-    /// Hardly any processor, memory, or files.
+    /// A node is starved of CPU, memory or file descriptors.
     Starve,
 }
 
@@ -98,25 +98,25 @@ impl Class {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// Whether faults of this class may overlap with faults of nodes.
+    /// Whether faults of this class may overlap with node faults.
     #[must_use]
     pub fn is_around(self) -> bool {
         matches!(self, Self::SlowLink | Self::BadLink | Self::Clock | Self::Sink)
     }
 }
 
-/// What faults are done to.
+/// The system that faults are injected into.
 #[derive(Clone)]
 pub struct World {
     /// The gateway nodes, with their disks and network.
     pub cluster: Arc<Cluster>,
     /// The webhook receiver.
     pub receiver: Receiver,
-    /// Where everything is noted.
+    /// Records the history.
     pub recorder: Recorder,
-    /// A build before this one.
+    /// The previous gateway build.
     pub previous: Option<PathBuf>,
-    /// Which form of the fault is wanted, where that isn't left to its seed.
+    /// The variant of the fault to install; `None` lets the seed choose.
     pub variant: Option<String>,
 }
 
@@ -126,7 +126,7 @@ type Undo = Box<dyn FnOnce(&World) -> Result<()> + Send>;
 /// An installed fault, with the action that removes it.
 struct Installed {
     detail: String,
-    /// What is done again and again while the fault lasts, and the time between.
+    /// An action that is repeated while the fault is active, and its interval.
     during: Option<(Duration, Work)>,
     undo: Undo,
 }
@@ -135,7 +135,7 @@ struct Installed {
 enum NotInstalled {
     /// The fault isn't available, and nothing was done.
     Skipped(String),
-    /// Something went wrong half-way.
+    /// Installation failed partway through.
     Indeterminate(anyhow::Error),
 }
 
@@ -164,7 +164,7 @@ fn repeated(
     Ok(Installed { detail: detail.into(), during, undo: Box::new(undo) })
 }
 
-/// How long a fault may wait for a leader to be its target.
+/// How long a fault waits for a leader to target.
 const TARGET_LIMIT: Duration = Duration::from_secs(8);
 
 /// Runs one lane of a schedule. Each fault begins when due, or when the previous fault is over.
@@ -172,7 +172,7 @@ const TARGET_LIMIT: Duration = Duration::from_secs(8);
 pub fn run(world: &World, lane: &[Planned], began: Instant, length: Duration) {
     for planned in lane {
         if began.elapsed() > length {
-            let reason = "those before it took too long".to_owned();
+            let reason = "earlier faults took too long".to_owned();
             note(world, planned, Kind::Fail, "begin", reason);
             continue;
         }
@@ -204,7 +204,7 @@ fn one(world: &World, planned: &Planned) {
     note(Kind::Ok, "begin", detail.clone());
     let until = Instant::now() + lasts;
     while let Some((every, work)) = during.as_mut().filter(|_| Instant::now() < until) {
-        // One failed repetition doesn't end the fault.
+        // One failed iteration doesn't end the fault.
         work(world).ok();
         std::thread::sleep((*every).min(until.saturating_duration_since(Instant::now())));
     }
@@ -250,7 +250,7 @@ impl World {
         self.cluster.leader(TARGET_LIMIT)
     }
 
-    /// Places whose nodes are meant to run, in a random order.
+    /// Returns the nodes that should be running, in random order.
     fn nodes(&self, random: &mut Random) -> Vec<Place> {
         let mut places: Vec<_> =
             (0..self.cluster.places()).filter(|place| self.cluster.node(*place).wanted).collect();
@@ -296,7 +296,7 @@ impl World {
         names.join(" ")
     }
 
-    /// Removes all remaining faults of links, clocks and sinks, and resumes or restarts the nodes.
+    /// Removes all remaining network, clock and sink faults, and resumes or restarts the nodes.
     pub fn heal(&self) {
         self.cluster.network.heal();
         self.receiver.behave(crate::harness::webhook::Manner::Well);
@@ -308,7 +308,7 @@ impl World {
             node.disk.free();
             node.set_clock("+0").ok();
             if node.wanted {
-                // The supervisor tries again.
+                // If this fails, the supervisor retries.
                 node.start().ok();
             }
         }

@@ -1,4 +1,4 @@
-//! Faults of processes: killed, asleep, restarted, starved.
+//! Process faults: kill, pause, restart and resource starvation.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -13,9 +13,9 @@ use crate::harness::network::Place;
 use crate::harness::patience::until;
 use crate::random::Random;
 
-/// How long a restarted node may take to be ready.
+/// Timeout for a restarted node to become ready.
 const READY_LIMIT: Duration = Duration::from_secs(20);
-/// How long a node may take to drain.
+/// Timeout for a node to drain.
 const STOP_LIMIT: Duration = Duration::from_secs(15);
 
 pub(super) fn kill(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
@@ -43,7 +43,7 @@ pub(super) fn pause(world: &World, lasts: Duration, random: &mut Random) -> Atte
         });
     }
     let group = world.cluster.group(place);
-    let pid = world.cluster.node(place).pid().context("it doesn't run")?;
+    let pid = world.cluster.node(place).pid().context("the node is not running")?;
     group.freeze(pid)?;
     installed(name, move |_| group.thaw())
 }
@@ -66,7 +66,7 @@ pub(super) fn rolling_restart(world: &World, lasts: Duration) -> Attempt {
     })
 }
 
-/// Stops a node as an operator does, and waits until it is ready again.
+/// Restarts a node gracefully, as an operator would, and waits until it is ready again.
 fn restart(world: &World, place: Place, build: &Path) -> anyhow::Result<()> {
     let until = Instant::now() + STOP_LIMIT;
     {
@@ -84,7 +84,7 @@ fn restart(world: &World, place: Place, build: &Path) -> anyhow::Result<()> {
     ready(world, place)
 }
 
-/// Waits until a node says that it can serve.
+/// Waits until a node reports that it is ready.
 pub(super) fn ready(world: &World, place: Place) -> anyhow::Result<()> {
     let ready = until(READY_LIMIT, Duration::from_millis(50), || {
         match Cluster::client(place).get("/readyz") {
@@ -101,12 +101,12 @@ pub(super) fn starve(world: &World, lasts: Duration, random: &mut Random) -> Att
     let name = world.names(&[place]);
     let what = *random.one(&["cpu", "memory", "files"]);
     if what != "files" && !cgroup::has(what) {
-        return Err(NotInstalled::Skipped(format!("there is no control group (v1) for {what}")));
+        return Err(NotInstalled::Skipped(format!("no cgroup v1 controller for {what}")));
     }
     world.cluster.excuse(place, lasts);
     if what == "files" {
-        // Too few file descriptors to open the database. The node must say so and end, and start
-        // once the limit is lifted.
+        // Too few file descriptors to open the database. The node must log the error and exit, and must
+        // start once the limit is lifted.
         let files = random.between(16, 80);
         restart_with_files(world, place, Some(files))?;
         return installed(format!("{name}: {files} files"), move |world| {
@@ -114,12 +114,12 @@ pub(super) fn starve(world: &World, lasts: Duration, random: &mut Random) -> Att
         });
     }
     let group = world.cluster.group(place);
-    let pid = world.cluster.node(place).pid().context("it doesn't run")?;
+    let pid = world.cluster.node(place).pid().context("the node is not running")?;
     if what == "cpu" {
         let percent = random.between(5, 20);
         let quota = (percent * 1_000).to_string();
         group.limit(pid, "cpu", "cpu.cfs_quota_us", &quota)?;
-        return installed(format!("{name}: {percent} % of a processor"), move |_| {
+        return installed(format!("{name}: {percent} % of a CPU"), move |_| {
             group.set("cpu", "cpu.cfs_quota_us", "-1")
         });
     }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Class;
 use crate::random::Random;
 
-/// A fault that is to come.
+/// A scheduled fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Planned {
     /// The fault's number in the schedule.
@@ -15,8 +15,8 @@ pub struct Planned {
     /// The fault's variant; `None` lets `seed` choose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub variant: Option<String>,
-    /// When the fault begins, milliseconds after the warm-up. Faults of one lane never overlap: a
-    /// late one waits.
+    /// When the fault starts, in milliseconds after the warm-up. Faults in one lane never overlap: a fault
+    /// waits for the previous one to finish.
     pub at_ms: u64,
     /// How long the fault stays installed.
     pub lasts_ms: u64,
@@ -36,14 +36,14 @@ impl Planned {
 /// All faults of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Schedule {
-    /// Faults of nodes, one after the other.
+    /// Node faults, which run sequentially.
     pub nodes: Vec<Planned>,
-    /// Faults of links, clocks and sinks, which may overlap with faults of nodes.
+    /// Network, clock and sink faults, which may overlap with node faults.
     pub around: Vec<Planned>,
 }
 
 impl Schedule {
-    /// Every fault, by its beginning.
+    /// Returns all faults, ordered by start time.
     #[must_use]
     pub fn all(&self) -> Vec<&Planned> {
         let mut all: Vec<_> = self.nodes.iter().chain(&self.around).collect();
@@ -51,7 +51,7 @@ impl Schedule {
         all
     }
 
-    /// Returns the schedule without the faults that `keep` refuses.
+    /// Returns the schedule with only the faults for which `keep` returns `true`.
     #[must_use]
     pub fn only(&self, keep: impl Fn(&Planned) -> bool) -> Self {
         let some =
@@ -66,7 +66,7 @@ const RECOVERY_MS: u64 = 2_500;
 /// A snapshot is needed only after the log has been purged.
 const AWAY_MS: u64 = 9_000;
 
-/// Makes a schedule of these classes that fills some time. Each class comes once before any comes twice.
+/// Generates a schedule of these classes that fills `length_ms`. Each class occurs once before any repeats.
 #[must_use]
 pub fn schedule(classes: &[Class], length_ms: u64, random: &mut Random) -> Schedule {
     let mut schedule = Schedule::default();
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_gives_one_schedule_in_which_every_class_comes() {
+    fn schedule_is_deterministic_and_includes_every_class() {
         let make = |seed| schedule(Class::value_variants(), 300_000, &mut Random::seeded(seed));
         let one = make(7);
         assert_eq!(one, make(7));

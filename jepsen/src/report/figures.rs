@@ -1,4 +1,4 @@
-//! Figures of a run: throughput, latency, and how long no client was served.
+//! Statistics of a run: throughput, latency and periods of unavailability.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -8,50 +8,50 @@ use crate::history::{Event, Kind, Operation, Outcome, What, operations, phase};
 
 const SECOND: u64 = 1_000_000_000;
 const MILLISECOND: u64 = 1_000_000;
-/// A fault's effect on writes may outlast it for so long.
+/// How long a fault may continue to affect writes after it is removed.
 const AFTERMATH: u64 = 2 * SECOND;
 
-/// Figures of a run.
+/// Statistics of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Figures {
     /// The run's length in seconds, without setup and checking.
     pub length_s: f64,
-    /// Operations of clients that were done, or answered as the state demands.
+    /// Client operations that succeeded, or were correctly rejected because of the current state.
     pub done: u64,
-    /// Operations that were refused for want of a leader or of room, or never sent.
+    /// Operations that were rejected for lack of a leader or of capacity, or were never sent.
     pub refused: u64,
-    /// Operations of unknown outcome.
+    /// Operations with an unknown outcome.
     pub unknown: u64,
     /// How many of the operations were acknowledged changes.
     pub changes: u64,
-    /// Events that sinks got for the first time.
+    /// Events that sinks received for the first time.
     pub delivered: u64,
-    /// Deliveries of an event that the sink already had.
+    /// Duplicate deliveries.
     pub repeated: u64,
-    /// The figures of each second of the run.
+    /// Statistics for each second of the run.
     pub seconds: Vec<Second>,
-    /// Faults in the order of their beginning.
+    /// Faults, ordered by start time.
     pub faults: Vec<Fault>,
     /// The leaders over time, as the watcher saw them.
     pub leaders: Vec<Led>,
-    /// Phases and when they began, seconds.
+    /// Phases and their start times, in seconds.
     pub phases: Vec<(String, f64)>,
 }
 
-/// One second of clients' operations and of deliveries.
+/// Client operations and deliveries in one second.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Second {
-    /// Operations that were done, or answered as the state demands.
+    /// Operations that succeeded, or were correctly rejected because of the current state.
     pub done: u64,
-    /// Refused or not sent.
+    /// Operations that were otherwise rejected, or were never sent.
     pub refused: u64,
-    /// Operations of unknown outcome, counted in the second in which they were sent.
+    /// Operations with an unknown outcome, counted in the second in which they were sent.
     pub unknown: u64,
-    /// The median latency of the operations that were done, in milliseconds.
+    /// The median latency of successful operations, in milliseconds.
     pub p50_ms: f64,
-    /// The 99th percentile latency of the operations that were done, in milliseconds.
+    /// The 99th percentile latency of successful operations, in milliseconds.
     pub p99_ms: f64,
-    /// Events at live sinks.
+    /// Events received by live sinks.
     pub delivered: u64,
 }
 
@@ -66,19 +66,19 @@ pub struct Fault {
     pub detail: String,
     /// `installed`, `skipped` or `indeterminate`.
     pub outcome: String,
-    /// When the fault began, seconds.
+    /// When the fault started, in seconds.
     pub began_s: f64,
-    /// When the fault was taken out.
+    /// When the fault was removed, in seconds.
     pub ended_s: f64,
-    /// The longest time without an acknowledged change that began while the fault was installed,
+    /// The longest interval without an acknowledged change that started while the fault was active, in
     /// milliseconds.
     pub silence_ms: f64,
 }
 
-/// A stretch in which a node led.
+/// A period during which a node was the leader.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Led {
-    /// The name of the node that led.
+    /// The leader's name.
     pub name: String,
     /// The Raft term of this leadership.
     pub term: u64,
@@ -93,7 +93,7 @@ fn seconds(time: u64) -> f64 {
 }
 
 impl Figures {
-    /// Computes the figures from a history.
+    /// Computes the statistics from a history.
     #[must_use]
     pub fn of(events: &[Event]) -> Self {
         let end = |event: &&Event| matches!(&event.what, What::Phase(name) if name == phase::DRAINED || name.starts_with(phase::STUCK));
@@ -217,13 +217,13 @@ impl Figures {
                 fault.silence_ms = (silence / 1_000) as f64 / 1_000.0;
                 if event.kind != Kind::Ok {
                     fault.outcome = "indeterminate".to_owned();
-                    fault.detail = format!("{}; taking it out: {}", fault.detail, seen.detail);
+                    fault.detail = format!("{}; failed to remove the fault: {}", fault.detail, seen.detail);
                 }
             }
         }
     }
 
-    /// Returns the percentage of clients' operations that were done.
+    /// Returns the percentage of client operations that were served.
     #[must_use]
     pub fn served_percent(&self) -> f64 {
         let all = self.done + self.refused + self.unknown;
@@ -231,7 +231,7 @@ impl Figures {
     }
 }
 
-/// Whether a refusal is the right answer: another client was faster, or the record doesn't exist.
+/// Whether a rejection is the correct response: another client won a race, or the record doesn't exist.
 fn is_answer(operation: &Operation<'_>) -> bool {
     let error = match &operation.last().what {
         What::Create(change) | What::Write(change) | What::Cas(change) | What::Delete(change) => {
@@ -242,7 +242,7 @@ fn is_answer(operation: &Operation<'_>) -> bool {
     ["404", "409", "412"].iter().any(|code| error.is_some_and(|error| error.starts_with(code)))
 }
 
-/// The longest time between two acknowledged changes that begins in a span, or is under way when it begins.
+/// Returns the longest gap between acknowledged changes that starts in the span or is open at its start.
 fn silence(changes: &[u64], from: u64, to: u64) -> u64 {
     let first = changes.partition_point(|time| *time < from);
     let mut before = from;
@@ -262,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silence_is_the_longest_gap_that_begins_while_the_fault_is_in() {
+    fn longest_gap_counts_gaps_that_start_while_the_fault_is_active() {
         assert_eq!(silence(&[10, 20, 90, 95, 300], 15, 100), 205);
         assert_eq!(silence(&[10, 20, 90, 95, 300], 15, 80), 70);
         assert_eq!(silence(&[], 15, 80), 0);

@@ -1,4 +1,4 @@
-//! One page that says what happened, and needs nothing else: no server, no script from elsewhere.
+//! The self-contained HTML report of a run. It needs no server and no external scripts.
 
 mod figures;
 mod operations;
@@ -12,22 +12,22 @@ use crate::history::{Event, What};
 pub use figures::{Fault, Figures, Led, Second};
 pub use results::Results;
 
-/// Events that are shown in full for one problem.
+/// Maximum number of events shown in full for one problem.
 const EVENTS_SHOWN_MAX: usize = 6;
 
-/// Problems of one checker that are seen at once; the others are a click away.
+/// Number of problems listed directly for each checker; the rest are collapsed.
 const PROBLEMS_OPEN: usize = 3;
 
-/// Makes the page.
+/// Renders the report.
 #[must_use]
 pub fn page(events: &[Event], results: &Results) -> String {
     let mut body = String::new();
     head(&mut body, results);
     problems(&mut body, events, results);
-    section(&mut body, "What happened", &timeline::draw(&results.figures, &marks(events, results)));
-    section(&mut body, "What was checked", &findings(results));
+    section(&mut body, "Timeline", &timeline::draw(&results.figures, &marks(events, results)));
+    section(&mut body, "Checkers", &findings(results));
     section(&mut body, "Faults", &faults(&results.figures));
-    section(&mut body, "Again", &again(results));
+    section(&mut body, "Reproducing this run", &again(results));
     format!(
         "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\">\
          <meta name=\"viewport\" content=\"width=device-width\">\
@@ -39,12 +39,12 @@ pub fn page(events: &[Event], results: &Results) -> String {
     )
 }
 
-/// Makes a text harmless in HTML.
+/// Escapes text for HTML.
 pub(crate) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
-/// A verdict in a word.
+/// Returns a verdict's name.
 pub(crate) fn word(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::True => "true",
@@ -65,14 +65,14 @@ fn head(body: &mut String, results: &Results) {
         findings.iter().map(|finding| finding.checker.as_str()).collect::<Vec<_>>().join(", ")
     };
     let says = match results.verdict {
-        Verdict::True => "Everything that was promised held.".to_owned(),
-        Verdict::False => format!("A promise was broken: {}.", names(against.collect())),
+        Verdict::True => "All guarantees held.".to_owned(),
+        Verdict::False => format!("A guarantee was violated: {}.", names(against.collect())),
         Verdict::Unknown => {
-            format!("Nothing wrong was seen, but it can't be told: {}.", names(unsure.collect()))
+            format!("No violation found, but inconclusive: {}.", names(unsure.collect()))
         }
     };
     let settings = &results.settings;
-    let mutant = settings.mutant.as_ref().map(|name| format!(" · planted bug <b>{name}</b>"));
+    let mutant = settings.mutant.as_ref().map(|name| format!(" · injected bug <b>{name}</b>"));
     body.push_str(&format!(
         "<header class=\"{0}\"><h1>{0}</h1><p>{1}</p></header>\n<p class=\"facts\">{2} · seed <b>{3}</b> · \
          {4} nodes · {5:.0} s · {6}{7}</p>\n",
@@ -90,11 +90,11 @@ fn head(body: &mut String, results: &Results) {
     let tiles = [
         (installed.to_string(), "faults installed"),
         (figures.changes.to_string(), "changes acknowledged"),
-        (format!("{:.1} %", figures.served_percent()), "of operations answered"),
-        (figures.unknown.to_string(), "outcomes unknown"),
-        (format!("{:.1} s", longest / 1_000.0), "longest time without a write"),
-        (figures.delivered.to_string(), "events at sinks"),
-        (figures.repeated.to_string(), "repeated deliveries"),
+        (format!("{:.1} %", figures.served_percent()), "of operations served"),
+        (figures.unknown.to_string(), "unknown outcomes"),
+        (format!("{:.1} s", longest / 1_000.0), "longest write outage"),
+        (figures.delivered.to_string(), "events delivered"),
+        (figures.repeated.to_string(), "duplicate deliveries"),
     ];
     body.push_str("<ul class=\"tiles\">");
     for (figure, what) in tiles {
@@ -103,7 +103,7 @@ fn head(body: &mut String, results: &Results) {
     body.push_str("</ul>\n");
 }
 
-/// What is wrong comes first, with the events that show it.
+/// Renders the violations and the events that show them. This section comes first.
 fn problems(body: &mut String, events: &[Event], results: &Results) {
     let wrong: Vec<_> =
         results.findings.iter().filter(|finding| finding.verdict == Verdict::False).collect();
@@ -122,7 +122,7 @@ fn problems(body: &mut String, events: &[Event], results: &Results) {
         if !others.is_empty() {
             let beyond = match rest {
                 0 => String::new(),
-                rest => format!(", and {rest} that aren't kept"),
+                rest => format!(", and {rest} omitted"),
             };
             let count = others.len();
             content.push_str(&format!(
@@ -134,7 +134,7 @@ fn problems(body: &mut String, events: &[Event], results: &Results) {
             content.push_str("</details>");
         }
     }
-    section(body, "What is wrong", &content);
+    section(body, "Violations", &content);
 }
 
 fn one_problem(events: &[Event], problem: &Problem, open: bool, figures: &Figures) -> String {
@@ -153,7 +153,7 @@ fn one_problem(events: &[Event], problem: &Problem, open: bool, figures: &Figure
         let around: Vec<_> =
             around.map(|fault| format!("{} ({})", fault.class, escape(&fault.detail))).collect();
         let around = if around.is_empty() { "none".to_owned() } else { around.join(", ") };
-        inner.push_str(&format!("<p>At {at:.3} s; faults in or just out: {around}</p>"));
+        inner.push_str(&format!("<p>At {at:.3} s; active or recent faults: {around}</p>"));
         inner.push_str(&operations::draw(events, last));
     }
     inner.push_str("<pre>");
@@ -168,7 +168,7 @@ fn one_problem(events: &[Event], problem: &Problem, open: bool, figures: &Figure
     format!("<details{open}><summary>{}</summary>{inner}</details>\n", escape(&problem.says))
 }
 
-/// Moments at which something was wrong, seconds.
+/// Returns the times of the violations, in seconds.
 fn marks(events: &[Event], results: &Results) -> Vec<f64> {
     let problems = results.findings.iter().flat_map(|finding| &finding.problems);
     let last = problems.filter_map(|problem| problem.events.last());
@@ -195,7 +195,7 @@ fn findings(results: &Results) -> String {
     format!("<div class=\"wide\"><table>{rows}</table></div>")
 }
 
-/// A number with thin gaps between thousands.
+/// Formats a number with thin spaces as thousands separators.
 fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
@@ -210,8 +210,8 @@ fn grouped(number: u64) -> String {
 
 fn faults(figures: &Figures) -> String {
     let mut rows = String::from(
-        "<tr><th class=\"number\">from</th><th class=\"number\">for</th><th>fault</th><th>what exactly</th>\
-         <th class=\"number\">longest time without a write</th></tr>",
+        "<tr><th class=\"number\">start</th><th class=\"number\">duration</th><th>fault</th><th>details</th>\
+         <th class=\"number\">longest write outage</th></tr>",
     );
     for fault in &figures.faults {
         let class = if fault.outcome == "installed" { "" } else { "unknown" };
@@ -233,11 +233,11 @@ fn again(results: &Results) -> String {
     let machine: Vec<_> =
         results.machine.iter().map(|(name, value)| format!("{name} {}", escape(value))).collect();
     format!(
-        "<p>In the directory of this page:</p><pre>pg-jepsen replay .     # judge the same history again\n\
-         pg-jepsen run .        # the same faults again, on a new cluster\n\
-         pg-jepsen shrink .     # find the fewest faults that still break it</pre>\n\
-         <p><code>history.jsonl</code> holds every event, <code>history.edn</code> the same for Jepsen's tools, \
-         <code>n1.log</code> … what nodes said. {}</p>",
+        "<p>From this report's directory, run:</p><pre>pg-jepsen replay .     # recheck the same history\n\
+         pg-jepsen run .        # repeat the same faults on a new cluster\n\
+         pg-jepsen shrink .     # find the fewest faults that reproduce the violation</pre>\n\
+         <p><code>history.jsonl</code> contains every event, <code>history.edn</code> the same in Jepsen's format, \
+         and <code>n1.log</code> … the node logs. {}</p>",
         machine.join(" · ")
     )
 }

@@ -1,24 +1,24 @@
-//! What clients did to one register around the moment at which something was wrong.
+//! Draws the client operations on one register around the time of a violation.
 
 use std::collections::BTreeMap;
 
 use super::escape;
 use crate::history::{Event, Operation, Outcome, What, operations};
 
-/// How many operations are shown before and after the wrong operation.
+/// Number of operations shown before and after the violating operation.
 const BEFORE: usize = 14;
 const AFTER: usize = 5;
 const WIDTH: f64 = 1_180.0;
 const ROW: f64 = 30.0;
 const LEFT: f64 = 80.0;
-/// Room for the label of what began last.
+/// Space for the label of the operation that started last.
 const RIGHT: f64 = 90.0;
-/// Width of a letter of a label, more or less.
+/// Approximate width of a character in a label.
 const LETTER: f64 = 6.2;
-/// Narrowest bar that a label fits on, more or less.
+/// Minimum width of a bar.
 const BAR_MIN: f64 = 7.0;
 
-/// Draws a row for each client; nothing where the event isn't about a register.
+/// Draws one row per client. Returns an empty string if the event isn't about a register.
 pub(super) fn draw(events: &[Event], wrong: &Event) -> String {
     let Some(key) = register(&wrong.what) else { return String::new() };
     let all = operations(events);
@@ -31,13 +31,13 @@ pub(super) fn draw(events: &[Event], wrong: &Event) -> String {
     let some = &of[at.saturating_sub(BEFORE)..(at + AFTER).min(of.len())];
     let begin = some.iter().map(|operation| operation.began()).min().unwrap_or(0);
     let known = some.iter().filter(|operation| operation.outcome() != Outcome::Unknown);
-    // The operation that began last may never have got an answer.
+    // The operation that started last may never have received a response.
     let latest = some.iter().map(|operation| operation.began()).max().unwrap_or(begin);
     let end = known.map(|operation| operation.ended()).fold(latest, u64::max) + 1;
     let scale = (WIDTH - LEFT - RIGHT) / (end - begin).max(1) as f64;
     let x_of = |operation: &Operation<'_>| LEFT + (operation.began() - begin) as f64 * scale;
     let mut rows: BTreeMap<&str, usize> = BTreeMap::new();
-    // The spans that labels occupy in each row. The wrong operation's label is placed first.
+    // The spans that labels occupy in each row. The violating operation's label is placed first.
     let mut taken: BTreeMap<&str, Vec<(f64, f64)>> = BTreeMap::new();
     let place = |operation: &Operation<'_>| {
         let x = x_of(operation);
@@ -69,7 +69,7 @@ pub(super) fn draw(events: &[Event], wrong: &Event) -> String {
         let label = escape(&label(operation));
         drawn.push_str(&format!("<g class=\"{class}\"><rect x=\"{x:.1}\" y=\"{:.1}\" width=\"{width:.1}\" height=\"11\" rx=\"2\">\
              <title>{label}</title></rect>", y + 14.0));
-        // A label that doesn't fit shows when the bar is pointed at.
+        // A label that doesn't fit appears only on hover.
         if fits || is_wrong(operation) {
             drawn.push_str(&format!("<text x=\"{x:.1}\" y=\"{:.1}\">{label}</text>", y + 11.0));
         }
@@ -81,7 +81,7 @@ pub(super) fn draw(events: &[Event], wrong: &Event) -> String {
     }
     let height = rows.len() as f64 * ROW + 6.0;
     format!(
-        "<p>Register {}: {:.1} ms, a row for each client. What is open to the right never got an answer.</p>\
+        "<p>Register {}: {:.1} ms, one row per client. Bars that are open to the right never received a response.</p>\
          <svg class=\"operations\" viewBox=\"0 0 {WIDTH} {height}\">{drawn}</svg>",
         escape(key),
         (end - begin) as f64 / 1e6
@@ -109,7 +109,7 @@ fn label(operation: &Operation<'_>) -> String {
             format!("saw {}", text(&seen.value))
         }
         What::StaleRead(seen) if operation.outcome() == Outcome::Done => {
-            format!("old? {}", text(&seen.value))
+            format!("stale? {}", text(&seen.value))
         }
         _ => "read".to_owned(),
     }
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_operation_that_began_last_and_got_no_answer_is_drawn() {
+    fn last_operation_is_drawn_even_without_a_response() {
         let line = |index: u64, time: u64, kind: &str, process: &str| {
             format!(
                 "{{\"index\":{index},\"time\":{time},\"type\":\"{kind}\",\"process\":\"{process}\",\

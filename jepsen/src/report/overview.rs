@@ -1,4 +1,4 @@
-//! Many runs on one page.
+//! The overview report of multiple runs.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use super::{escape, word};
 use crate::check::Verdict;
 use crate::nemesis::Class;
 
-/// What many runs add up to.
+/// Totals over multiple runs.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Summary {
-    /// The number of runs that are summed up.
+    /// The number of runs.
     pub runs: usize,
     /// Runs by verdict.
     pub verdicts: BTreeMap<String, usize>,
@@ -20,19 +20,19 @@ pub struct Summary {
     pub installed: BTreeMap<String, usize>,
     /// Classes of faults that were planned but never installed.
     pub missing: Vec<String>,
-    /// Operations of clients that were judged.
+    /// Client operations that were checked.
     pub operations: u64,
     /// How many of the operations were acknowledged changes.
     pub changes: u64,
     /// Events delivered for the first time.
     pub delivered: u64,
-    /// Deliveries of an event that the sink already had.
+    /// Duplicate deliveries.
     pub repeated: u64,
-    /// The longest time without an acknowledged change, by class of fault: median and worst, in ms.
+    /// The longest interval without an acknowledged change, by fault class: median and maximum, in ms.
     pub silence_ms: BTreeMap<String, (f64, f64)>,
 }
 
-/// Adds runs up. Without every class of faults the verdict is `unknown` at best.
+/// Summarizes runs. If a wanted fault class was never installed, the verdict is at best `unknown`.
 #[must_use]
 pub fn summary(runs: &[(String, Results)], wanted: &[Class]) -> (Summary, Verdict) {
     let mut summary = Summary { runs: runs.len(), ..Summary::default() };
@@ -64,7 +64,7 @@ pub fn summary(runs: &[(String, Results)], wanted: &[Class]) -> (Summary, Verdic
     (summary, verdict)
 }
 
-/// The page of a long mode: what is wrong first, each run a line.
+/// Renders the report of a long mode: one line per run, failed runs first.
 #[must_use]
 pub fn page(mode: &str, seed: u64, runs: &[(String, Results)]) -> String {
     let (summary, verdict) = summary(runs, &[]);
@@ -85,7 +85,7 @@ pub fn page(mode: &str, seed: u64, runs: &[(String, Results)]) -> String {
             escape(says.unwrap_or_default())));
     }
     let mut faults = String::from(
-        "<tr><th>fault</th><th>installed</th><th>longest time without a write: half of them</th><th>worst</th></tr>",
+        "<tr><th>fault</th><th>installed</th><th>longest write outage: median</th><th>worst</th></tr>",
     );
     for (class, count) in &summary.installed {
         let (half, worst) = summary.silence_ms.get(class).copied().unwrap_or_default();
@@ -94,7 +94,7 @@ pub fn page(mode: &str, seed: u64, runs: &[(String, Results)]) -> String {
     }
     format!(
         "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>{0} · pg-jepsen {mode}</title>\n\
-         <style>{1}</style>\n<main><header class=\"{0}\"><h1>{0}</h1><p>{2} runs, {3} operations of clients, {4} events \
+         <style>{1}</style>\n<main><header class=\"{0}\"><h1>{0}</h1><p>{2} runs, {3} client operations, {4} events \
          delivered</p></header>\n<p class=\"facts\">{mode} · seed <b>{seed}</b></p>\n\
          <section><h2>Runs</h2><div class=\"wide\"><table>{rows}</table></div></section>\n\
          <section><h2>Faults</h2><div class=\"wide\"><table>{faults}</table></div></section></main></html>\n",

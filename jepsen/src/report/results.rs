@@ -8,14 +8,14 @@ use super::figures::Figures;
 use crate::check::{Finding, Verdict};
 use crate::settings::Settings;
 
-/// What is known after a run.
+/// The results of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Results {
-    /// The worst of all findings.
+    /// The worst verdict of all findings.
     pub verdict: Verdict,
-    /// What each checker says.
+    /// Each checker's finding.
     pub findings: Vec<Finding>,
-    /// Figures for people.
+    /// Statistics for the report.
     pub figures: Figures,
     /// The settings with which the run can be repeated.
     pub settings: Settings,

@@ -1,4 +1,4 @@
-//! Everything over one axis of time: phases, faults, leaders, throughput, latency, deliveries.
+//! Draws phases, faults, leaders, throughput, latency and deliveries on a shared time axis.
 
 use super::{Figures, escape};
 
@@ -8,9 +8,9 @@ const RIGHT: f64 = 8.0;
 const FAULT_ROW: f64 = 17.0;
 const PLOT: f64 = 74.0;
 const GAP: f64 = 22.0;
-/// Least room for a label beside a bar.
+/// Width reserved for each character of a bar's label.
 const LABEL: f64 = 7.0;
-/// Latencies are drawn from 1 ms to 10 s, each power of ten as high as the next.
+/// Latencies are drawn on a logarithmic scale from 1 ms to 10 s.
 const DECADES: f64 = 4.0;
 
 struct Picture<'f> {
@@ -54,9 +54,9 @@ pub(super) fn draw(figures: &Figures, marks: &[f64]) -> String {
     }
     format!(
         "<svg class=\"timeline\" viewBox=\"0 0 {WIDTH} {:.0}\">{behind}{}{front}</svg>\n\
-         <p class=\"legend\"><i class=\"done\"></i>answered <i class=\"refused\"></i>not served \
-         <i class=\"unsure\"></i>outcome unknown <i class=\"half\"></i>half of all <i class=\"most\"></i>99 of 100 \
-         <i class=\"wrong\"></i>something was wrong here</p>",
+         <p class=\"legend\"><i class=\"done\"></i>served <i class=\"refused\"></i>not served \
+         <i class=\"unsure\"></i>outcome unknown <i class=\"half\"></i>p50 <i class=\"most\"></i>p99 \
+         <i class=\"wrong\"></i>violation</p>",
         height + 6.0,
         picture.out
     )
@@ -77,8 +77,7 @@ impl Picture<'_> {
         let width = (self.x(to) - x).max(2.0);
         let room = width > label.len() as f64 * LABEL;
         let beside = x + width + 4.0;
-        // A label that doesn't fit its bar stands after the bar, or before the bar at the right
-        // edge.
+        // A label that doesn't fit in its bar is placed after it, or before it at the right edge.
         let (at, anchor) = match beside + label.len() as f64 * LABEL > WIDTH {
             _ if room => (x + 4.0, "start"),
             true => (x - 4.0, "end"),
@@ -106,7 +105,7 @@ impl Picture<'_> {
 
     fn faults(&mut self) {
         self.title("faults");
-        // Faults that overlap go to rows of their own; labels need room too.
+        // Overlapping faults get separate rows, allowing for the space that their labels need.
         let mut rows: Vec<f64> = Vec::new();
         let top = self.y;
         for fault in &self.figures.faults {
@@ -115,7 +114,7 @@ impl Picture<'_> {
             }
             let text = fault.class.len() as f64 * LABEL / self.scale;
             let needs = fault.ended_s.max(fault.began_s + 0.1) + text;
-            // At the right edge the label stands before the bar.
+            // At the right edge, the label is placed before the bar.
             let before = if needs > self.figures.length_s { text } else { 0.0 };
             let free = rows.iter().position(|until| *until < fault.began_s - before);
             let row = free.unwrap_or(rows.len());
@@ -140,7 +139,7 @@ impl Picture<'_> {
         for (led, next) in led.iter().zip(ends) {
             let color = led.name.trim_start_matches('n').parse::<usize>().unwrap_or(0) % 5;
             let to = led.to_s.min(next).max(led.from_s);
-            let more = format!("{} led in term {}", led.name, led.term);
+            let more = format!("{} was leader in term {}", led.name, led.term);
             self.bar(&format!("leader l{color}"), (led.from_s, to), &led.name, &more);
         }
         self.y += FAULT_ROW + GAP / 2.0;
@@ -187,7 +186,7 @@ impl Picture<'_> {
     }
 
     fn latency(&mut self) {
-        self.plot("latency", "ms, each step ×10", "10 s");
+        self.plot("latency", "ms, log scale", "10 s");
         for step in 1..4 {
             let y = self.y + PLOT * (1.0 - f64::from(step) / DECADES);
             self.out.push_str(&format!(
@@ -205,7 +204,7 @@ impl Picture<'_> {
             let mut up = true;
             for (at, second) in figures.seconds.iter().enumerate() {
                 if second.done == 0 {
-                    // Nobody was served: the line has a gap.
+                    // No client was served, so the line has a gap.
                     up = true;
                     continue;
                 }

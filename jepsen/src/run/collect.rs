@@ -1,4 +1,4 @@
-//! Reads back what is known only at the end: sinks, audit chains, disks, logs.
+//! Collects the data that is only read at the end of a run: sinks, audit chains, disks and logs.
 
 use std::collections::BTreeSet;
 use std::sync::PoisonError;
@@ -12,7 +12,7 @@ use crate::harness::{audit, files};
 use crate::history::{CanaryScan, Event, ProcessSeen, What};
 use crate::random::Random;
 
-/// Chains of organisations that are read from one node each.
+/// Maximum number of organization audit chains that are read from one node each.
 const CHAINS_MAX: usize = 60;
 
 pub(super) fn everything(parts: &Parts, random: &mut Random) -> Result<()> {
@@ -26,18 +26,18 @@ pub(super) fn everything(parts: &Parts, random: &mut Random) -> Result<()> {
         nats.collect("nats", recorder)?;
     }
     chains(parts, random);
-    // Whatever is still in memory is on its way to the disks, and is searched there.
+    // Data that is still in memory is about to reach the disks, and is scanned there.
     parts.cluster.stop();
     secrets(parts)?;
     logs(parts)
 }
 
-/// Reads the cluster's and the observed organisation's audit chains from every node, and other
+/// Reads the cluster's and the observed organization's audit chains from every node, and other
 /// chains from one node each.
 fn chains(parts: &Parts, random: &mut Random) {
     let mut places: Vec<_> = (0..parts.cluster.places()).collect();
-    // A node that returned neither of the first two chains is down, which other checkers judge.
-    // Asking again would cost a timeout for each organisation.
+    // A node that returned neither of the first two chains is down, which other checkers report.
+    // Querying it again would cost a timeout for each organization.
     places.retain(|place| {
         let first = note_chain(parts, *place, "");
         note_chain(parts, *place, ORG) || first
@@ -58,14 +58,14 @@ fn chains(parts: &Parts, random: &mut Random) {
     }
 }
 
-/// Records a node's copy of an audit chain, and returns whether the node answered.
+/// Records a node's copy of an audit chain, and returns whether the node responded.
 fn note_chain(parts: &Parts, place: Place, name: &str) -> bool {
     match audit::chain(&parts.cluster, place, name) {
         Ok(page) => {
             parts.recorder.saw("audit", What::Audit(page));
             true
         }
-        // An organisation that was never made has no chain.
+        // An organization that was never created has no chain.
         Err(error) => {
             eprintln!("audit chain {name:?}: {error:#}");
             false

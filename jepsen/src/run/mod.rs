@@ -1,12 +1,12 @@
-//! One run: a cluster of its own from its first start to its verdict.
+//! One run, from starting a fresh cluster to the verdict.
 //!
 //! ```text
-//!   make places, disks, nodes, sinks, mesh nodes
-//!     ─► warm-up ─► chaos ─► healed: progress, all members back, all equal ─► drain: sinks get the rest
-//!     ─► read back what sinks, audit chains, disks and logs hold ─► judge
+//!   create namespaces, disks, nodes, sinks, mesh nodes
+//!     ─► warm-up ─► chaos ─► healed: progress, all members back, same state ─► drain: sinks catch up
+//!     ─► read back sinks, audit chains, disks and logs ─► check
 //! ```
 //!
-//! Longer modes are many runs, each in processes of its own: a run's leaks end with the run.
+//! Longer modes consist of many runs, each in separate processes, so that leaks don't accumulate.
 
 mod collect;
 mod content;
@@ -31,18 +31,18 @@ use crate::settings::Settings;
 
 use setup::Parts;
 
-/// Runs and judges. To be called inside of the namespaces.
+/// Performs a run and checks its history. Must be called inside the namespaces.
 ///
 /// # Errors
-/// The results can't be stored. Other failures of the suite go into the history, and the product's
-/// faults are findings.
+/// The results can't be stored. Other failures of the suite are recorded in the history, and failures of
+/// the product are reported as findings.
 pub fn run(settings: &Settings, directory: &Path) -> Result<Results> {
-    std::fs::create_dir_all(directory).context("make the directory of results")?;
+    std::fs::create_dir_all(directory).context("create the results directory")?;
     std::fs::write(directory.join("settings.json"), serde_json::to_vec_pretty(settings)?)?;
     isolation::furnish()?;
     let recorder = Recorder::begin(&directory.join("history.jsonl"))?;
     if let Err(error) = observe(settings, directory, &recorder) {
-        // The partial history is still judged, because it may explain the failure.
+        // The partial history is still checked, because it may explain the failure.
         let why = format!("{}: {error:#}", phase::BROKEN_OFF);
         recorder.saw("harness", What::Phase(why));
     }
@@ -105,10 +105,10 @@ fn chaos(world: &World, settings: &Settings) {
     std::thread::sleep(length.saturating_sub(began.elapsed()));
 }
 
-/// Judges a history.
+/// Runs all checkers on a history.
 ///
 /// # Errors
-/// The machine can't be described.
+/// The kernel version or the date can't be determined.
 pub fn judge(events: &[Event], settings: &Settings) -> Result<Results> {
     let faults = settings.required.iter().map(|class| class.name()).collect();
     let findings = check::all(events, &Demands { faults });
@@ -123,7 +123,7 @@ pub fn judge(events: &[Event], settings: &Settings) -> Result<Results> {
     })
 }
 
-/// Writes results, the history for Jepsen's tools, and the page.
+/// Writes the results, the history in Jepsen's format, and the HTML report.
 ///
 /// # Errors
 /// A file can't be written.

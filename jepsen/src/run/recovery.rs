@@ -1,4 +1,4 @@
-//! After healing: the cluster must be whole again, and everything must arrive, within a limit.
+//! Waits, with timeouts, for the cluster to recover after healing and for all events to be delivered.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -12,11 +12,11 @@ use crate::history::{Event, Kind, What};
 use crate::load::{Crew, watch};
 use crate::nemesis::World;
 
-/// How long nodes may take to be whole again.
+/// Timeout for all nodes to recover.
 const WELL_LIMIT: Duration = Duration::from_secs(45);
-/// How long writers may take to finish and sinks to get everything.
+/// Timeout for writers to finish and for sinks to catch up.
 const DRAIN_LIMIT: Duration = Duration::from_secs(60);
-/// Clients go on for so long after healing.
+/// How long clients keep running after healing.
 const AFTERWARDS: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -27,7 +27,7 @@ pub(super) fn wait(parts: &Parts, clients: Crew, world: &World, settings: &Setti
     clients.stop()?;
     whole.context("members")?;
     if last_changes == 0 {
-        bail!("no change was acknowledged since everything was healed");
+        bail!("no change was acknowledged after the faults were healed");
     }
     parts.recorder.saw("harness", What::Phase(phase::DRAIN.to_owned()));
     let expected = u64::from(settings.mesh_rate)
@@ -48,7 +48,7 @@ pub(super) fn wait(parts: &Parts, clients: Crew, world: &World, settings: &Setti
     }
     converged?;
     until(DRAIN_LIMIT, PAUSE, || delivered(parts))?;
-    // Nobody writes any more: now all must have the same state.
+    // All writes have stopped, so all nodes must converge on the same state.
     until(WELL_LIMIT, PAUSE, || equal(parts, world))
 }
 
@@ -61,7 +61,7 @@ fn changes_since_healing(events: &[Event]) -> usize {
     events.iter().rev().take_while(is_healed).filter(is_change).count()
 }
 
-/// Every place has one voter that answers, and one of them leads.
+/// Checks that every node is a responsive voter, and that one of them is the leader.
 fn whole(parts: &Parts, settings: &Settings) -> Result<()> {
     let members = parts.cluster.members(PAUSE)?;
     let mut places: Vec<_> = members
@@ -79,7 +79,7 @@ fn whole(parts: &Parts, settings: &Settings) -> Result<()> {
                 format!(
                     "{name} {} {}",
                     member.role,
-                    if member.voter { "with a vote" } else { "without" }
+                    if member.voter { "(voter)" } else { "(non-voter)" }
                 )
             })
             .collect();
@@ -88,15 +88,15 @@ fn whole(parts: &Parts, settings: &Settings) -> Result<()> {
     Ok(())
 }
 
-/// The API has the last version of every latest-only document.
+/// Checks that the API has the latest version of every latest-only document.
 fn converged(parts: &Parts) -> Result<()> {
     match content::read(parts)?.into_iter().find(|seen| seen.shown != seen.held) {
-        Some(seen) => bail!("the API lacks the last version of {}", seen.document),
+        Some(seen) => bail!("the API doesn't have the latest version of {}", seen.document),
         None => Ok(()),
     }
 }
 
-/// Every change of every document is at the webhook, and no sink lacks anything.
+/// Checks that the webhook has received every change of every document, and that no sink is lagging.
 fn delivered(parts: &Parts) -> Result<()> {
     let truth = parts.field.truth()?;
     let arrived: HashSet<String> = parts.recorder.look(|events| {
@@ -109,13 +109,13 @@ fn delivered(parts: &Parts) -> Result<()> {
     let missing = truth.iter().flat_map(|written| &written.changes);
     let missing = missing.filter(|change| !arrived.contains(*change)).count();
     if missing > 0 {
-        bail!("{missing} changes are not at the webhook");
+        bail!("{missing} changes have not reached the webhook");
     }
     for (name, id) in &parts.sinks {
         let path = format!("/orgs/{ORG}/sinks/{id}/cursor");
         let cursor = parts.cluster.request("GET", &path, None, Duration::from_secs(2))?.json();
         if cursor["lag"] != 0 {
-            bail!("sink {name} lacks {} events", cursor["lag"]);
+            bail!("sink {name} lags by {} events", cursor["lag"]);
         }
     }
     Ok(())
@@ -130,7 +130,7 @@ fn equal(parts: &Parts, world: &World) -> Result<()> {
     };
     if first.state.is_none() || !members.iter().all(same) {
         let seen: Vec<_> = members.iter().map(|member| member.applied).collect();
-        bail!("nodes have not the same state; applied: {seen:?}");
+        bail!("nodes don't have the same state; applied indexes: {seen:?}");
     }
     Ok(())
 }

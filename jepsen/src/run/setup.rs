@@ -21,18 +21,18 @@ use crate::harness::webhook::Receiver;
 use crate::random::Random;
 use crate::settings::Settings;
 
-/// The organisation whose mesh is observed.
+/// The organization whose mesh is observed.
 pub(crate) const ORG: &str = "acme";
 /// The formation whose mesh the run observes.
 pub(crate) const FORMATION: &str = "field";
-/// How long a cluster may take to form.
+/// Timeout for the cluster to form.
 const FORM_LIMIT: Duration = Duration::from_secs(40);
-/// Key of webhook signatures.
+/// The webhook signing key.
 const SIGNING_KEY: &[u8; 32] = b"canary-webhook-secret-0123456789";
-/// Password of the NATS sink; the server asks for none.
+/// Password of the NATS sink; the server doesn't require one.
 const NATS_PASSWORD: &str = "canary-nats-password-77d0";
 
-/// The cluster, sinks and mesh nodes of a run, which end when this value is dropped.
+/// The cluster, sinks and mesh nodes of a run, which are stopped when this value is dropped.
 pub(super) struct Parts {
     pub(super) recorder: Recorder,
     pub(super) cluster: Arc<Cluster>,
@@ -40,7 +40,7 @@ pub(super) struct Parts {
     pub(super) nats: Option<Nats>,
     pub(super) field: Field,
     pub(super) search: Arc<Search>,
-    /// Sinks by name, with their ids.
+    /// Sinks by name, with their IDs.
     pub(super) sinks: Vec<(String, String)>,
 }
 
@@ -70,7 +70,7 @@ impl Parts {
             binary: settings.gateway.clone(),
             directory: directory.to_path_buf(),
             clocks: settings.schedule.all().iter().any(|planned| planned.class.name() == "clock"),
-            // This planted bug needs no other build: the gateway is told so.
+            // This injected bug needs no special build: it is a gateway setting.
             seals: settings.mutant.as_deref() != Some("SecretsNotSealed"),
             environment: mutant.collect::<BTreeMap<_, _>>(),
         };
@@ -79,7 +79,7 @@ impl Parts {
         let nats = match Nats::start(&network, &directory.join("nats.log")) {
             Ok(nats) => Some(nats),
             Err(error) => {
-                eprintln!("without NATS: {error:#}");
+                eprintln!("continuing without NATS: {error:#}");
                 None
             }
         };
@@ -91,7 +91,7 @@ impl Parts {
         };
         order("/orgs", &json!({ "org_id": ORG, "display_name": CONTROL }))?;
         let peers = mesh::peers(&network, settings.mesh_nodes);
-        // Mesh nodes without certificates go on beside devices that enrol.
+        // Mesh nodes without certificates keep working alongside enrolled devices.
         let formation = json!({
             "app_id": FORMATION,
             "static_peers": peers,
@@ -118,7 +118,7 @@ impl Parts {
         let mut sinks = Vec::new();
         for (name, body) in kinds {
             let made = order(&format!("/orgs/{ORG}/sinks"), &body)?;
-            let id = made["sink_id"].as_str().context("a sink has an id")?;
+            let id = made["sink_id"].as_str().context("the created sink has no ID")?;
             sinks.push((name.to_owned(), id.to_owned()));
         }
 
@@ -128,9 +128,9 @@ impl Parts {
         secrets.push(("the formation's secret", formation_secret(&credentials)?));
         let token = json!({ "app_id": FORMATION, "label": "never used" });
         let token = order(&format!("/orgs/{ORG}/tokens"), &token)?;
-        let token = token["token"].as_str().context("a token")?.as_bytes();
-        // Only the token's end is searched for, because its beginning may be the public id.
-        secrets.push(("an enrolment token", token[token.len().saturating_sub(20)..].to_vec()));
+        let token = token["token"].as_str().context("the response has no token")?.as_bytes();
+        // Only the end of the token is scanned for, because its beginning may be the public ID.
+        secrets.push(("an enrollment token", token[token.len().saturating_sub(20)..].to_vec()));
         let search = Arc::new(Search::new(&secrets));
         *wanted.lock().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&search);
 
