@@ -1,4 +1,4 @@
-//! Three running nodes of one side, whatever they are.
+//! A running three-node cluster of either the gateway or etcd.
 
 use std::path::Path;
 
@@ -12,16 +12,16 @@ use super::servers::{Servers, wait_until};
 /// Three server processes, and how clients reach them.
 pub(super) struct Cluster {
     pub(super) protocol: Protocol,
-    /// `host:port` where each node takes clients' requests.
+    /// The `host:port` on which each node accepts client requests.
     pub(super) hosts: Vec<String>,
     pub(super) servers: Servers,
 }
 
 impl Cluster {
-    /// Starts the nodes that don't run, and waits until each serves and one leads.
+    /// Starts any nodes that aren't running, and waits until all are ready and there is a leader.
     ///
     /// # Errors
-    /// The nodes aren't ready in time, or one has ended.
+    /// The nodes aren't ready in time, or one has exited.
     pub(super) async fn start(&mut self) -> anyhow::Result<()> {
         self.servers.start_all()?;
         for node in 0..self.hosts.len() {
@@ -30,7 +30,7 @@ impl Cluster {
         self.leader().await.map(drop)
     }
 
-    /// Waits until a node serves.
+    /// Waits until a node is ready.
     ///
     /// # Errors
     /// As [`Cluster::start`].
@@ -39,39 +39,39 @@ impl Cluster {
         wait_until(&mut self.servers, "a node to be ready", || is_ready(&host, protocol)).await
     }
 
-    /// Creates something of the gateway's; asks again while the cluster can't take it.
+    /// Creates a gateway resource, retrying while the cluster is unavailable or overloaded.
     ///
     /// # Errors
-    /// The request is refused, or a node has ended.
+    /// The request is rejected, or a node has exited.
     pub(super) async fn create(&mut self, path: &str, body: &str) -> anyhow::Result<()> {
         let host = self.hosts[0].clone();
-        let created = wait_until(&mut self.servers, "something to be created", || async {
+        let created = wait_until(&mut self.servers, "a resource to be created", || async {
             let mut connection = Connection::open(&host).await.ok()?;
             match connection.send("POST", path, body).await.ok()? {
                 201 | 409 => Some(Ok(())),
                 429 | 503 | 504 => None,
                 status => {
                     let answer = String::from_utf8_lossy(connection.body()).into_owned();
-                    Some(Err(anyhow!("POST {path} gave {status}: {answer}")))
+                    Some(Err(anyhow!("POST {path} returned {status}: {answer}")))
                 }
             }
         });
         created.await?
     }
 
-    /// Waits for a leader; returns its place.
+    /// Waits for a leader, and returns its index.
     ///
     /// # Errors
-    /// There is none in time.
+    /// No leader is elected in time.
     pub(super) async fn leader(&mut self) -> anyhow::Result<usize> {
         let (hosts, protocol) = (self.hosts.clone(), self.protocol);
         wait_until(&mut self.servers, "a leader", || find_leader(&hosts, protocol)).await
     }
 
-    /// Waits until another node leads than the one at `place`.
+    /// Waits until a node other than the one at index `place` is the leader.
     ///
     /// # Errors
-    /// None does in time.
+    /// No other node becomes leader in time.
     pub(super) async fn another_leads(&mut self, place: usize) -> anyhow::Result<()> {
         let (hosts, protocol) = (self.hosts.clone(), self.protocol);
         let another = || async {
@@ -81,7 +81,7 @@ impl Cluster {
     }
 }
 
-/// Whether a node serves: the gateway says so, etcd takes a write.
+/// Whether a node is ready: the gateway passes its readiness check, or etcd accepts a write.
 async fn is_ready(host: &str, protocol: Protocol) -> Option<()> {
     let mut connection = Http2::open(host, false).await.ok()?;
     let ready = match protocol {
@@ -98,7 +98,7 @@ async fn is_ready(host: &str, protocol: Protocol) -> Option<()> {
     ready.is_ok().then_some(())
 }
 
-/// Finds the node that leads, by what the nodes say of themselves.
+/// Finds the leader from the status that the nodes report.
 async fn find_leader(hosts: &[String], protocol: Protocol) -> Option<usize> {
     for (place, host) in hosts.iter().enumerate() {
         match protocol {
@@ -125,7 +125,7 @@ async fn find_leader(hosts: &[String], protocol: Protocol) -> Option<usize> {
     None
 }
 
-/// The address of the node that leads, in the gateway's own words.
+/// Extracts the leader's address from the gateway's cluster status.
 fn gateway_leader(body: &[u8]) -> Option<String> {
     let cluster: serde_json::Value = serde_json::from_slice(body).ok()?;
     let leader = cluster["leader"].as_str()?;
@@ -134,10 +134,11 @@ fn gateway_leader(body: &[u8]) -> Option<String> {
     nodes.iter().find(leads)?["address"].as_str().map(str::to_owned)
 }
 
-/// Makes a directory for a cluster, empty. What was there before costs the disk nothing any more.
+/// Creates an empty directory for a cluster. Previous content is removed and the removal is synced, so that
+/// it causes no disk I/O later.
 ///
 /// # Errors
-/// The directory can't be made.
+/// The directory can't be created.
 pub(super) fn fresh(directory: &Path) -> std::io::Result<()> {
     if directory.exists() {
         std::fs::remove_dir_all(directory)?;

@@ -1,5 +1,5 @@
-//! Devices that enrol. Their keys and signatures are made before the clock starts: that is their own work, and here it
-//! would take the processors that the nodes need.
+//! Simulated devices for the enrollment benchmark. Keys and signatures are generated before timing starts:
+//! that work belongs to the devices, and here it would compete with the nodes for CPU.
 
 use std::collections::HashMap;
 use std::io;
@@ -13,15 +13,15 @@ use super::http2::{Http2, Method, Request};
 use super::issuer::Issuer;
 use super::keys::Keys;
 
-/// The organisation in which the devices enrol.
+/// The organization in which the devices enroll.
 pub(super) const ENROLLING_ORGANIZATION: &str = "enrolling";
-/// The open formation in which the devices enrol.
+/// The open formation in which the devices enroll.
 pub(super) const ENROLLING_FORMATION: &str = "field";
-/// Enrolments for which devices are made, for each second of a load. Further devices are made when
-/// they enrol.
+/// Number of devices prepared in advance per second of load. Any further devices are generated when they
+/// enroll.
 const PREPARED_PER_SECOND: f64 = 8_000.0;
 
-/// Bodies of enrolments by the device's node id.
+/// Enrollment request bodies, keyed by the device's node ID.
 #[derive(Default)]
 pub(super) struct Devices {
     bodies: HashMap<String, String>,
@@ -29,7 +29,7 @@ pub(super) struct Devices {
 }
 
 impl Devices {
-    /// Makes the devices of a load of so many clients.
+    /// Generates the devices for a load with the given number of clients.
     pub(super) fn prepare(
         keys: Keys,
         issuer: Option<&'static Issuer>,
@@ -49,7 +49,7 @@ impl Devices {
         Self { bodies, issuer }
     }
 
-    /// Adds the enrolment of a device to the connection's output; returns its stream.
+    /// Queues a device's enrollment request on the connection, and returns its stream ID.
     ///
     /// # Errors
     /// See [`Http2::send`].
@@ -69,7 +69,7 @@ impl Devices {
     }
 }
 
-/// The body of a device with a key of its own, signed now.
+/// Returns the request body for a device with its own key, signed with the current time.
 fn enrollment(node: &str, issuer: Option<&Issuer>) -> String {
     let device = SigningKey::from_bytes(&Sha256::digest(node.as_bytes()).into());
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -1,8 +1,8 @@
-//! How long the disk answers nobody.
+//! Detects disk stalls.
 //!
-//! All nodes share one disk here, also with other programs, so a stall of that disk stops any cluster. Nodes with
-//! disks of their own would go on, because a quorum does. To detect stalls, the probe rewrites and syncs a small
-//! file beside the nodes' data again and again.
+//! In the benchmark, all nodes share one disk with each other and with other programs, so a disk stall stops
+//! any cluster. With separate disks, a quorum would continue. To detect stalls, the probe repeatedly rewrites
+//! and syncs a small file next to the nodes' data.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -18,14 +18,14 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// The size of the block that the probe writes before each sync.
 const BYTES: usize = 4096;
 
-/// Syncs a file again and again, until the result is taken or the probe is dropped.
+/// Syncs a file repeatedly, until the result is taken or the probe is dropped.
 pub(super) struct DiskProbe {
     wanted: Arc<()>,
     thread: JoinHandle<std::io::Result<Vec<(Instant, Instant)>>>,
 }
 
 impl DiskProbe {
-    /// Begins, in a directory that exists. What was written before by anybody is on the disk then.
+    /// Starts the probe in an existing directory, after flushing all pending writes on the machine to disk.
     ///
     /// # Errors
     /// The file can't be written.
@@ -51,13 +51,13 @@ impl DiskProbe {
         Ok(Self { wanted, thread })
     }
 
-    /// Ends, and returns the longest sync that was under way between two moments.
+    /// Stops the probe, and returns the longest sync that was in flight between `from` and `to`.
     ///
     /// # Errors
     /// The disk failed.
     pub(super) fn longest(self, from: Instant, to: Instant) -> anyhow::Result<Duration> {
         drop(self.wanted);
-        let syncs = self.thread.join().ok().context("the disk's probe panicked")??;
+        let syncs = self.thread.join().ok().context("the disk probe panicked")??;
         let seen = syncs.iter().filter(|(begin, end)| *end >= from && *begin <= to);
         Ok(seen.map(|(begin, end)| *end - *begin).max().unwrap_or_default())
     }

@@ -1,15 +1,15 @@
-//! Enrolments per second, and whether they get slower as the audit log grows.
+//! Measures enrollments per second, and whether the rate drops as the audit log grows.
 //!
 //! ```text
-//!   three nodes, one open formation, sealed by a local key ─┐ audit log with      0 entries ─┐
+//!   three nodes, one open formation, a local encryption key ┐ audit log with      0 entries ─┐
 //!   three more                                              ├                 100 k          ├─ in turns: devices, each
 //!   three more                                              ┘                   1 M          ┘  with a new key
 //! ```
 //!
-//! A fourth cluster has a controlled formation, whose devices each show a token of an OpenID provider.
+//! A fourth cluster has a controlled formation, whose devices each present a token from an OpenID provider.
 //!
-//! The clusters take turns, so that other load on the machine affects all alike. The devices' keys and signatures
-//! are made before each measurement.
+//! The clusters take turns, so that other load on the machine affects them equally. The devices' keys and
+//! signatures are generated before each measurement.
 
 use std::path::Path;
 use std::time::Duration;
@@ -28,15 +28,15 @@ use super::load::{self, Load};
 use super::protocol::{Protocol, Workload};
 use super::sample::{Sample, median};
 
-/// Entries of the organisation's audit log at which enrolments are measured.
+/// Sizes of the organization's audit log at which enrollment is measured, in entries.
 const SIZES: [usize; 3] = [0, 100_000, 1_000_000];
 /// The sizes of the audit log in a quick run, which only shows that the suite works.
 const QUICK_SIZES: [usize; 2] = [0, 50];
-/// Devices that enrol at once.
+/// Number of devices that enroll concurrently.
 const DEVICES: usize = 256;
-/// The target at every size, enrolments/s.
+/// The target at every size, in enrollments/s.
 const TARGET: f64 = 5_000.0;
-/// The target with a provider's token, enrolments/s.
+/// The target with a provider token, in enrollments/s.
 const PROVIDER_TARGET: f64 = 2_000.0;
 
 /// Measures and prints a row for each size.
@@ -60,7 +60,7 @@ async fn measure(
     }
     let mut clusters = Vec::new();
     for (name, size, issuer) in &cases {
-        eprintln!("a cluster for the case {name}");
+        eprintln!("preparing a cluster for case {name}");
         clusters.push((prepare(&directory.join(name), *size, *issuer).await?, *issuer));
     }
     let mut samples: Vec<Vec<Sample>> = cases.iter().map(|_| Vec::new()).collect();
@@ -73,7 +73,7 @@ async fn measure(
     }
     write(&format!(
         "{:>15}  {:>14}  {:>9}  {:>9}  {:>6}\n",
-        "CASE", "ENROLMENTS/S", "P99 MS", "AGAINST 0", "FAILED"
+        "CASE", "ENROLLMENTS/S", "P99 MS", "VS EMPTY", "FAILED"
     ))?;
     let mut rows = Vec::new();
     let mut first = None;
@@ -82,7 +82,7 @@ async fn measure(
         let values: Vec<f64> = samples.iter().map(|sample| sample.value).collect();
         let p99: Vec<f64> = samples.iter().filter_map(|sample| sample.latency(99.0)).collect();
         let failed: u64 = samples.iter().map(|sample| sample.failed).sum();
-        let ours = median(&values).context("no enrolment was measured")?;
+        let ours = median(&values).context("no enrollment was measured")?;
         let base = *first.get_or_insert(ours);
         let p99 = median(&p99);
         write(&format!(
@@ -106,7 +106,7 @@ async fn measure(
     Ok(rows)
 }
 
-/// Starts a cluster with one formation, whose organisation has so many audit entries or a few more.
+/// Starts a cluster with one formation, whose organization has at least `entries` audit entries.
 async fn prepare(
     directory: &Path,
     entries: usize,
@@ -132,7 +132,7 @@ async fn prepare(
     Ok(cluster)
 }
 
-/// Writes entries into the organisation's audit log for a while; returns how many.
+/// Writes entries to the organization's audit log for one second, and returns how many.
 async fn fill(cluster: &mut Cluster) -> anyhow::Result<usize> {
     let keys = Keys::One(ENROLLING_ORGANIZATION);
     let measured = load(cluster, keys, Duration::from_secs(1)).await?;

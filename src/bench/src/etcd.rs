@@ -1,4 +1,4 @@
-//! Three etcd nodes with etcd's own defaults.
+//! A three-node etcd cluster with default settings.
 
 use std::path::Path;
 

@@ -1,8 +1,8 @@
 //! How long a client waits when the leader is killed.
 //!
-//! One writer writes, one write after the other, with a short timeout for each try; what isn't answered
-//! in time, or is refused, goes to the next node. The gap is the longest time between two
-//! acknowledgements, from the last one before `kill -9` until a second after the first one behind it.
+//! A single client writes sequentially, with a short timeout per attempt. After a timeout or a rejection, it
+//! retries on the next node. The gap is the longest interval between two acknowledgments, measured from the
+//! last one before `kill -9` until one second after the first one that follows it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,19 +14,19 @@ use super::cluster::Cluster;
 use super::http2::Http2;
 use super::protocol::{Protocol, Workload};
 
-/// How long the writer waits for one node.
+/// Timeout for one attempt on one node.
 const TRY_TIMEOUT: Duration = Duration::from_millis(100);
-/// Pause after a node said no, or wasn't there.
+/// Pause after a node rejects a request or is unreachable.
 const RETRY_DELAY: Duration = Duration::from_millis(2);
-/// How long the writer writes before the kill, and after the first acknowledgement behind it.
+/// How long the writer runs before the kill, and after the first acknowledgment that follows it.
 const STEADY: Duration = Duration::from_secs(1);
-/// How long a cluster may take to acknowledge again.
+/// Timeout for the cluster to acknowledge writes again.
 const GAP_MAX: Duration = Duration::from_secs(60);
 
-/// Kills the leader `kills` times, and returns the gaps, ms.
+/// Kills the leader `kills` times, and returns the gaps in ms.
 ///
 /// # Errors
-/// The cluster doesn't come back.
+/// The cluster doesn't recover.
 pub(super) async fn measure(cluster: &mut Cluster, kills: usize) -> anyhow::Result<Vec<f64>> {
     let mut gaps = Vec::new();
     for kill in 0..kills {
@@ -51,7 +51,7 @@ pub(super) async fn measure(cluster: &mut Cluster, kills: usize) -> anyhow::Resu
         }
         .await;
         stop.store(true, Ordering::Relaxed);
-        writer.await.context("the writer ended")?;
+        writer.await.context("the writer task failed")?;
         gaps.push(acks.longest_gap(killed?).as_secs_f64() * 1e3);
         cluster.start().await?;
     }
@@ -69,7 +69,7 @@ impl Acks {
         self.times.lock().unwrap_or_else(PoisonError::into_inner).push(Instant::now());
     }
 
-    /// Waits for an acknowledgement after `time`; returns when it came.
+    /// Waits for an acknowledgment after `time`, and returns when it arrived.
     async fn after(&self, time: Instant) -> anyhow::Result<Instant> {
         let start = Instant::now();
         loop {
@@ -84,7 +84,7 @@ impl Acks {
         }
     }
 
-    /// The longest time between two acknowledgements of which the second came after `killed`.
+    /// Returns the longest interval between two acknowledgments that ends after `killed`.
     fn longest_gap(&self, killed: Instant) -> Duration {
         let times = self.times.lock().unwrap_or_else(PoisonError::into_inner);
         times
@@ -113,7 +113,7 @@ impl Writer {
                     number += 1;
                     continue;
                 }
-                // The node refused the request, or is down.
+                // The node rejected the request, or is down.
                 Ok(_) => tokio::time::sleep(RETRY_DELAY).await,
                 Err(_) => {}
             }
@@ -122,7 +122,7 @@ impl Writer {
         }
     }
 
-    /// Writes once; `None` where the connection can't be had or broke.
+    /// Writes once. Returns `None` if the connection can't be established or fails.
     async fn write(&mut self, number: u64) -> Option<bool> {
         let connection = match &mut self.connection {
             Some(connection) => connection,
@@ -143,7 +143,7 @@ mod tests {
         let acks = Acks::default();
         let begin = Instant::now();
         let at = |ms| begin + Duration::from_millis(ms);
-        acks.times.lock().expect("no thread has it").extend([at(0), at(900), at(1000), at(1300)]);
+        acks.times.lock().expect("the lock is not poisoned").extend([at(0), at(900), at(1000), at(1300)]);
         assert_eq!(acks.longest_gap(at(1100)), Duration::from_millis(300));
         assert_eq!(acks.longest_gap(at(899)), Duration::from_millis(900));
     }

@@ -1,11 +1,11 @@
-//! What a mesh costs: a node that was away for weeks and comes back, and an hour of changes at the same load.
+//! Mesh benchmarks: a node that reconnects after weeks offline, and an hour of changes at a constant load.
 //!
 //! ```text
 //!   20,000 documents of one node ─┬─► three gateway nodes ─► file sink     documents/s, memory of both
 //!                                 └─► a second node of the same kind       documents/s
 //!
-//!   100 changes/s for a minute ─► an hour's changes, as fast as they go ─► 100 changes/s for a minute
-//!        processor time of a change                                             the same again
+//!   100 changes/s for a minute ─► an hour's changes, at full speed ─► 100 changes/s for a minute
+//!        CPU time per change                                           CPU time per change
 //! ```
 
 use std::path::Path;
@@ -28,11 +28,11 @@ use super::pipeline::{Way, connected, prepare};
 use super::sample::median;
 use super::servers::free_ports;
 
-/// How often memory and progress are looked at.
+/// Interval at which memory and progress are polled.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
-/// Changes of the fast hour that may be under way.
+/// Maximum number of in-flight changes while the hour's changes are written at full speed.
 const UNDER_WAY_MAX: usize = 2_000;
-/// Most that a change may cost after an hour, against the first minute.
+/// Maximum cost of a change after an hour, relative to the first minute.
 const GROWTH_MAX: f64 = 1.1;
 /// Units and sensors that the hour's changes are about.
 const UNITS: u32 = 100;
@@ -41,11 +41,11 @@ const UNITS: u32 = 100;
 #[derive(Clone, Copy)]
 struct Amounts {
     rounds: usize,
-    /// Documents that the returning node brings.
+    /// Number of documents on the reconnecting node.
     documents: usize,
-    /// How long the second node may take what it can.
+    /// Time limit for the second node's sync.
     second: Duration,
-    /// How long changes are counted.
+    /// Duration of each measurement window.
     minute: Duration,
     changes_per_second: u32,
     /// Changes between the first minute and the last.
@@ -77,12 +77,12 @@ impl Amounts {
     }
 }
 
-/// The measurements of one return of a mesh node.
+/// The measurements of one reconnection of a mesh node.
 struct Return {
     documents_per_second: f64,
-    /// For comparison: documents a second that another mesh node got from the returning node.
+    /// For comparison: documents per second that another mesh node received from the reconnecting node.
     second_per_second: f64,
-    /// How much more memory the gateway's largest node, and the mesh node, had meanwhile.
+    /// Memory growth during the sync: of the largest gateway node, and of the mesh node.
     gateway_mib: f64,
     node_mib: f64,
 }
@@ -98,7 +98,7 @@ pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
 async fn returning_rows(amounts: Amounts, directory: &Path) -> anyhow::Result<Vec<Value>> {
     let mut returns = Vec::new();
     for round in 0..amounts.rounds {
-        eprintln!("round {} of {}: a node comes back", round + 1, amounts.rounds);
+        eprintln!("round {} of {}: reconnecting node", round + 1, amounts.rounds);
         returns.push(comes_back(amounts, &directory.join(format!("return-{round}"))).await?);
     }
     let all = |pick: fn(&Return) -> f64| returns.iter().map(pick).collect::<Vec<f64>>();
@@ -137,7 +137,7 @@ async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result
     Ok(rows)
 }
 
-/// Prints a row and returns it. `most` is how much ours may be of theirs.
+/// Prints a row and returns it. `most` is the maximum allowed ratio of our value to the baseline.
 fn row(
     name: &str,
     unit: &str,
@@ -146,11 +146,11 @@ fn row(
     most: Option<f64>,
 ) -> anyhow::Result<Value> {
     let middle = median(ours).context("nothing was measured")?;
-    let beside = median(theirs).context("nothing was measured beside it")?;
+    let beside = median(theirs).context("no baseline was measured")?;
     let ratio = middle / beside;
     let met = most.map(|most| ratio <= most);
     write(&format!(
-        "{name:<28} {middle:>10.1} {unit:<12} beside it {beside:>10.1}  {ratio:>6.2}x\n"
+        "{name:<28} {middle:>10.1} {unit:<12} baseline {beside:>10.1}  {ratio:>6.2}x\n"
     ))?;
     Ok(json!({
         "name": name,
@@ -201,7 +201,7 @@ async fn comes_back(amounts: Amounts, directory: &Path) -> anyhow::Result<Return
     }
     let arrived = way.drained().await?;
     anyhow::ensure!(arrived.failed == 0, "{} documents never arrived", arrived.failed);
-    // The cluster ends, so that the second node has the processors.
+    // Stop the cluster, so that it doesn't compete with the second node for CPU.
     drop(cluster);
 
     let secret = credentials.formation_secret().clone();
@@ -224,7 +224,8 @@ async fn comes_back(amounts: Amounts, directory: &Path) -> anyhow::Result<Return
     })
 }
 
-/// Returns the processor time of a change, all nodes together, µs: in the first minute, and after an hour's changes.
+/// Returns the CPU time per change in µs, summed over all nodes: in the first minute, and after an hour's
+/// changes.
 async fn hour(amounts: Amounts, directory: &Path, habits: Habits) -> anyhow::Result<[f64; 2]> {
     let (mut cluster, _, node) = start(directory, habits).await?;
     let workload = Workload {
@@ -235,7 +236,7 @@ async fn hour(amounts: Amounts, directory: &Path, habits: Habits) -> anyhow::Res
     };
     let mut changes = workload.changes();
     let mut way = Way::new(directory.join("sinks"));
-    // What happens once, such as filling the first tables, belongs to neither minute.
+    // Warm up, so that one-time work such as filling the first tables is excluded from both measurements.
     minute(amounts, &mut cluster, &node, &mut changes, &mut way).await?;
     let first = minute(amounts, &mut cluster, &node, &mut changes, &mut way).await?;
     let mut written = 0;
@@ -251,7 +252,7 @@ async fn hour(amounts: Amounts, directory: &Path, habits: Habits) -> anyhow::Res
     Ok([first, last])
 }
 
-/// Writes at the given rate for a while; returns what a change cost the gateway's nodes, µs.
+/// Writes at the given rate for one window, and returns the gateway nodes' CPU time per change, in µs.
 async fn minute(
     amounts: Amounts,
     cluster: &mut Cluster,
@@ -274,7 +275,7 @@ async fn minute(
 }
 
 fn write_change(node: &MeshNode, change: &Change) {
-    // A refused change causes no work in the gateway, and is no reason to end the measurement.
+    // A rejected change causes no work in the gateway, and is no reason to abort the measurement.
     drop(node.write(change));
 }
 

@@ -23,18 +23,18 @@ pub(super) async fn start(directory: &Path, registers: usize) -> anyhow::Result<
     Ok(cluster)
 }
 
-/// Prepares three nodes with new data directories; `arguments` is what the program is told to be.
+/// Prepares three nodes with new data directories; `arguments` selects the subcommand that they run.
 ///
 /// # Errors
-/// A directory can't be made, or no port is free.
+/// A directory can't be created, or no port is free.
 pub(super) fn prepare(directory: &Path, arguments: &[PathBuf]) -> anyhow::Result<Cluster> {
     fresh(directory)?;
     let ports = free_ports(6)?;
     let peers: Vec<_> = ports[3..].iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let hosts: Vec<_> = ports[..3].iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let (mut key, mut token) = ([0; 32], [0; 32]);
-    getrandom::fill(&mut key).context("could not make a key")?;
-    getrandom::fill(&mut token).context("could not make a token")?;
+    getrandom::fill(&mut key).context("could not generate a key")?;
+    getrandom::fill(&mut token).context("could not generate a token")?;
     let mut servers = Servers::default();
     for node in 0..3 {
         let mut command =

@@ -1,4 +1,4 @@
-//! What a large state costs: start, memory, writes.
+//! Measures the effect of a large state on startup time, memory and writes.
 //!
 //! ```text
 //!   cluster with few records  ─┐   writes, alternating
@@ -6,7 +6,7 @@
 //!            └─ a node stopped or killed, and started ─► seconds to ready, memory
 //! ```
 //!
-//! Both clusters run during the alternating writes; the one that isn't loaded costs heartbeats only.
+//! Both clusters run during the alternating writes; the idle one only exchanges heartbeats.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -27,7 +27,7 @@ use super::sides::rest;
 pub(super) struct Sizes {
     pub(super) few: usize,
     pub(super) many: usize,
-    /// How long nodes rest before their memory is read.
+    /// How long nodes stay idle before their memory is read.
     pub(super) rest: Duration,
 }
 
@@ -36,13 +36,13 @@ pub(super) struct Sizes {
 pub(super) struct Growth {
     pub(super) writes_few: Vec<Sample>,
     pub(super) writes_many: Vec<Sample>,
-    /// Seconds from the start of a node that was stopped to its first 200 of /readyz.
+    /// Seconds from start until `/readyz` first returns 200, for a node that was stopped gracefully.
     pub(super) ready_after_stop: Vec<f64>,
     /// Seconds from start to ready, for a node that was killed.
     pub(super) ready_after_kill: Vec<f64>,
-    /// Resident memory of the largest node after the last load, at rest, MiB.
+    /// Resident memory of the largest node when idle after the last load, in MiB.
     pub(super) memory_mib: f64,
-    /// Further observations, in words.
+    /// Additional notes for the report.
     pub(super) notes: Vec<String>,
 }
 
@@ -62,9 +62,9 @@ pub(super) async fn measure(
     growth.notes.push(format!("memory after loading: {}", memory_text(&many)));
     growth
         .notes
-        .push(format!("on disk: {:.0} MiB a node", disk_mib(&directory.join("many/node-0"))));
+        .push(format!("on disk: {:.0} MiB per node", disk_mib(&directory.join("many/node-0"))));
     for round in 0..rounds {
-        // Never the leader: this row is about a node's start, not about an election.
+        // Never restart the leader: this row measures startup, not an election.
         let node = (many.leader().await? + 1 + round % 2) % many.hosts.len();
         many.servers.terminate(node)?;
         many.servers.ended(node).await?;
@@ -116,7 +116,7 @@ async fn restart(cluster: &mut Cluster, node: usize) -> anyhow::Result<f64> {
     Ok(start.elapsed().as_secs_f64())
 }
 
-/// Writes spread over all records.
+/// Measures writes that are spread over all records.
 async fn writes(cluster: &mut Cluster, records: usize, load: Duration) -> anyhow::Result<Sample> {
     let measured = load::run(Load {
         protocol: Protocol::Gateway,
@@ -128,7 +128,7 @@ async fn writes(cluster: &mut Cluster, records: usize, load: Duration) -> anyhow
         http1: false,
     })
     .await
-    .context("the writes on a large state")?;
+    .context("could not measure writes on a large state")?;
     cluster.servers.check()?;
     Ok(measured.sample())
 }
@@ -143,7 +143,7 @@ fn memory_text(cluster: &Cluster) -> String {
     format!("{} MiB", nodes.join(", "))
 }
 
-/// Bytes of all files below a directory, MiB.
+/// Returns the total size of all files under a directory, in MiB.
 fn disk_mib(directory: &Path) -> f64 {
     let mut open = vec![directory.to_path_buf()];
     let mut bytes = 0;

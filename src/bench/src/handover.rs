@@ -1,13 +1,13 @@
-//! What clients behind a proxy notice when the leader is told to end (SIGTERM).
+//! Measures the impact on clients behind a proxy when the leader shuts down gracefully (SIGTERM).
 //!
 //! ```text
 //!   clients ──► proxy ──► nodes whose /readyz was 200 a few ms ago
-//!                 └─ asks every node for /readyz, again and again
+//!                 └─ continuously polls /readyz on every node
 //! ```
 //!
-//! The proxy is a part of this process: it chooses the node of each request. As proxies do, it sends a
-//! request elsewhere only if the node did nothing: the node refused the stream, had announced its
-//! shutdown, or can't be reached. Every other outcome but a success is a failed request.
+//! The proxy is part of this process and chooses the node for each request. Like a real proxy, it retries a
+//! request elsewhere only if the node didn't process it: the node sent `REFUSED_STREAM`, had announced its
+//! shutdown, or is unreachable. Any other unsuccessful outcome counts as a failed request.
 //!
 //! A takeover during which the disk stalled is reported and measured again: see [`super::disk`].
 
@@ -24,32 +24,32 @@ use super::disk::DiskProbe;
 use super::http2::{Answer, End, Http2, Method, Request};
 use super::protocol::{Protocol, Workload};
 
-/// Clients under load.
+/// Number of concurrent clients.
 const CLIENTS: usize = 32;
-/// Pause between two questions for `/readyz` to one node.
+/// Interval between `/readyz` polls of one node.
 const READY_INTERVAL: Duration = Duration::from_millis(5);
-/// How long a node may take to answer `/readyz`.
+/// Timeout for a `/readyz` request.
 const READY_TIMEOUT: Duration = Duration::from_millis(100);
-/// Pause after a node could not be connected to.
+/// Pause after a failed connection attempt.
 const RETRY_DELAY: Duration = Duration::from_millis(1);
-/// How long a request may take, all tries together.
+/// Timeout for a request, including all retries.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long clients work after the node's end.
+/// How long clients keep running after the node has exited.
 const STEADY: Duration = Duration::from_secs(1);
-/// The change of leader lies within this time of the moment at which it is seen, before or after.
+/// The leader change is assumed to happen within this time before or after it is observed.
 const SEEN_WITHIN: Duration = Duration::from_millis(500);
 
-/// A sync of one sector that takes this long is the disk's standstill.
+/// A single-sector sync that takes this long counts as a disk stall.
 const STANDSTILL: Duration = Duration::from_millis(25);
-/// Most takeovers of a round that are measured again; further ones count despite a stall.
+/// Maximum number of takeovers per round that are measured again; further ones count despite a stall.
 const DISTURBED_MAX: usize = 5;
 
-/// The results of the planned leader changes. A gap is a time without an acknowledged write.
+/// The results of the planned leader changes. A gap is an interval without an acknowledged write.
 #[derive(Debug, Default)]
 pub(super) struct Handover {
-    /// The longest gap while another node took over, of each change, ms.
+    /// For each change: the longest gap while another node took over, in ms.
     pub(super) gaps_ms: Vec<f64>,
-    /// The longest gap from the signal until the node was gone, of all changes, ms.
+    /// The longest gap between the signal and the node's exit, over all changes, in ms.
     pub(super) leaving_ms: f64,
     /// The longest gap before a signal, ms.
     pub(super) undisturbed_ms: f64,
@@ -64,21 +64,21 @@ pub(super) struct Handover {
 }
 
 impl Handover {
-    /// Returns a note on the takeovers that were measured again; empty where there were none.
+    /// Returns a note on the takeovers that were measured again; empty if there were none.
     pub(super) fn disturbances(&self) -> String {
         let all = self.disturbed_ms.iter();
         let each = all.map(|(gap, disk)| {
-            format!("; measured again: {gap:.0} ms while the disk took {disk:.0} ms for a sector")
+            format!("; remeasured: a gap of {gap:.0} ms during a disk stall of {disk:.0} ms")
         });
         each.collect()
     }
 }
 
-/// Changes the leader `changes` times under load, each time after `undisturbed`: pauses that have nothing to do with
-/// a change show then.
+/// Changes the leader `changes` times under load. Each change is preceded by `undisturbed` of normal
+/// operation, which reveals pauses that are unrelated to leader changes.
 ///
 /// # Errors
-/// The cluster doesn't come back.
+/// The cluster doesn't recover.
 pub(super) async fn measure(
     cluster: &mut Cluster,
     directory: &Path,
@@ -107,12 +107,12 @@ pub(super) async fn measure(
         let mut acks = Vec::new();
         let mut slowest = Duration::ZERO;
         for client in clients {
-            let client = client.await.context("a client ended")?;
+            let client = client.await.context("a client task failed")?;
             slowest = slowest.max(client.slowest);
             acks.extend(client.acks);
         }
         for watcher in watchers {
-            watcher.await.context("the proxy's watcher ended")?;
+            watcher.await.context("the proxy's readiness task failed")?;
         }
         ended?;
         acks.sort_unstable();
@@ -138,7 +138,7 @@ pub(super) async fn measure(
     Ok(result)
 }
 
-/// Which nodes are ready, and what is counted.
+/// The readiness of each node, and the request counters.
 struct Proxy {
     hosts: Vec<String>,
     ready: Vec<AtomicBool>,
@@ -160,7 +160,7 @@ impl Proxy {
         }
     }
 
-    /// The next node that is ready; any where none is.
+    /// Returns the next ready node, or any node if none is ready.
     fn node(&self) -> usize {
         let turn = self.next.fetch_add(1, Ordering::Relaxed);
         let count = self.hosts.len();
@@ -174,7 +174,7 @@ impl Proxy {
     }
 }
 
-/// Asks a node for `/readyz` until the proxy ends.
+/// Polls a node's `/readyz` until the proxy stops.
 async fn watch(proxy: Arc<Proxy>, node: usize) {
     let mut connection: Option<Http2> = None;
     while !proxy.stopped() {
@@ -201,7 +201,7 @@ struct Client {
     proxy: Arc<Proxy>,
     key: String,
     connections: Vec<Option<Http2>>,
-    /// When its writes were acknowledged, since the beginning.
+    /// When its writes were acknowledged, relative to the start of the measurement.
     acks: Vec<Duration>,
     slowest: Duration,
 }
@@ -224,14 +224,14 @@ impl Client {
             match done {
                 Ok(Ok(answer)) if answer.is_ok() => self.acks.push(begin.elapsed()),
                 failure => {
-                    // The first few say enough.
+                    // Printing the first few failures is enough.
                     if self.proxy.failed.fetch_add(1, Ordering::Relaxed) < 3 {
                         let body = |answer: Answer| {
                             let text = String::from_utf8_lossy(&answer.body).into_owned();
                             (answer.end, text)
                         };
                         let failure = failure.map(|done| done.map(body));
-                        eprintln!("a request failed during the leader's change: {failure:?}");
+                        eprintln!("a request failed during the leader change: {failure:?}");
                     }
                     self.connections.iter_mut().for_each(|connection| *connection = None);
                 }
@@ -240,7 +240,7 @@ impl Client {
         self
     }
 
-    /// Sends a write to a node that the proxy takes for ready.
+    /// Sends a write to a node that the proxy considers ready.
     async fn write(&mut self, number: u64) -> io::Result<Answer> {
         loop {
             let node = self.proxy.node();
@@ -253,7 +253,7 @@ impl Client {
                 None => match Http2::open(&self.proxy.hosts[node], false).await {
                     Ok(connection) => slot.insert(connection),
                     Err(_) => {
-                        // The next readiness probe would fail too, so the node counts as not ready at once.
+                        // The next readiness probe would also fail, so mark the node not ready immediately.
                         self.proxy.ready[node].store(false, Ordering::Relaxed);
                         tokio::time::sleep(RETRY_DELAY).await;
                         continue;

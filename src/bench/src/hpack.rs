@@ -1,8 +1,8 @@
-//! Header blocks of HTTP/2 (RFC 7541), as far as a load generator needs them.
+//! The subset of HTTP/2 header compression (RFC 7541) that a load generator needs.
 //!
-//! Requests name the same few fields again and again: they go through the dynamic table, as other
-//! clients do it. Of answers only the status is wanted, which comes first in a block; the rest isn't
-//! decoded, so a status in the dynamic table is unknown. The one that loads wait for, 200, is static.
+//! Requests repeat the same few fields, so these use the dynamic table, as in other clients. From a response,
+//! only the status is needed, which comes first in the block. The rest isn't decoded, so a status in the
+//! dynamic table is unknown. The status that the benchmarks expect, 200, is in the static table.
 
 /// Index of the first entry of the dynamic table.
 const DYNAMIC: usize = 62;
@@ -20,7 +20,7 @@ impl Encoder {
         out.push(0x80 | index);
     }
 
-    /// Writes a field that comes again: the first time in full, later as one byte.
+    /// Writes a recurring field: in full the first time, and as one byte afterward.
     pub(super) fn repeated(&mut self, out: &mut Vec<u8>, name: &str, value: &str) {
         let known = self.table.iter().position(|entry| entry.0 == name && entry.1 == value);
         if let Some(place) = known {
@@ -34,7 +34,7 @@ impl Encoder {
         self.table.push((name.to_owned(), value.to_owned()));
     }
 
-    /// Writes the path, which is another one each time.
+    /// Writes the path, which differs for each request.
     pub(super) fn path(out: &mut Vec<u8>, value: &str) {
         out.push(0x04);
         text(out, value);
@@ -61,14 +61,15 @@ fn integer(out: &mut Vec<u8>, value: usize) {
     out.push(rest as u8);
 }
 
-/// Reads the status from the beginning of an answer's header block; `None` where it isn't in clear there.
+/// Reads the status from the start of a response's header block. Returns `None` if it isn't a static entry
+/// or a literal.
 pub(super) fn status(mut block: &[u8]) -> Option<u16> {
     const STATIC: [u16; 7] = [200, 204, 206, 304, 400, 404, 500];
     loop {
         let (&first, rest) = block.split_first()?;
         block = rest;
         return match first {
-            // The size of the dynamic table changes: the fields come after it.
+            // A dynamic table size update, which precedes the fields.
             0x20..=0x3f => continue,
             0x88..=0x8e => Some(STATIC[usize::from(first - 0x88)]),
             // A literal whose name is that of the first static status.
@@ -78,7 +79,7 @@ pub(super) fn status(mut block: &[u8]) -> Option<u16> {
     }
 }
 
-/// Reads three digits, as they are or in Huffman's code.
+/// Reads three digits, either raw or Huffman-coded.
 fn digits(block: &[u8]) -> Option<u16> {
     let (&length, rest) = block.split_first()?;
     let bytes = rest.get(..usize::from(length & 0x7f))?;
@@ -90,7 +91,7 @@ fn digits(block: &[u8]) -> Option<u16> {
     let mut number = 0;
     for _ in 0..3 {
         let take = |count: usize| (bits >> left.checked_sub(count)?).checked_rem(1 << count);
-        // 0 to 2 have five bits, 3 to 9 have six, from 0b011001 on.
+        // Digits 0 to 2 have five bits; 3 to 9 have six, starting at 0b011001.
         let (digit, length) = match take(5)? {
             short @ 0..=2 => (short, 5),
             _ => (take(6)?.checked_sub(0b01_1001)? + 3, 6),
@@ -112,7 +113,7 @@ mod tests {
     fn statuses_are_read_in_every_form_that_servers_write() {
         assert_eq!(status(&[0x88]), Some(200));
         assert_eq!(status(&[0x8d, 0x40]), Some(404));
-        assert_eq!(status(&[0x3f, 0x20]), None, "a block that ends early has none");
+        assert_eq!(status(&[0x3f, 0x20]), None, "a truncated block has no status");
         assert_eq!(status(&[0x20, 0x88]), Some(200), "after a table size");
         assert_eq!(status(b"\x48\x03201"), Some(201));
         assert_eq!(status(&[0x48, 0x82, 0x10, 0x03]), Some(201), "Huffman");
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn long_texts_have_a_length_of_several_bytes() {
+    fn long_strings_have_a_multibyte_length() {
         let mut out = Vec::new();
         integer(&mut out, 1337 + 96);
         // 1433 = 127 + 1306 = 127 + (26 + 128 × 10).

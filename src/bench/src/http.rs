@@ -1,19 +1,19 @@
-//! A keep-alive HTTP/1.1 client for load: one connection, one request at a time.
+//! A keep-alive HTTP/1.1 client for load generation: one connection, one request at a time.
 //!
-//! A general client costs more processor time per request than the server that it loads; on a
-//! machine that runs both, that would measure the client.
+//! A general-purpose client uses more CPU time per request than the server under test. On a machine that
+//! runs both, the benchmark would measure the client.
 
 use std::io;
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
-/// Longest response head that is read, bytes.
+/// Maximum size of the response headers, in bytes.
 const HEAD_BYTES_MAX: usize = 16 << 10;
-/// Longest response body that is read, bytes.
+/// Maximum size of a response body, in bytes.
 const BODY_BYTES_MAX: usize = 4 << 20;
 
-/// A kept-alive connection with its reusable buffers.
+/// A keep-alive connection with its reusable buffers.
 pub(super) struct Connection {
     stream: BufReader<TcpStream>,
     host: String,
@@ -34,7 +34,7 @@ impl Connection {
         })
     }
 
-    /// Sends a request, reads the answer, returns its status; the body is in [`Connection::body`].
+    /// Sends a request and returns the response's status. The body is in [`Connection::body`].
     pub(super) async fn send(&mut self, method: &str, path: &str, body: &str) -> io::Result<u16> {
         let request = format!(
             "{method} {path} HTTP/1.1\r\nhost: {}\r\ncontent-type: application/json\r\n\
@@ -45,13 +45,13 @@ impl Connection {
         self.stream.get_mut().write_all(request.as_bytes()).await?;
         self.line().await?;
         let status = self.line.split(' ').nth(1).and_then(|code| code.parse().ok());
-        let status = status.ok_or_else(|| malformed("no status in the answer"))?;
+        let status = status.ok_or_else(|| malformed("the response has no status"))?;
         let (mut length, mut head) = (0usize, 0usize);
         loop {
             self.line().await?;
             head += self.line.len();
             if head > HEAD_BYTES_MAX {
-                return Err(malformed("the answer's head is too long"));
+                return Err(malformed("the response headers are too large"));
             }
             let line = self.line.trim_end();
             if line.is_empty() {
@@ -64,14 +64,14 @@ impl Connection {
             }
         }
         if length > BODY_BYTES_MAX {
-            return Err(malformed("the answer's body is too long"));
+            return Err(malformed("the response body is too large"));
         }
         self.body.resize(length, 0);
         self.stream.read_exact(&mut self.body).await?;
         Ok(status)
     }
 
-    /// The last answer's body.
+    /// Returns the body of the last response.
     pub(super) fn body(&self) -> &[u8] {
         &self.body
     }

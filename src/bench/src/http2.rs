@@ -1,4 +1,5 @@
-//! A lean HTTP/2 client without TLS (prior knowledge) for load: many requests under way on one connection.
+//! A minimal plaintext HTTP/2 client (prior knowledge) for load generation, with many requests in flight on
+//! one connection.
 //!
 //! ```text
 //!   slots ── send ──► output ── one write ──► server
@@ -6,8 +7,8 @@
 //!     └── next_answer ◄── input ◄── one read ◄───┘
 //! ```
 //!
-//! Both sides of every comparison are loaded by this client: `PATCH` and `GET` of the gateway, gRPC
-//! of etcd. A general client costs ten times the processor time, which servers and load share here.
+//! This client generates the load for both sides of every comparison: `PATCH` and `GET` for the gateway, gRPC
+//! for etcd. A general-purpose client uses ten times the CPU time, and shares the CPUs with the servers.
 
 use std::io;
 
@@ -17,7 +18,7 @@ use tokio::net::TcpStream;
 use super::hpack::{self, Encoder};
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// Longest frame that a server may send without being allowed more.
+/// Maximum frame size that a server may send under the default settings.
 const FRAME_BYTES_MAX: usize = 16 << 10;
 /// The connection's receive window in bytes; topped up when half is used.
 const RECEIVE_WINDOW_BYTES: u32 = 64 << 20;
@@ -39,9 +40,9 @@ const END_HEADERS: u8 = 0x4;
 const PADDED: u8 = 0x8;
 const PRIORITY: u8 = 0x20;
 
-/// `RST_STREAM` with this code says that nothing was done.
+/// `RST_STREAM` with this code means that the request was not processed.
 const REFUSED_STREAM: u32 = 7;
-/// The number of HTTP/2's `SETTINGS_HEADER_TABLE_SIZE`.
+/// The identifier of HTTP/2's `SETTINGS_HEADER_TABLE_SIZE`.
 const HEADER_TABLE_SIZE: u16 = 1;
 
 /// What one HTTP/2 stream sends: a plain request or a gRPC call.
@@ -49,12 +50,12 @@ const HEADER_TABLE_SIZE: u16 = 1;
 pub(super) struct Request<'r> {
     pub(super) method: Method,
     pub(super) path: &'r str,
-    /// Whether the body is a gRPC message, whose frame is added here; else it is JSON.
+    /// Whether the body is a gRPC message, whose framing is added here. Otherwise it is JSON.
     pub(super) grpc: bool,
     pub(super) body: &'r [u8],
 }
 
-/// A method that loads need.
+/// The HTTP methods that the benchmarks use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Method {
     Get,
@@ -65,8 +66,7 @@ pub(super) enum Method {
 /// How a request ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum End {
-    /// The request was answered with this status; `None` for a status that this client can't
-    /// decode.
+    /// The server responded with this status; `None` for a status that this client can't decode.
     Answered(Option<u16>),
     /// The server didn't process the request, which may be sent elsewhere.
     Refused,
@@ -74,25 +74,25 @@ pub(super) enum End {
     Broken,
 }
 
-/// An answer that is complete.
+/// A complete response.
 #[derive(Debug)]
 pub(super) struct Answer {
-    /// The stream id that [`Http2::send`] returned for the request.
+    /// The stream ID that [`Http2::send`] returned for the request.
     pub(super) stream: u32,
     pub(super) end: End,
-    /// The payload of the answer's DATA frames.
+    /// The payload of the response's DATA frames.
     pub(super) body: Vec<u8>,
 }
 
 impl Answer {
-    /// Whether the answer is a success with a body: in gRPC, an answer without a message is an
+    /// Whether the response is a success with a body. In gRPC, a response without a message is an
     /// error.
     pub(super) fn is_ok(&self) -> bool {
         self.end == End::Answered(Some(200)) && !self.body.is_empty()
     }
 }
 
-/// A request that waits for its answer.
+/// A request that is waiting for its response.
 struct Waiting {
     stream: u32,
     status: Option<u16>,
@@ -109,20 +109,20 @@ pub(super) struct Http2 {
     /// How much of `input` is parsed.
     parsed: usize,
     waiting: Vec<Waiting>,
-    /// Bodies to use again.
+    /// Body buffers available for reuse.
     spare: Vec<Vec<u8>>,
     next_stream: u32,
     /// The connection's send window, bytes.
     send_window: i64,
     received: u32,
-    /// The last request that a server that goes away still answers.
+    /// The last stream that the server will still process, from its GOAWAY frame.
     last_stream: Option<u32>,
     closed: bool,
 }
 
 impl Http2 {
-    /// Connects to `host:port`. With `plain_status` the server is told to keep no table of headers, so
-    /// that every status can be read.
+    /// Connects to `host:port`. With `plain_status`, the server's dynamic header table is disabled, so that
+    /// every status can be decoded.
     pub(super) async fn open(host: &str, plain_status: bool) -> io::Result<Self> {
         let socket = TcpStream::connect(host).await?;
         socket.set_nodelay(true)?;
@@ -152,10 +152,10 @@ impl Http2 {
         })
     }
 
-    /// Adds a request to the output; returns its stream.
+    /// Queues a request in the output buffer, and returns its stream ID.
     ///
     /// # Errors
-    /// The server hasn't let us send so much: it has stopped to read.
+    /// The send window is exhausted, because the server has stopped reading.
     pub(super) fn send(&mut self, request: Request<'_>) -> io::Result<u32> {
         let stream = self.next_stream;
         self.next_stream += 2;
@@ -184,7 +184,7 @@ impl Http2 {
         if length > 0 {
             self.send_window -= length as i64;
             if self.send_window < 0 || length > FRAME_BYTES_MAX {
-                return Err(malformed("the server reads no more, or the body is too long"));
+                return Err(malformed("the send window is exhausted, or the body is too large"));
             }
             head(&mut self.output, length, DATA, END_STREAM, stream);
             if request.grpc {
@@ -198,7 +198,7 @@ impl Http2 {
         Ok(stream)
     }
 
-    /// Writes what is in the output.
+    /// Writes the output buffer to the socket.
     pub(super) async fn flush(&mut self) -> io::Result<()> {
         if !self.output.is_empty() {
             self.socket.write_all(&self.output).await?;
@@ -221,22 +221,22 @@ impl Http2 {
         Ok(())
     }
 
-    /// Gives an answer's body back, so that the next one needs no new memory.
+    /// Keeps a response's body buffer for reuse, so that the next response needs no allocation.
     pub(super) fn recycle(&mut self, mut answer: Answer) {
         answer.body.clear();
         self.spare.push(answer.body);
     }
 
-    /// Sends one request and waits for its answer.
+    /// Sends one request and waits for its response.
     ///
     /// # Errors
-    /// The connection broke: it isn't known what became of the request.
+    /// The connection failed, and the request's outcome is unknown.
     pub(super) async fn exchange(&mut self, request: Request<'_>) -> io::Result<Answer> {
         let stream = self.send(request)?;
         self.answer(stream).await
     }
 
-    /// Writes what is in the output, and waits for the answer to one request; others' are dropped.
+    /// Flushes the output and waits for the response on one stream. Other responses are discarded.
     ///
     /// # Errors
     /// As [`Http2::exchange`].
@@ -258,7 +258,7 @@ impl Http2 {
         }
     }
 
-    /// Whether the server still takes requests on this connection, as far as it has said until now.
+    /// Whether the server still accepts requests on this connection, based on the frames received so far.
     pub(super) fn is_open(&mut self) -> bool {
         let mut some = [0; 4096];
         while !self.closed {
@@ -269,15 +269,15 @@ impl Http2 {
                 Err(_) => self.closed = true,
             }
         }
-        // Nothing is under way, so that no answer is lost here.
+        // No request is in flight, so no response is lost here.
         while let Ok(Some(_)) = self.next_answer() {}
         !self.closed && self.last_stream.is_none()
     }
 
-    /// Takes the next complete answer from what was read.
+    /// Returns the next complete response from the input buffer.
     ///
     /// # Errors
-    /// What the server sent is no HTTP/2.
+    /// The server sent invalid HTTP/2.
     pub(super) fn next_answer(&mut self) -> io::Result<Option<Answer>> {
         loop {
             if let Some(last) = self.last_stream
@@ -292,7 +292,7 @@ impl Http2 {
             let length =
                 usize::from(rest[0]) << 16 | usize::from(rest[1]) << 8 | usize::from(rest[2]);
             if length > FRAME_BYTES_MAX {
-                return Err(malformed("a frame is longer than we allow"));
+                return Err(malformed("a frame exceeds the maximum size"));
             }
             if rest.len() < 9 + length {
                 return Ok(None);
@@ -307,7 +307,7 @@ impl Http2 {
         }
     }
 
-    /// Takes one frame; returns the answer that it completes.
+    /// Processes one frame, and returns the response that it completes, if any.
     fn frame(
         &mut self,
         kind: u8,
@@ -337,7 +337,7 @@ impl Http2 {
                     self.waiting[place].status = status;
                 }
             }
-            // More of a block whose beginning has told the status.
+            // The rest of a header block whose first frame contained the status.
             CONTINUATION => return Ok(None),
             RST_STREAM => {
                 let refused = bytes.len() == 4 && number(bytes) == REFUSED_STREAM;

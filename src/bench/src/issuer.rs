@@ -14,7 +14,7 @@ use super::cluster::Cluster;
 
 const AUDIENCE: &str = "gateway";
 const TOKEN_VALIDITY_S: u64 = 600;
-/// How many admission rules there are. Only the last one matches.
+/// Number of admission rules. Only the last one matches.
 const RULES: u32 = 10;
 
 #[derive(Debug)]
@@ -24,16 +24,16 @@ pub(super) struct Issuer {
 }
 
 impl Issuer {
-    /// Starts an issuer that serves until the process ends.
+    /// Starts an issuer that serves until the process exits.
     pub(super) async fn start() -> anyhow::Result<&'static Self> {
         let random = SystemRandom::new();
         let key = EcdsaKeyPair::generate_pkcs8(&ES256, &random)
             .ok()
             .and_then(|made| EcdsaKeyPair::from_pkcs8(&ES256, made.as_ref(), &random).ok())
-            .ok_or_else(|| anyhow!("could not make the issuer's key"))?;
+            .ok_or_else(|| anyhow!("could not generate the issuer's key"))?;
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let url = format!("http://{}", listener.local_addr()?);
-        // An uncompressed point is one byte of form, then both coordinates.
+        // An uncompressed point is one format byte followed by both coordinates.
         let [x, y] =
             [1..33, 33..65].map(|part| URL_SAFE_NO_PAD.encode(&key.public_key().as_ref()[part]));
         let keys = json!({"keys": [{"kty": "EC", "crv": "P-256", "kid": "1", "x": x, "y": y}]});
@@ -45,7 +45,7 @@ impl Issuer {
         Ok(Box::leak(Box::new(Self { url, key })))
     }
 
-    /// Makes this issuer an organisation's provider, and adds the rules.
+    /// Registers this issuer as an organization's identity provider, and adds the admission rules.
     pub(super) async fn register(&self, cluster: &mut Cluster, org: &str) -> anyhow::Result<()> {
         let provider =
             json!({"issuer_url": self.url, "client_id": AUDIENCE, "client_secret": "unused"});
@@ -66,7 +66,7 @@ impl Issuer {
         let parts = [json!({"alg": "ES256", "kid": "1"}), claims];
         let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
         let signature = self.key.sign(&SystemRandom::new(), signed.as_bytes());
-        let signature = signature.expect("the system gave random bytes when the key was made");
+        let signature = signature.expect("the system RNG worked when the key was generated");
         format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
     }
 }

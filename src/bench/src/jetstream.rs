@@ -15,9 +15,9 @@ use super::journal::PRODUCERS;
 use super::sample::{Measured, Sample};
 use super::servers::{Servers, foreign, free_ports, wait_until};
 
-/// Publishing before the clock starts.
+/// How long to publish before timing starts.
 const WARM_UP: Duration = Duration::from_millis(500);
-/// How long the server may take to answer.
+/// Timeout for a response from the server.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Three servers that form a cluster.
@@ -25,7 +25,7 @@ pub(super) struct JetStream {
     servers: Servers,
     /// Each server's address for clients.
     urls: Vec<String>,
-    /// Streams that were made.
+    /// Number of streams created.
     streams: usize,
 }
 
@@ -69,7 +69,7 @@ impl JetStream {
         &self.servers
     }
 
-    /// Measures publishing with so many messages in flight for each producer, into a stream of its own.
+    /// Measures publishing to a new stream, with `in_flight` messages in flight per producer.
     ///
     /// # Errors
     /// A message isn't acknowledged.
@@ -91,7 +91,7 @@ impl JetStream {
         }
         let mut all = Measured { seconds: load.as_secs_f64(), ..Measured::default() };
         for task in tasks {
-            all.join(task.await.context("a publisher ended")??);
+            all.join(task.await.context("a publisher task failed")??);
         }
         self.servers.check()?;
         Ok(all.sample())
@@ -112,7 +112,7 @@ async fn create_stream(url: &str, name: &str) -> Option<()> {
     context.create_stream(config).await.ok().map(drop)
 }
 
-/// Publishes with a number of messages in flight until the time is over.
+/// Publishes with `in_flight` messages in flight until the load duration has elapsed.
 async fn publish(
     url: String,
     subject: String,
@@ -129,7 +129,7 @@ async fn publish(
     let mut measured = Measured::default();
     let mut under_way = FuturesUnordered::new();
     let mut payload = vec![0; CHANGE_BYTES];
-    getrandom::fill(&mut payload).context("could not make a payload")?;
+    getrandom::fill(&mut payload).context("could not generate a payload")?;
     let mut number = 0u64;
     loop {
         while under_way.len() < in_flight && start.elapsed() < load {

@@ -1,4 +1,4 @@
-//! The journal alone: three real nodes, of which the leader appends ([`peat_gateway::measure`]).
+//! Measures the journal in isolation: three real nodes, whose leader appends ([`peat_gateway::measure`]).
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,19 +12,19 @@ use super::gateway::prepare;
 use super::sample::{Measured, Sample};
 use super::servers::{Servers, wait_until};
 
-/// Producers on both sides.
+/// Number of producers, for both the gateway and JetStream.
 pub(super) const PRODUCERS: usize = 4;
 
-/// Three nodes whose leader appends when it is told to.
+/// Three nodes whose leader appends on request.
 pub(super) struct Journal {
     pub(super) cluster: Cluster,
     orders: PathBuf,
-    /// Number of the next order.
+    /// Sequence number of the next request.
     next: u64,
 }
 
 impl Journal {
-    /// Starts the nodes, and creates the producers' organisations.
+    /// Starts the nodes, and creates the producers' organizations.
     ///
     /// # Errors
     /// The nodes don't start.
@@ -49,7 +49,7 @@ impl Journal {
         &self.cluster.servers
     }
 
-    /// Measures the leader's appends with so many changes in flight for each producer.
+    /// Measures the leader's appends with `in_flight` changes in flight per producer.
     ///
     /// # Errors
     /// The leader could not append.
@@ -62,13 +62,13 @@ impl Journal {
             number: self.next,
             producers: PRODUCERS,
             in_flight,
-            duration_ms: u64::try_from(load.as_millis()).context("the load is too long")?,
+            duration_ms: u64::try_from(load.as_millis()).context("the load duration is too long")?,
             changes: None,
         };
         self.carry_out(order).await
     }
 
-    /// Has the leader journal real changes, and waits until all are committed.
+    /// Makes the leader append real changes to the journal, and waits until all are committed.
     ///
     /// # Errors
     /// The leader could not append.
@@ -88,7 +88,7 @@ impl Journal {
         .await?;
         let done: Done = serde_json::from_slice(&text).context("the result can't be read")?;
         if let Some(failure) = done.failure {
-            bail!("the journal's load ended early: {failure}");
+            bail!("the journal load stopped early: {failure}");
         }
         let latencies = done.latencies_us.iter().map(|us| Duration::from_micros((*us).into()));
         let measured = Measured {

@@ -1,24 +1,24 @@
-//! Names the records or devices of a load's requests.
+//! Chooses the record or device that each request targets.
 
 use super::issuer::Issuer;
 
 /// Which records the clients work on.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Keys {
-    /// Each client its own.
+    /// Each client uses its own record.
     Own,
-    /// All clients any of `record-0` to `record-(count - 1)`.
+    /// Every client uses any of `record-0` to `record-(count - 1)`.
     Spread {
         /// The number of records that requests are spread over.
         count: usize,
     },
-    /// All clients the same.
+    /// All clients use the same record.
     One(&'static str),
-    /// Each request a device that there wasn't before: it enrols, whatever the workload is.
+    /// Each request enrolls a new device, regardless of the workload.
     Devices {
-        /// Another number for each load on a cluster.
+        /// A number that is unique to each load on a cluster.
         turn: u64,
-        /// Signs a token for each device; `None` where the formation is open.
+        /// Signs a token for each device; `None` if the formation is open.
         issuer: Option<&'static Issuer>,
     },
 }
@@ -33,7 +33,7 @@ impl Keys {
             Keys::One(key) => write!(out, "{key}"),
             Keys::Devices { turn, .. } => write!(out, "{turn}-{client}-{number}"),
             Keys::Spread { count } => {
-                // Any fixed scattering will do; this is one step of SplitMix64.
+                // Any deterministic mixing function will do; this is one step of SplitMix64.
                 let mut mixed = (client as u64) << 40 ^ number;
                 mixed = mixed.wrapping_add(0x9e37_79b9_7f4a_7c15);
                 mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -42,6 +42,6 @@ impl Keys {
                 write!(out, "record-{}", mixed % count.max(1) as u64)
             }
         };
-        written.expect("a string takes what is written");
+        written.expect("writing to a String can't fail");
     }
 }

@@ -1,14 +1,14 @@
-//! Closed-loop load: each client sends its next request when the last is answered.
+//! Closed-loop load: each client sends its next request when it receives the previous response.
 //!
 //! ```text
 //!   one thread ─┬─ connection to node 1 ── its share of the clients
 //!               ├─ connection to node 2 ── …
-//!               └─ …                        at most 16 connections, whatever the number of clients
+//!               └─ …                        at most 16 connections, regardless of the number of clients
 //! ```
 //!
-//! One task drives a whole connection: what has arrived is read at once, and the next requests of the
-//! clients that were answered are written at once. So the load itself costs little of the processors
-//! that it shares with the servers.
+//! One task drives a whole connection: it reads all available responses in one batch, and writes those
+//! clients' next requests in one batch. The load generator therefore uses little of the CPU time that it
+//! shares with the servers.
 
 use std::collections::VecDeque;
 use std::io;
@@ -24,12 +24,12 @@ use super::keys::Keys;
 use super::protocol::{Protocol, Workload};
 use super::sample::Measured;
 
-/// HTTP/2 connections of one load, shared by its clients; etcd's own load tool does the same.
+/// Maximum number of HTTP/2 connections, shared by all clients as in etcd's own benchmark tool.
 const CONNECTIONS_MAX: usize = 16;
-/// How long clients work before the clock starts, if the load itself is no shorter.
+/// How long clients run before timing starts, capped at the duration of the load.
 const WARM_UP: Duration = Duration::from_millis(500);
 
-/// Pause after a node said that it takes no records now.
+/// Pause before retrying after a node temporarily rejects a record.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// The description of one measurement: servers, clients, requests and duration.
@@ -42,16 +42,16 @@ pub(super) struct Load {
     pub(super) workload: Workload,
     pub(super) keys: Keys,
     pub(super) duration: Duration,
-    /// One HTTP/1.1 connection for each client instead. The gateway only.
+    /// Use one HTTP/1.1 connection per client instead. Only for the gateway.
     pub(super) http1: bool,
 }
 
-/// Runs a load on a thread of its own, after half a second of warming up.
+/// Runs a load on a dedicated thread, after a half-second warm-up.
 ///
-/// A single client works on each node for a third of the time, so that leaders and followers are measured alike.
+/// A single client spends a third of the time on each node, so that both leaders and followers are measured.
 ///
 /// # Errors
-/// A node doesn't take connections, or breaks one off.
+/// A node doesn't accept a connection, or drops one.
 pub(super) async fn run(load: Load) -> anyhow::Result<Measured> {
     let thread = tokio::task::spawn_blocking(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -70,7 +70,7 @@ pub(super) async fn run(load: Load) -> anyhow::Result<Measured> {
         }
         Ok(measured)
     });
-    thread.await.context("the load's thread ended")?
+    thread.await.context("the load generator thread failed")?
 }
 
 async fn all_clients(load: &Load) -> anyhow::Result<Measured> {
@@ -95,12 +95,12 @@ async fn all_clients(load: &Load) -> anyhow::Result<Measured> {
             } else {
                 part.together(&host, &clients).await
             };
-            done.map(|()| part.measured).with_context(|| format!("the load on {host}"))
+            done.map(|()| part.measured).with_context(|| format!("could not run the load on {host}"))
         }));
     }
     let mut all = Measured::default();
     for task in tasks {
-        all.join(task.await.context("a connection's task ended")??);
+        all.join(task.await.context("a connection task failed")??);
     }
     all.seconds = load.duration.as_secs_f64();
     Ok(all)
@@ -114,7 +114,7 @@ struct Part {
     measured: Measured,
 }
 
-/// A client whose request is under way.
+/// A client with a request in flight.
 struct Client {
     number: usize,
     requests: u64,
@@ -160,7 +160,7 @@ impl Part {
         }
     }
 
-    /// Adds a client's next request to the connection's output; returns its stream.
+    /// Queues a client's next request on the connection, and returns its stream ID.
     fn send(&self, connection: &mut Http2, key: &mut String, client: &Client) -> io::Result<u32> {
         let Load { protocol, keys, workload, .. } = &self.load;
         keys.write(key, client.number, client.requests);
@@ -170,7 +170,7 @@ impl Part {
         }
     }
 
-    /// One client with an HTTP/1.1 connection.
+    /// Drives one client over an HTTP/1.1 connection.
     async fn one_by_one(&mut self, host: &str, client: usize) -> io::Result<()> {
         let mut connection = Connection::open(host).await?;
         let (mut key, mut number) = (String::new(), 0);
@@ -197,10 +197,10 @@ impl Part {
     }
 }
 
-/// Creates records by `POST /orgs`, over all nodes, as fast as they are taken.
+/// Creates records with `POST /orgs`, spread over all nodes, as fast as they are accepted.
 ///
 /// # Errors
-/// A node refused one for good, or broke a connection off.
+/// A node permanently rejected a record, or dropped a connection.
 pub(super) async fn create_records(
     hosts: &[String],
     name: fn(usize) -> String,
@@ -215,14 +215,14 @@ pub(super) async fn create_records(
         tasks.push(tokio::spawn(async move { creator.run(&host).await }));
     }
     for task in tasks {
-        task.await.context("a loader's task ended")?.context("could not create records")?;
+        task.await.context("a loader task failed")?.context("could not create records")?;
     }
     Ok(())
 }
 
 /// One connection's part of the records.
 struct Creator {
-    /// Records that are not sent yet, or not taken.
+    /// Records that haven't been sent yet, or must be retried.
     records: VecDeque<usize>,
     /// Streams and their records.
     under_way: Vec<(u32, usize)>,
@@ -254,14 +254,14 @@ impl Creator {
                 let Some(place) = place else { continue };
                 let (_, record) = self.under_way.swap_remove(place);
                 match answer.end {
-                    // There already: an earlier try whose outcome wasn't known.
+                    // 409 means that an earlier attempt with an unknown outcome already created it.
                     End::Answered(Some(201 | 409)) => {}
                     End::Answered(Some(429 | 503 | 504)) => {
                         self.records.push_back(record);
                         wait = true;
                     }
                     other => anyhow::bail!(
-                        "POST /orgs ended with {other:?}: {}",
+                        "POST /orgs failed with {other:?}: {}",
                         String::from_utf8_lossy(&answer.body)
                     ),
                 }

@@ -1,16 +1,16 @@
-//! What the kernel says about this machine and its processes.
+//! Reads machine and process information from the kernel.
 
 use std::process::Command;
 
 use serde::Serialize;
 
-/// Clock ticks of `/proc`, per second: the same on every Linux that has users.
+/// Clock ticks per second in `/proc`. The value is the same on every Linux in practical use.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Processor seconds that a process has used; 0 where it has gone.
+/// Returns the CPU seconds that a process has used; 0 if it no longer exists.
 pub(super) fn cpu_seconds(pid: u32) -> f64 {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    // The name may hold anything, so the fields are counted from its closing parenthesis.
+    // The process name may contain anything, so the fields are counted from its closing parenthesis.
     let Some((_, fields)) = stat.rsplit_once(')') else { return 0.0 };
     let ticks = |place: usize| -> f64 {
         fields.split_whitespace().nth(place).and_then(|field| field.parse().ok()).unwrap_or(0.0)
@@ -18,7 +18,7 @@ pub(super) fn cpu_seconds(pid: u32) -> f64 {
     (ticks(11) + ticks(12)) / TICKS_PER_SECOND
 }
 
-/// Resident memory of a process, MiB; `None` where it has gone.
+/// Returns a process's resident memory in MiB; `None` if it no longer exists.
 pub(super) fn resident_mib(pid: u32) -> Option<f64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
@@ -26,7 +26,7 @@ pub(super) fn resident_mib(pid: u32) -> Option<f64> {
     Some(kib / 1024.0)
 }
 
-/// The machine of a run, for the record.
+/// The machine that a run used, recorded with the results.
 #[derive(Debug, Serialize)]
 pub(super) struct Machine {
     processors: usize,
@@ -54,14 +54,14 @@ impl Machine {
         }
     }
 
-    /// In a line, for people.
+    /// Returns a one-line, human-readable description.
     pub(super) fn describe(&self) -> String {
         let Self { processors, processor, memory_gib, kernel } = self;
         format!("{processors} × {processor}, {memory_gib} GiB, Linux {kernel}")
     }
 }
 
-/// The version that a program prints of itself: the first word with a digit, a dot and a digit.
+/// Returns a program's version: the first word of `--version` that starts with a digit and contains a dot.
 pub(super) fn version(program: &std::path::Path) -> Option<String> {
     let output = Command::new(program).arg("--version").output().ok()?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_process_has_memory_and_has_used_a_processor() {
+    fn memory_and_cpu_time_of_this_process_are_readable() {
         assert!(resident_mib(std::process::id()).expect("it runs") > 1.0);
         assert!(cpu_seconds(std::process::id()) >= 0.0);
         assert!(resident_mib(u32::MAX).is_none());

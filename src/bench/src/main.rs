@@ -1,24 +1,24 @@
 //! The benchmarks behind `peat-gateway bench`.
 //!
 //! ```text
-//!   rounds ─► three gateway nodes ─┬─► clients, by turns                ┐
+//!   rounds ─► three gateway nodes ─┬─► clients, in turn                 ┐
 //!             three etcd nodes of  │                                    │
 //!             each version ────────┴─► kills · planned changes, alone ──┼─► report ─► table, JSON, plots
 //!             journal: leader's appends · JetStream's publishes ────────┤
 //!   once   ─► a large state: restarts, memory, writes ──────────────────┘
 //! ```
 //!
-//! * [`suite`]: the rows and their targets. * [`opponents`]: what is compared with.
-//! * [`servers`], [`cluster`], [`gateway`], [`etcd`]: processes. * [`machine`]: what the kernel says of them.
-//! * [`sides`]: which side is loaded when.
+//! * [`suite`]: the rows and their targets. * [`opponents`]: the baselines.
+//! * [`servers`], [`cluster`], [`gateway`], [`etcd`]: processes. * [`machine`]: their resource usage.
+//! * [`sides`]: the order in which the systems are put under load.
 //! * [`load`] over [`http2`] ([`hpack`]) or [`http`], in [`protocol`]: clients.
 //! * [`failover`], [`handover`], [`journal`] ([`jetstream`]), [`growth`], [`pipeline`]: other rows.
-//! * [`delivery`], [`enrollment`], [`field`]: suites of their own.
-//! * [`sample`], [`report`], [`table`], [`plots`] ([`svg`]): numbers.
+//! * [`delivery`], [`enrollment`], [`field`]: separate suites.
+//! * [`sample`], [`report`], [`table`], [`plots`] ([`svg`]): results.
 //!
-//! Everything runs on this machine: servers and load share its processors, so only the ratios of one
-//! run mean anything. Both sides get the same client, the same number of connections, the same value
-//! size, no TLS, and sync before they acknowledge. Only one side at a time has anything to do.
+//! Everything runs on one machine. The servers and the load generator share its CPUs, so only ratios within
+//! one run are meaningful. Both sides use the same client, number of connections and value size, use no TLS,
+//! and sync before they acknowledge. Only one side is under load at a time.
 
 mod cluster;
 mod delivery;
@@ -64,7 +64,7 @@ use peat_gateway_cli::tool::{SinkServers, on_all_cores};
 use peat_gateway_cli::{Exit, Failure, parse_and_run};
 use serde_json::{Value, json};
 
-/// The load shares the processors with the servers, so its allocations must be cheap.
+/// The load generator shares the CPUs with the servers, so its allocations must be cheap.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -75,35 +75,35 @@ fn main() -> ExitCode {
     })
 }
 
-/// Measure this gateway, beside etcd where it is installed
+/// Measure this gateway's performance, and compare it with etcd if installed
 #[derive(Parser, Clone, Debug)]
 #[command(bin_name = "peat-gateway bench", version)]
 struct BenchArguments {
     /// The set of benchmarks to run
     #[arg(long, value_enum, default_value_t)]
     suite: Suite,
-    /// Rounds; the sides alternate, and each row shows median, minimum and maximum
+    /// Number of rounds; the systems alternate, and each row shows the median, minimum and maximum
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
     /// Seconds of load per measurement
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
-    /// Times that each side's leader is killed, over all rounds
+    /// Number of times each system's leader is killed, across all rounds
     #[arg(long, default_value_t = 30)]
     kills: u32,
-    /// Times that our leader is told to end under load, over all rounds
+    /// Number of times the gateway's leader is stopped gracefully under load, across all rounds
     #[arg(long, default_value_t = 10)]
     changes: u32,
-    /// Records of the large state; the targets of its rows assume a million
+    /// Number of records in the large state; the targets of its rows assume one million
     #[arg(long, default_value_t = 1_000_000)]
     records: usize,
-    /// A fraction of a second and one round for each row, on a small state: whether it works, not how fast
+    /// Run one sub-second round per row on a small state, to check that the benchmarks work
     #[arg(long)]
     quick: bool,
-    /// Measure our side with one HTTP/1.1 connection per client too
+    /// Also measure the gateway with one HTTP/1.1 connection per client
     #[arg(long)]
     http1: bool,
-    /// Only rows whose name contains this text; may be given several times
+    /// Run only rows whose name contains this text; may be repeated
     #[arg(long, value_name = "TEXT")]
     only: Vec<String>,
     /// Write all rows to this file
@@ -115,11 +115,11 @@ struct BenchArguments {
     /// Write core.json and the plots into this directory, and the table into its README.md
     #[arg(long, value_name = "DIR")]
     docs: Option<PathBuf>,
-    /// The commit that is measured, for the record
+    /// The commit being measured, recorded with the results
     #[arg(long, value_name = "HASH")]
     commit: Option<String>,
     /// An etcd binary to compare with, instead of the binaries that .ci/bench installs; may be
-    /// given several times
+    /// repeated
     #[arg(long, value_name = "PATH")]
     etcd: Vec<PathBuf>,
     /// The nats-server binary to compare with, instead of the one that .ci/bench installs
@@ -128,10 +128,10 @@ struct BenchArguments {
     /// Measure only the gateway, without etcd and NATS
     #[arg(long, conflicts_with_all = ["etcd", "nats_server"])]
     alone: bool,
-    /// Where the servers keep their data; a temporary directory by default
+    /// Data directory for the servers; defaults to a temporary directory
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// The servers of the suite `delivery`.
+    /// The servers for the `delivery` suite.
     #[command(flatten)]
     servers: SinkServers,
     /// Directory with the libraries of Kafka Connect and its file source, to compare the Kafka sink with
@@ -145,15 +145,15 @@ enum Suite {
     /// Writes, reads, failover, journal, large state
     #[default]
     Core,
-    /// Enrolments, as the audit log grows and by a provider's token; of the other options only `rounds`, `seconds`, `json` and `data` count
+    /// Enrollment by audit log size and with a provider token; only the options `rounds`, `seconds`, `json` and `data` apply
     Enrollment,
-    /// A mesh node that returns with many documents, and what a change costs after an hour; options as for `enrollment`
+    /// A mesh node that reconnects with many documents, and the cost of a change after an hour; same options as `enrollment`
     Mesh,
-    /// A backlog and live changes into each kind of sink; options as for `enrollment`, `only`, and the servers
+    /// Delivery of a backlog and of live changes to each sink type; same options as `enrollment`, plus `only` and the servers
     Delivery,
 }
 
-/// The sizes and durations that the arguments ask for.
+/// The sizes and durations derived from the arguments.
 #[derive(Clone, Copy, Debug)]
 struct Amounts {
     rounds: usize,
@@ -163,9 +163,9 @@ struct Amounts {
     sizes: growth::Sizes,
 }
 
-/// Records of the smaller state in the row about growth.
+/// Number of records in the small state that the large state is compared with.
 const FEW_RECORDS: usize = 10_000;
-/// How long nodes rest before their memory is read.
+/// How long nodes stay idle before their memory is read.
 const REST: Duration = Duration::from_secs(10);
 
 impl BenchArguments {
@@ -198,7 +198,7 @@ impl BenchArguments {
         }
     }
 
-    /// Runs a suite of its own in its data directory, and writes its rows where `json` says.
+    /// Runs a separate suite in its own data directory, and writes its rows to the `json` file, if given.
     async fn run_suite(
         &self,
         name: &str,
@@ -213,7 +213,7 @@ impl BenchArguments {
             .with_context(|| format!("could not write {}", file.display()))
     }
 
-    /// Whether a row is asked for.
+    /// Whether a row is selected.
     fn wants(&self, name: &str) -> bool {
         let http1 = self.http1 || !name.starts_with(suite::HTTP1);
         http1 && (self.only.is_empty() || self.only.iter().any(|text| name.contains(text.as_str())))

@@ -1,4 +1,4 @@
-//! In place of `jetstream` where this build has no NATS client.
+//! A stub for `jetstream` in builds without a NATS client.
 
 use std::convert::Infallible;
 use std::path::Path;
@@ -11,13 +11,13 @@ use super::servers::Servers;
 pub(super) struct JetStream(Infallible);
 
 impl JetStream {
-    /// Says what is missing.
+    /// Reports that the NATS client is missing.
     ///
     /// # Errors
     /// Always.
-    #[expect(clippy::unused_async, reason = "as in builds that have a client")]
+    #[expect(clippy::unused_async, reason = "matches the signature in builds with a client")]
     pub(super) async fn start(_: &Path, _: &Path) -> anyhow::Result<Self> {
-        anyhow::bail!("this build has no NATS client: build it with the feature nats")
+        anyhow::bail!("this build has no NATS client: build it with the nats feature")
     }
 
     pub(super) fn servers(&self) -> &Servers {
@@ -28,7 +28,7 @@ impl JetStream {
     ///
     /// # Errors
     /// None.
-    #[expect(clippy::unused_async, reason = "as in builds that have a client")]
+    #[expect(clippy::unused_async, reason = "matches the signature in builds with a client")]
     pub(super) async fn measure(&mut self, _: usize, _: Duration) -> anyhow::Result<Sample> {
         match self.0 {}
     }

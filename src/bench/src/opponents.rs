@@ -1,4 +1,4 @@
-//! The servers that this gateway is compared with: found, never downloaded here.
+//! Locates the baseline servers that the gateway is compared with. Nothing is downloaded here.
 
 use std::path::{Path, PathBuf};
 
@@ -18,7 +18,7 @@ pub(super) struct Program {
     pub(super) binary: PathBuf,
 }
 
-/// The opponents that are installed, and the names of the missing ones.
+/// The baselines that are installed, and the names of the missing ones.
 #[derive(Debug, Default)]
 pub(super) struct Opponents {
     pub(super) etcd: Vec<Program>,
@@ -27,7 +27,7 @@ pub(super) struct Opponents {
 }
 
 impl Opponents {
-    /// Looks at the paths that were given, else into the cache that `.ci/bench` fills, else on the PATH.
+    /// Uses the given paths if there are any. Otherwise searches the cache that `.ci/bench` fills, then `PATH`.
     pub(super) fn find(etcd: &[PathBuf], nats: Option<&Path>) -> Self {
         let mut found = Self::default();
         let places: Vec<PathBuf> = match etcd {
@@ -61,7 +61,7 @@ impl Opponents {
         found
     }
 
-    /// Returns a set in which every opponent is missing.
+    /// Returns a set in which every baseline is missing.
     pub(super) fn nobody() -> Self {
         let mut missing: Vec<_> =
             ETCD.iter().map(|version| (Opponent::Etcd, format!("etcd {version}"))).collect();
@@ -69,13 +69,13 @@ impl Opponents {
         Self { missing, ..Self::default() }
     }
 
-    /// Names of all that were found.
+    /// Returns the names of the baselines that were found.
     pub(super) fn names(&self) -> Vec<String> {
         self.etcd.iter().chain(&self.nats).map(|program| program.name.clone()).collect()
     }
 }
 
-/// Returns the directory into which `.ci/bench` installs the opponents.
+/// Returns the directory into which `.ci/bench` installs the baselines.
 fn cache() -> PathBuf {
     let home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache"));
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).or_else(home);

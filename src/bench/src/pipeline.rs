@@ -1,4 +1,4 @@
-//! Mesh → journal → file sink: what a change takes from a mesh node's write to a synced line.
+//! Mesh → journal → file sink: measures changes from a mesh node's write to a synced line in the file.
 
 use std::collections::HashMap;
 use std::io::{Read, Seek, SeekFrom};
@@ -18,30 +18,30 @@ use super::http::Connection;
 use super::sample::{Measured, Sample};
 use super::servers::{free_ports, wait_until};
 
-/// Documents that are written into, round and round.
+/// Number of documents, which are written round-robin.
 const DOCUMENTS: usize = 500;
 /// Bytes of text in every change.
 const TEXT_BYTES: usize = 512;
-/// Changes written before the writer looks at what has arrived.
+/// Number of changes written before the writer checks for deliveries.
 const BURST: usize = 100;
-/// Pause between two looks at the sink's files.
+/// Interval between polls of the sink's files.
 const LOOK_INTERVAL: Duration = Duration::from_millis(2);
-/// Changes that may be on their way; the writer waits beyond, as the mesh would.
+/// Maximum number of in-flight changes. At the limit the writer waits, as the mesh would.
 const UNDELIVERED_MAX: usize = 20_000;
-/// Changes of each document that a node brings when it comes back.
+/// Number of pending changes per document when the node reconnects.
 const BACKLOG: usize = 50;
-/// How long the last changes may take to arrive.
+/// Timeout for the last changes to arrive.
 const DRAIN_LIMIT: Duration = Duration::from_secs(60);
 
-/// The measurements of the way from a mesh node to a file sink.
+/// The measurements of the pipeline from a mesh node to a file sink.
 pub(super) struct Samples {
-    /// A node that writes as fast as its changes arrive.
+    /// A node that writes as fast as its changes are delivered.
     pub(super) stream: Sample,
-    /// A node that comes back with many changes.
+    /// A node that reconnects with a backlog of changes.
     pub(super) backlog: Sample,
 }
 
-/// Lets one mesh node without a limiter write for `load`, and then come back with a backlog of changes.
+/// Has one mesh node write without a rate limit for `load`, and then reconnect with a backlog of changes.
 pub(super) async fn measure(
     nodes: &mut Cluster,
     directory: &Path,
@@ -80,7 +80,7 @@ pub(super) async fn measure(
 /// Waits until the gateway has a link to the mesh node.
 ///
 /// # Errors
-/// The mesh node has no link in time, or a gateway node has ended.
+/// The mesh node has no link in time, or a gateway node has exited.
 pub(super) async fn connected(nodes: &mut Cluster, node: &MeshNode) -> anyhow::Result<()> {
     wait_until(&mut nodes.servers, "the gateway to reach the mesh node", || async {
         (!node.connected_peers().is_empty()).then_some(())
@@ -88,7 +88,7 @@ pub(super) async fn connected(nodes: &mut Cluster, node: &MeshNode) -> anyhow::R
     .await
 }
 
-/// Changes on their way from a mesh node to the sink.
+/// Tracks changes in flight from a mesh node to the sink.
 pub(super) struct Way {
     tail: Tail,
     text: String,
@@ -96,13 +96,13 @@ pub(super) struct Way {
     began: Instant,
     /// When the newest change arrived.
     last: Instant,
-    /// By hash, with the time from which each counts.
+    /// The start time of each in-flight change, by hash.
     written: HashMap<String, Instant>,
     latencies: Vec<Duration>,
 }
 
 impl Way {
-    /// Of what is written from now on into the file sinks of this directory.
+    /// Returns a tracker for subsequent writes, which watches the file sinks in this directory.
     pub(super) fn new(sinks: PathBuf) -> Self {
         let now = Instant::now();
         Self {
@@ -116,15 +116,15 @@ impl Way {
         }
     }
 
-    /// Writes as many changes, into one document after the other.
+    /// Writes the given number of changes, round-robin across the documents.
     fn write(&mut self, node: &MeshNode, collection: &str, changes: usize) -> anyhow::Result<()> {
         self.write_into(node, collection, changes, DOCUMENTS)
     }
 
-    /// Writes as many new documents.
+    /// Writes the given number of new documents.
     ///
     /// # Errors
-    /// The node refuses one.
+    /// The node rejects a write.
     pub(super) fn write_new(
         &mut self,
         node: &MeshNode,
@@ -155,7 +155,7 @@ impl Way {
         Ok(())
     }
 
-    /// Whether something is still to arrive, and arrives.
+    /// Whether changes are still in flight and delivery is making progress.
     ///
     /// # Errors
     /// The sink's files can't be read.
@@ -164,17 +164,17 @@ impl Way {
         Ok(!self.written.is_empty() && self.last.elapsed() < DRAIN_LIMIT)
     }
 
-    /// Has what was written count from now on.
+    /// Resets the start time of the measurement, and of all in-flight changes, to now.
     pub(super) fn begin_now(&mut self) {
         self.began = Instant::now();
         self.last = self.began;
         self.written.values_mut().for_each(|since| *since = self.began);
     }
 
-    /// Notes what has arrived.
+    /// Records the changes that have arrived.
     fn look(&mut self) -> anyhow::Result<()> {
         for line in self.tail.lines()? {
-            let event: Value = serde_json::from_slice(&line).context("a line is no JSON")?;
+            let event: Value = serde_json::from_slice(&line).context("a line is not valid JSON")?;
             let hash = event["change_hash"].as_str().unwrap_or_default();
             if let Some(since) = self.written.remove(hash) {
                 self.last = Instant::now();
@@ -184,7 +184,7 @@ impl Way {
         Ok(())
     }
 
-    /// Waits for the rest; returns what was measured since the beginning.
+    /// Waits for the remaining changes, and returns the measurement since the start time.
     ///
     /// # Errors
     /// The sink's files can't be read.
@@ -203,11 +203,11 @@ impl Way {
     }
 }
 
-/// Makes an organisation with a formation that dials `bind`, and a file sink; returns the formation's
+/// Creates an organization with a formation that dials `bind`, and a file sink. Returns the formation's
 /// credentials.
 ///
 /// # Errors
-/// The gateway refuses one of them.
+/// The gateway rejects one of the requests.
 pub(super) async fn prepare(nodes: &mut Cluster, bind: SocketAddr) -> anyhow::Result<Credentials> {
     let formation = json!({ "app_id": "field", "static_peers": [format!("unit@{bind}")] });
     let sink = json!({ "sink_type": { "File": { "name": "bench" } } });
@@ -223,13 +223,13 @@ pub(super) async fn prepare(nodes: &mut Cluster, bind: SocketAddr) -> anyhow::Re
     let status = connection.send("GET", "/orgs/mesh/formations/field/credentials", "").await?;
     let answer: Value = serde_json::from_slice(connection.body()).unwrap_or_default();
     let Some(text) = answer["credentials"].as_str().filter(|_| status == 200) else {
-        bail!("reading the formation's credentials gave {status}");
+        bail!("reading the formation's credentials returned {status}");
     };
     let bytes = STANDARD.decode(text).context("the credentials are not base64")?;
     Credentials::decode(&bytes).context("the credentials can't be read")
 }
 
-/// Reads whole new lines of all files below a directory.
+/// Reads new, complete lines from all files under a directory.
 struct Tail {
     root: PathBuf,
     read: HashMap<PathBuf, u64>,

@@ -1,4 +1,4 @@
-//! Plots of a run: bars of what is compared, latencies, gaps.
+//! Plots of a run: throughput bars, latency curves and gaps.
 
 use std::path::Path;
 
@@ -46,7 +46,7 @@ fn title(drawing: &mut Drawing, run: &Run, text: &str) {
     drawing.styled((MARGIN, 50.0), 11.0, Anchor::Start, "#777", &below);
 }
 
-/// A bar for each side of each row of rates, with whiskers from the slowest to the fastest round.
+/// Draws a bar for each side of each throughput row, with whiskers from the slowest to the fastest round.
 fn bars(run: &Run) -> String {
     const LABEL: f64 = 270.0;
     const BAR: f64 = 17.0;
@@ -62,7 +62,7 @@ fn bars(run: &Run) -> String {
     let mut drawing = Drawing::new(WIDTH, height);
     title(&mut drawing, run, "Operations per second: median, whiskers from min to max");
     drawing.dashed((WIDTH - 220.0, 28.0), (WIDTH - 196.0, 28.0), TARGET);
-    drawing.text((WIDTH - 190.0, 32.0), 12.0, Anchor::Start, "what the target asks for");
+    drawing.text((WIDTH - 190.0, 32.0), 12.0, Anchor::Start, "target");
     let mut y = 74.0;
     for row in rows {
         let wanted = row.theirs.zip(least_ratio(row)).map(|(theirs, ratio)| theirs * ratio);
@@ -113,7 +113,7 @@ fn verdict(row: &Outcome) -> &'static str {
     }
 }
 
-/// A panel for each row with latencies: percentile to the right, milliseconds upwards, logarithmic.
+/// Draws a panel for each row with latencies: percentile on the x axis, milliseconds on a logarithmic y axis.
 fn latency(run: &Run) -> String {
     const COLUMNS: usize = 3;
     const PANEL: (f64, f64) = (310.0, 220.0);
@@ -168,7 +168,7 @@ fn nines(percent: f64) -> f64 {
     -(1.0 - percent / 100.0).log10()
 }
 
-/// A dot for each event of the rows that count time: kills, planned changes, restarts.
+/// Draws a dot for each event in the rows that measure a duration: kills, planned leader changes, restarts.
 fn gaps(run: &Run) -> String {
     const LABEL: f64 = 150.0;
     const LINE: f64 = 40.0;
@@ -183,7 +183,7 @@ fn gaps(run: &Run) -> String {
     let lines: usize = rows.iter().map(|row| row.sides.len()).sum();
     let height = 80.0 + rows.len() as f64 * PANEL + lines as f64 * LINE;
     let mut drawing = Drawing::new(WIDTH, height);
-    title(&mut drawing, run, "Gaps and starts: a dot for each, a bar at the median, limits dashed");
+    title(&mut drawing, run, "Write gaps and startup times: one dot per event, bar at the median, limits dashed");
     let mut top = 90.0;
     for row in rows {
         let limits = limits(row);
@@ -208,7 +208,7 @@ fn gaps(run: &Run) -> String {
             let colour = colour(&side.name);
             drawing.styled((LABEL - 10.0, middle + 4.0), 12.0, Anchor::End, colour, &side.name);
             for (number, value) in side.values.iter().enumerate() {
-                // Spread a little, so that equal values are seen.
+                // Offset the dots slightly, so that equal values remain visible.
                 let shift = (number % 5) as f64 * 4.0 - 8.0;
                 drawing.dot((x(*value), middle + shift), 4.0, colour);
             }
@@ -221,7 +221,7 @@ fn gaps(run: &Run) -> String {
     drawing.finish()
 }
 
-/// A step of 1, 2 or 5 of some power of ten that gives at most ten lines up to `most`.
+/// Returns a step of 1, 2 or 5 times a power of ten that gives at most ten grid lines up to `most`.
 fn round_step(most: f64) -> f64 {
     let power = 10_f64.powf((most / 10.0).log10().floor());
     let steps = [1.0, 2.0, 5.0, 10.0].map(|digit| digit * power);

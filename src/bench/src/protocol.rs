@@ -1,4 +1,4 @@
-//! What clients send: the gateway's HTTP, or etcd's gRPC, of which the few messages are written here.
+//! Client requests: HTTP for the gateway, and gRPC for etcd, whose few required messages are defined here.
 
 use std::io;
 
@@ -16,14 +16,14 @@ pub(super) enum Workload {
     Write,
     /// Read a register linearizably.
     Read,
-    /// Read a register from the local state of the node that is asked.
+    /// Read a register from the local state of the node that receives the request.
     StaleRead,
 }
 
 /// The API that clients speak.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocol {
-    /// `PATCH` and `GET` of organisations.
+    /// `PATCH` and `GET` of organizations.
     Gateway,
     /// `Put` and `Range`.
     Etcd,
@@ -41,7 +41,7 @@ impl Method {
 }
 
 impl Protocol {
-    /// Adds a request about `key` to the connection's output; returns its stream.
+    /// Queues a request for `key` on the connection, and returns its stream ID.
     ///
     /// # Errors
     /// See [`Http2::send`].
@@ -93,7 +93,7 @@ impl Protocol {
         ("/etcdserverpb.KV/Range", Range { key, serializable }.encode_to_vec())
     }
 
-    /// Reads from etcd's `Maintenance.Status` whether the node that answered leads.
+    /// Reads from etcd's `Maintenance.Status` response whether the responding node is the leader.
     pub(super) fn etcd_leads(body: &[u8]) -> Option<bool> {
         let status = Status::decode(body.get(5..)?).ok()?;
         Some(status.leader != 0 && status.header?.member_id == status.leader)
@@ -101,7 +101,7 @@ impl Protocol {
 }
 
 /// Returns the number padded with zeros to the size of a value. `format!` pads one zero at a time,
-/// which cost the load generator more than all else.
+/// which cost the load generator more than everything else.
 fn value(number: u64) -> String {
     let number = number.to_string();
     "0".repeat(VALUE_BYTES.saturating_sub(number.len())) + &number

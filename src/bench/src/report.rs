@@ -8,14 +8,14 @@ use super::machine::Machine;
 use super::sample::{Cpu, PERCENTILES, Sample, median, percentile};
 use super::suite::{Check, Opponent, Spec};
 
-/// Our side's name.
+/// The name of the gateway's side.
 pub(super) const OURS: &str = "peat-gateway";
 
-/// All that was measured, by row and side.
+/// All measurements, by row and side.
 #[derive(Debug, Default)]
 pub(super) struct Report {
     rows: BTreeMap<&'static str, Row>,
-    /// Opponents that rows need and that aren't here.
+    /// Baselines that rows need but that aren't installed.
     missing: Vec<(Opponent, String)>,
 }
 
@@ -48,9 +48,9 @@ pub(super) struct Outcome {
     pub(super) unit: &'static str,
     /// The median of the gateway's rounds.
     pub(super) ours: Option<f64>,
-    /// The median of the opponent that the row is judged against.
+    /// The median of the baseline that the row is compared with.
     pub(super) theirs: Option<f64>,
-    /// Ours over theirs: the median of what the single rounds gave.
+    /// The median of the per-round ratios of the gateway to the baseline.
     pub(super) ratio: Option<f64>,
     /// The lowest ratio of any round.
     pub(super) ratio_min: Option<f64>,
@@ -58,20 +58,20 @@ pub(super) struct Outcome {
     pub(super) ratio_max: Option<f64>,
     /// The ratio of the 99th percentiles of the latencies.
     pub(super) latency_ratio: Option<f64>,
-    /// The target in words; a row without a target only informs.
+    /// A description of the target; a row without a target is informational.
     pub(super) target: Option<String>,
-    /// Whether every target is reached; none where there is no target.
+    /// Whether every target is met; `None` if there is no target.
     pub(super) met: Option<bool>,
-    /// The opponent that counts: the better one of this row.
+    /// The baseline used for the comparison: the best one in this row.
     pub(super) opponent: Option<String>,
-    /// The opponents that weren't installed. A row that lacks an opponent is never met.
+    /// The baselines that weren't installed. A row with a missing baseline never meets its target.
     pub(super) missing: Vec<String>,
     pub(super) checks: Vec<Verdict>,
     pub(super) sides: Vec<Side>,
     pub(super) notes: Vec<String>,
 }
 
-/// One demand of a target.
+/// The result of one condition of a target.
 #[derive(Debug, Serialize)]
 pub(super) struct Verdict {
     pub(super) what: String,
@@ -101,24 +101,24 @@ pub(super) struct Side {
 }
 
 impl Report {
-    /// Returns an empty report. Rows whose opponent is missing can't be met.
+    /// Returns an empty report. Rows whose baseline is missing can't meet their targets.
     pub(super) fn new(missing: Vec<(Opponent, String)>) -> Self {
         Self { rows: BTreeMap::new(), missing }
     }
 
-    /// Adds a measurement of one side. What is of one round was measured soon after one another.
+    /// Adds a measurement of one side. Measurements in the same round were taken close together in time.
     pub(super) fn add(&mut self, row: &'static str, side: &str, round: usize, sample: Sample) {
         let row = self.rows.entry(row).or_default();
         row.sides.entry(side.to_owned()).or_default().push((round, sample));
     }
 
-    /// Adds a sentence to a row.
+    /// Adds a note to a row.
     pub(super) fn note(&mut self, row: &'static str, note: impl Into<String>) {
         self.rows.entry(row).or_default().notes.push(note.into());
     }
 
-    /// The verdicts of all rows that are wanted, in the suite's order; one that could not be measured
-    /// has no numbers.
+    /// Returns the verdicts of the selected rows, in the suite's order. A row that could not be measured has
+    /// no numbers.
     pub(super) fn outcomes(
         &self,
         specs: &[Spec],
@@ -133,7 +133,7 @@ impl Report {
     fn outcome(&self, spec: &Spec, row: &Row) -> Outcome {
         let mut sides: Vec<Side> =
             row.sides.iter().map(|(name, samples)| Side::of(name, samples)).collect();
-        // Ours first; the others keep the order of their names.
+        // The gateway comes first; the others stay in name order.
         sides.sort_by_key(|side| side.name != OURS);
         let ours = sides.iter().find(|side| side.name == OURS);
         let better = |a: &&Side, b: &&Side| {
@@ -178,14 +178,14 @@ impl Report {
     }
 }
 
-/// Ours over theirs, where both are there.
+/// Returns the ratio of the gateway to the baseline, if both are present.
 fn ratio(ours: Option<f64>, theirs: Option<f64>) -> Option<f64> {
     Some(ours? / theirs?).filter(|ratio| ratio.is_finite())
 }
 
-/// Ours over theirs in each round that has both.
+/// The ratio of the gateway to the baseline in each round that has both.
 ///
-/// A machine that is slow for a while is slow for both, so that a round's ratio says more than its values.
+/// A temporary slowdown of the machine affects both, so a round's ratio is more reliable than its values.
 #[derive(Debug, Default)]
 struct Ratios {
     values: Vec<f64>,
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn the_faster_opponent_counts_and_every_demand_must_be_reached() {
+    fn faster_baseline_is_used_and_every_check_must_pass() {
         let row = "write/256-clients";
         let mut report = Report::default();
         report.add(row, OURS, 0, sample(1000.0, 10.0));
@@ -299,13 +299,13 @@ mod tests {
         let found = outcome(&report, row);
         assert_eq!(found.opponent.as_deref(), Some("etcd 3.7.3"));
         assert_eq!(found.ratio, Some(1000.0 / 450.0));
-        // Fast enough, but the p99 is more than half of the opponent's.
+        // Fast enough, but the p99 is more than half of the baseline's.
         assert_eq!(found.met, Some(false));
         assert_eq!(found.checks.iter().map(|check| check.met).collect::<Vec<_>>(), [true, false]);
     }
 
     #[test]
-    fn a_row_without_its_opponent_is_not_met() {
+    fn row_with_missing_baseline_does_not_meet_its_target() {
         let row = "write/256-clients";
         let mut report = Report::default();
         report.add(row, OURS, 0, sample(1e9, 0.1));
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn a_round_in_which_the_machine_was_slow_counts_by_its_ratio_and_one_without_both_sides_not() {
+    fn ratios_are_computed_per_round_and_skip_rounds_without_both_sides() {
         let row = "write/256-clients";
         let mut report = Report::default();
         for (round, (ours, theirs)) in

@@ -1,4 +1,4 @@
-//! The order of things: rounds, sides, rows.
+//! Runs the benchmarks in order: rounds, sides and rows.
 
 use std::path::{Path, PathBuf};
 
@@ -17,14 +17,14 @@ use super::{
     table,
 };
 
-/// How long clients write before a leader is told to end, in times of one load: by default about as long as its node
-/// takes to leave.
+/// How long clients write before the leader receives SIGTERM, as a multiple of the load duration. By default,
+/// this is about as long as the node takes to shut down.
 const UNDISTURBED_LOADS: u32 = 3;
 
-/// Runs the benchmarks, prints the table, writes what was asked for.
+/// Runs the benchmarks, prints the table, and writes the requested output files.
 ///
 /// # Errors
-/// A measurement failed; the others are done and written all the same.
+/// A measurement failed. The others are still run and written.
 pub(super) async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
     match arguments.suite {
         Suite::Core => {}
@@ -40,7 +40,7 @@ pub(super) async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
         Opponents::find(&arguments.etcd, arguments.nats_server.as_deref())
     };
     for (_, name) in &opponents.missing {
-        eprintln!("{name} is not installed (.ci/bench installs it): its rows can't be met");
+        eprintln!("{name} is not installed (.ci/bench installs it): its rows can't meet their targets");
     }
     let report = Report::new(opponents.missing.clone());
     let amounts = arguments.amounts();
@@ -63,7 +63,7 @@ struct Bench {
 }
 
 impl Bench {
-    /// Every side once in every row. The side that begins alternates.
+    /// Measures every row once on every side. The side that goes first alternates.
     async fn round(&mut self, round: usize) {
         if self.wants_cluster() {
             let mut sides = self.start_sides(round).await;
@@ -74,7 +74,7 @@ impl Bench {
             }
             let first = round % sides.len().max(1);
             sides.rotate_left(first);
-            // Rows that end nodes come last. Each side begins after the nodes of the side before have ended.
+            // Rows that stop nodes come last. Each side starts after the previous side's nodes have exited.
             for side in sides {
                 let name = side.name.clone();
                 self.say(round, &name);
@@ -105,7 +105,7 @@ impl Bench {
         sides
     }
 
-    /// Measures a row on every side. A side that fails is out of this round.
+    /// Measures a row on every side. A side that fails is excluded from the rest of the round.
     async fn throughput_row(
         &mut self,
         row: &'static Throughput,
@@ -142,8 +142,8 @@ impl Bench {
         suite::THROUGHPUT.iter().filter(|row| self.arguments.wants(row.name))
     }
 
-    /// Measures the rows that sides can't take turns in: rows in which nodes end, and rows without an
-    /// opponent.
+    /// Measures the rows in which sides can't take turns: rows that stop nodes, and rows without a
+    /// baseline.
     async fn alone(&mut self, side: Side, round: usize) -> anyhow::Result<()> {
         let Side { name, directory, mut cluster } = side;
         let wants_mesh =
@@ -180,7 +180,7 @@ impl Bench {
         let slowest = result.slowest_ms.iter().copied().fold(0.0, f64::max);
         let note = format!(
             "round {}: {} requests, {} failed, the slowest took {slowest:.0} ms; the longest time without an \
-             acknowledged write was {:.0} ms in {} s before the signal, {:.0} ms until the node was gone{}",
+             acknowledged write was {:.0} ms in the {} s before the signal, {:.0} ms until the node exited{}",
             round + 1,
             result.requests,
             result.failed,
@@ -193,7 +193,7 @@ impl Bench {
         Ok(())
     }
 
-    /// Our journal and JetStream, by turns.
+    /// Measures the gateway's journal and JetStream alternately.
     async fn journal(
         &mut self,
         rows: &[(&'static str, usize)],
@@ -225,14 +225,14 @@ impl Bench {
         Ok(())
     }
 
-    /// The rows about a large state.
+    /// Measures the large-state rows.
     async fn large_state(&mut self) {
         let rows = [suite::RESTART, suite::RESTART_KILLED, suite::MEMORY, suite::GROWTH];
         if !rows.iter().any(|name| self.arguments.wants(name)) {
             return;
         }
         let Amounts { sizes, rounds, load, .. } = self.amounts;
-        eprintln!("a state of {} records", sizes.many);
+        eprintln!("large state: {} records", sizes.many);
         let directory = self.data.join("large");
         let measured = growth::measure(&directory, sizes, rounds, load).await;
         match measured {

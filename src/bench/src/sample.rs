@@ -4,25 +4,25 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-/// The percentiles that are kept of a distribution.
+/// The percentiles that are recorded for a distribution.
 pub(super) const PERCENTILES: [f64; 12] =
     [0.0, 1.0, 5.0, 10.0, 25.0, 50.0, 75.0, 90.0, 95.0, 99.0, 99.9, 100.0];
 
-/// All that a load has seen.
+/// The raw results of a load.
 #[derive(Debug, Default)]
 pub(super) struct Measured {
-    /// The latencies of requests that succeeded and began after warming up.
+    /// The latencies of successful requests that started after the warm-up.
     pub(super) latencies: Vec<Duration>,
     /// Requests that failed.
     pub(super) failed: u64,
-    /// All requests, warming up included.
+    /// All requests, including the warm-up.
     pub(super) requests: u64,
-    /// How long the clock ran.
+    /// Duration of the measurement.
     pub(super) seconds: f64,
 }
 
 impl Measured {
-    /// Adds what was measured at the same time.
+    /// Merges a concurrent measurement into this one.
     pub(super) fn join(&mut self, other: Measured) {
         let seconds = self.seconds;
         self.add(other);
@@ -37,7 +37,7 @@ impl Measured {
         self.seconds += other.seconds;
     }
 
-    /// The numbers that are kept.
+    /// Reduces the raw results to a sample.
     pub(super) fn sample(self) -> Sample {
         let mut ms: Vec<f64> =
             self.latencies.iter().map(|latency| latency.as_secs_f64() * 1e3).collect();
@@ -56,43 +56,43 @@ impl Measured {
 pub(super) struct Sample {
     /// The row's main figure, in the row's unit.
     pub(super) value: f64,
-    /// Latencies at [`PERCENTILES`]; empty where the row has none.
+    /// Latencies at [`PERCENTILES`]; empty if the row has none.
     pub(super) latency_ms: Vec<f64>,
     /// Requests that failed.
     pub(super) failed: u64,
-    /// The processor time of one request.
+    /// CPU time per request.
     pub(super) cpu: Option<Cpu>,
 }
 
 impl Sample {
-    /// A single number.
+    /// Returns a sample that consists of a single value.
     pub(super) fn of(value: f64) -> Self {
         Self { value, latency_ms: Vec::new(), failed: 0, cpu: None }
     }
 
-    /// The latency at a percentile that is kept.
+    /// Returns the latency at one of the recorded percentiles.
     pub(super) fn latency(&self, percent: f64) -> Option<f64> {
         let place = PERCENTILES.iter().position(|kept| *kept == percent)?;
         self.latency_ms.get(place).copied().filter(|latency| latency.is_finite())
     }
 }
 
-/// Processor time of one request, µs.
+/// CPU time per request, in µs.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(super) struct Cpu {
-    /// The processor time of all servers together, in µs.
+    /// The CPU time of all servers combined, in µs.
     pub(super) servers_us: f64,
-    /// The processor time of the load generator, in µs.
+    /// The CPU time of the load generator, in µs.
     pub(super) load_us: f64,
 }
 
-/// Nearest-rank percentile of sorted numbers; not a number where there are none.
+/// Returns the nearest-rank percentile of sorted numbers; NaN if there are none.
 pub(super) fn percentile(sorted: &[f64], percent: f64) -> f64 {
     let rank = (sorted.len() as f64 * percent / 100.0).ceil() as usize;
     sorted.get(rank.max(1) - 1).copied().unwrap_or(f64::NAN)
 }
 
-/// Median of numbers in any order; `None` of none.
+/// Returns the median of numbers in any order; `None` if there are none.
 pub(super) fn median(values: &[f64]) -> Option<f64> {
     let mut sorted = values.to_vec();
     sorted.sort_unstable_by(f64::total_cmp);

@@ -1,4 +1,4 @@
-//! Server processes of the benchmark: started on free loopback ports, ended by their id.
+//! The benchmark's server processes, which are started on free loopback ports and stopped by PID.
 
 use std::ffi::OsStr;
 use std::future::Future;
@@ -13,12 +13,12 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::machine;
 
-/// How long servers may take to answer, and to end.
+/// Timeout for servers to respond, and to exit.
 const START_LIMIT: Duration = Duration::from_secs(120);
-/// Pause between two looks at something that is waited for.
+/// Interval between polls while waiting for a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Processes that end with the benchmark.
+/// Processes that are killed when this value is dropped.
 #[derive(Default)]
 pub(super) struct Servers {
     processes: Vec<Process>,
@@ -28,12 +28,12 @@ struct Process {
     command: Command,
     child: Option<Child>,
     log: PathBuf,
-    /// Processor seconds of the runs that have ended.
+    /// CPU seconds used by earlier runs of the process.
     spent: f64,
 }
 
-/// Begins the command of a server that is not ours. The kernel ends it if this process is killed, where
-/// `setpriv` is installed.
+/// Returns the command for a third-party server. If `setpriv` is installed, the kernel kills the server when
+/// this process is killed.
 pub(super) fn foreign(binary: &Path) -> Command {
     let setpriv = Path::new("/usr/bin/setpriv");
     if !setpriv.is_file() {
@@ -45,7 +45,7 @@ pub(super) fn foreign(binary: &Path) -> Command {
 }
 
 impl Servers {
-    /// Adds a server, without starting it; its output is added to `log`.
+    /// Adds a server without starting it. Its output is appended to `log`.
     ///
     /// # Errors
     /// The log can't be written.
@@ -57,7 +57,7 @@ impl Servers {
         Ok(())
     }
 
-    /// Starts a server that doesn't run.
+    /// Starts a server unless it is already running.
     ///
     /// # Errors
     /// The program can't be started.
@@ -79,24 +79,24 @@ impl Servers {
         (0..self.processes.len()).try_for_each(|number| self.start(number))
     }
 
-    /// SIGKILL, and waits for the end.
+    /// Sends a server SIGKILL, and waits for it to exit.
     ///
     /// # Errors
-    /// The process could not be ended.
+    /// The process could not be killed.
     pub(super) fn kill(&mut self, number: usize) -> anyhow::Result<()> {
         let process = &mut self.processes[number];
         if let Some(mut child) = process.child.take() {
             process.spent += machine::cpu_seconds(child.id());
             child.kill().context("could not kill a server")?;
-            child.wait().context("could not wait for a server's end")?;
+            child.wait().context("could not wait for a server to exit")?;
         }
         Ok(())
     }
 
-    /// Sends a server SIGTERM, without waiting for its end.
+    /// Sends a server SIGTERM, without waiting for it to exit.
     ///
     /// # Errors
-    /// The process could not be signalled.
+    /// The process could not be signaled.
     pub(super) fn terminate(&mut self, number: usize) -> anyhow::Result<()> {
         if let Some(pid) = self.pid(number).and_then(|pid| Pid::from_raw(pid.cast_signed())) {
             kill_process(pid, Signal::TERM).context("could not signal a server")?;
@@ -104,7 +104,7 @@ impl Servers {
         Ok(())
     }
 
-    /// Waits for a server's end after [`Servers::terminate`].
+    /// Waits for a server to exit after [`Servers::terminate`].
     ///
     /// # Errors
     /// The process is still running at the time limit.
@@ -117,19 +117,19 @@ impl Servers {
                 process.child = None;
                 process.spent += seconds;
             } else if start.elapsed() > START_LIMIT {
-                bail!("a server goes on after SIGTERM; its log: {}", process.log.display());
+                bail!("a server is still running after SIGTERM; see {}", process.log.display());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 
-    /// Returns a server's process id while the server runs.
+    /// Returns a server's PID if it is running.
     pub(super) fn pid(&self, number: usize) -> Option<u32> {
         self.processes[number].child.as_ref().map(Child::id)
     }
 
-    /// Returns the processor seconds that all servers have used, ended runs included.
+    /// Returns the CPU seconds used by all servers, including earlier runs.
     pub(super) fn cpu_seconds(&self) -> f64 {
         let running = |process: &Process| {
             process.child.as_ref().map_or(0.0, |child| machine::cpu_seconds(child.id()))
@@ -137,10 +137,10 @@ impl Servers {
         self.processes.iter().map(|process| process.spent + running(process)).sum()
     }
 
-    /// Fails if a server has ended by itself.
+    /// Fails if a server has exited unexpectedly.
     ///
     /// # Errors
-    /// A server has ended. The error names the server and shows the end of its log.
+    /// A server has exited. The error includes its exit status and the end of its log.
     pub(super) fn check(&mut self) -> anyhow::Result<()> {
         for process in &mut self.processes {
             let ended = process.child.as_mut().map(Child::try_wait).transpose()?.flatten();
@@ -149,7 +149,7 @@ impl Servers {
                 let log = std::fs::read_to_string(&process.log).unwrap_or_default();
                 let lines: Vec<_> = log.lines().rev().take(8).collect();
                 let tail: Vec<_> = lines.into_iter().rev().collect();
-                bail!("a server ended early ({status}); the end of its log:\n{}", tail.join("\n"));
+                bail!("a server exited unexpectedly ({status}); last log lines:\n{}", tail.join("\n"));
             }
         }
         Ok(())
@@ -158,7 +158,7 @@ impl Servers {
 
 impl Drop for Servers {
     fn drop(&mut self) {
-        // All at once, so that no one spends its last moments on electing a leader.
+        // Kill all before waiting for any, so that the survivors don't start an election.
         let processes = self.processes.iter_mut();
         let mut children: Vec<_> = processes.filter_map(|process| process.child.as_mut()).collect();
         children.iter_mut().for_each(|child| drop(child.kill()));
@@ -166,15 +166,15 @@ impl Drop for Servers {
     }
 }
 
-/// Lowest port that servers get, and how many there are: below the range from which the system takes ports for
-/// outgoing connections, so that none takes one before its server listens.
+/// The start and size of the servers' port range. It is below the ephemeral port range, so that no outgoing
+/// connection takes a port before its server listens on it.
 const PORT_MIN: u16 = 30_000;
 const PORTS: u16 = 2_700;
 
 /// Returns `count` free loopback ports.
 ///
 /// # Errors
-/// There are none.
+/// There aren't enough free ports.
 pub(super) fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
     static ASKED: AtomicU16 = AtomicU16::new(0);
     let first = std::process::id() as u16 % PORTS;
@@ -183,14 +183,14 @@ pub(super) fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
         .filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
         .take(count)
         .collect();
-    ensure!(ports.len() == count, "no {count} free ports from {PORT_MIN} to {}", PORT_MIN + PORTS);
+    ensure!(ports.len() == count, "fewer than {count} free ports from {PORT_MIN} to {}", PORT_MIN + PORTS);
     Ok(ports)
 }
 
-/// Calls `probe` until it gives `Some`.
+/// Calls `probe` until it returns `Some`.
 ///
 /// # Errors
-/// The time is over, or a server has ended.
+/// The wait timed out, or a server has exited.
 pub(super) async fn wait_until<T, F, Fut>(
     servers: &mut Servers,
     what: &str,
@@ -207,7 +207,7 @@ where
             return Ok(value);
         }
         if start.elapsed() > START_LIMIT {
-            bail!("waited {START_LIMIT:?} for {what}");
+            bail!("timed out after {START_LIMIT:?} waiting for {what}");
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -1,4 +1,4 @@
-//! The sides of the rows with clients, all running, loaded by turns.
+//! The systems under comparison (sides). All run concurrently, and are put under load in turn.
 //!
 //! ```text
 //!   row 1   peat-gateway   etcd 3.4.23    etcd 3.7.3
@@ -6,8 +6,8 @@
 //!   row 3   …
 //! ```
 //!
-//! A machine's speed changes within minutes, so what is compared is measured within seconds. The sides that wait cost
-//! their heartbeats only, because each turn begins after all sides have finished their background work.
+//! A machine's speed varies over minutes, so compared measurements are taken seconds apart. Idle sides only
+//! exchange heartbeats, because each turn starts after all sides have finished their background work.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -25,14 +25,14 @@ use super::servers::Servers;
 use super::suite::Throughput;
 use super::{etcd, gateway};
 
-/// Part of one processor that servers at rest take at most, all together.
+/// Maximum combined CPU usage of idle servers, as a fraction of one core.
 const REST_PROCESSOR: f64 = 0.15;
-/// How long processor use is watched to tell whether servers are at rest.
+/// The window over which CPU usage is sampled to determine whether servers are idle.
 const REST_WINDOW: Duration = Duration::from_millis(400);
-/// How long servers may take to come to rest; then they are measured all the same.
+/// Timeout for servers to become idle, after which they are measured anyway.
 const REST_LIMIT: Duration = Duration::from_secs(10);
 
-/// Three nodes that are compared with others.
+/// One three-node cluster under comparison.
 pub(super) struct Side {
     pub(super) name: String,
     pub(super) directory: PathBuf,
@@ -40,7 +40,7 @@ pub(super) struct Side {
 }
 
 impl Side {
-    /// Starts an opponent, or ours, with a register for each client.
+    /// Starts a baseline or the gateway, with one register per client.
     ///
     /// # Errors
     /// The side's nodes don't start.
@@ -58,7 +58,7 @@ impl Side {
         Ok(Self { name, directory, cluster })
     }
 
-    /// Measures one row of closed-loop clients, with what a request costs of the processors.
+    /// Measures one row of closed-loop clients, including the CPU time per request.
     ///
     /// # Errors
     /// A node fails.
@@ -88,7 +88,7 @@ impl Side {
         let cpu = Cpu { servers_us: each(after.0 - before.0), load_us: each(after.1 - before.1) };
         let sample = Sample { cpu: Some(cpu), ..measured.sample() };
         eprintln!(
-            "  {}: {:.0}/s, p99 {:.1} ms, {} failed; processor time of a request: servers {:.0} µs, load {:.1} µs",
+            "  {}: {:.0}/s, p99 {:.1} ms, {} failed; CPU time per request: servers {:.0} µs, load generator {:.1} µs",
             self.name,
             sample.value,
             sample.latency(99.0).unwrap_or(f64::NAN),

@@ -1,13 +1,13 @@
-//! The rows of the suite `core`, and what each must reach.
+//! The rows of the `core` suite, and their targets.
 
 use super::protocol::Workload;
 
-/// What a row's figure is compared with.
+/// The baseline that a row is compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Opponent {
-    /// No opponent: the target is a number.
+    /// No baseline: the target is an absolute number.
     Nobody,
-    /// Three etcd nodes, of the better version.
+    /// Three etcd nodes, of whichever version performs better.
     Etcd,
     /// Three NATS servers with JetStream.
     JetStream,
@@ -15,22 +15,22 @@ pub(super) enum Opponent {
     Smaller,
 }
 
-/// A target that a row must reach.
+/// A target that a row must meet.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Check {
-    /// Ours over theirs, medians.
+    /// Minimum median ratio of the gateway to the baseline.
     RatioAtLeast(f64),
-    /// Our 99th percentile of the latency over theirs, medians over the rounds.
+    /// Maximum ratio of the gateway's p99 latency to the baseline's, as a median over the rounds.
     LatencyRatioAtMost(f64),
-    /// Our median is better than theirs.
+    /// The gateway's median is lower than the baseline's.
     MedianBelowTheirs,
-    /// Our 99th percentile of the row's values is better than theirs.
+    /// The gateway's 99th percentile of the row's values is lower than the baseline's.
     P99BelowTheirs,
-    /// Our median, in the row's unit.
+    /// Upper limit for the gateway's median, in the row's unit.
     MedianAtMost(f64, &'static str),
-    /// Our 99th percentile of the row's values.
+    /// Upper limit for the gateway's 99th percentile of the row's values.
     P99AtMost(f64, &'static str),
-    /// The worst of ours.
+    /// Upper limit for the gateway's worst value.
     MaxAtMost(f64, &'static str),
     /// No request fails.
     NothingFails,
@@ -42,8 +42,8 @@ impl Check {
         match self {
             Check::RatioAtLeast(limit) => format!("≥ {limit}×"),
             Check::LatencyRatioAtMost(limit) => format!("p99 ≤ {limit}×"),
-            Check::MedianBelowTheirs => "p50 below theirs".to_owned(),
-            Check::P99BelowTheirs => "p99 below theirs".to_owned(),
+            Check::MedianBelowTheirs => "p50 below baseline".to_owned(),
+            Check::P99BelowTheirs => "p99 below baseline".to_owned(),
             Check::MedianAtMost(limit, unit) => format!("p50 ≤ {limit} {unit}"),
             Check::P99AtMost(limit, unit) => format!("p99 ≤ {limit} {unit}"),
             Check::MaxAtMost(limit, unit) => format!("max ≤ {limit} {unit}"),
@@ -51,7 +51,7 @@ impl Check {
         }
     }
 
-    /// What the value is compared with.
+    /// Returns the threshold that the value is compared with.
     pub(super) fn limit(&self) -> f64 {
         match self {
             Check::RatioAtLeast(limit) | Check::LatencyRatioAtMost(limit) => *limit,
@@ -64,7 +64,7 @@ impl Check {
     }
 }
 
-/// The definition of a row: what is measured, against which opponent, with which targets.
+/// The definition of a row: what is measured, against which baseline, with which targets.
 #[derive(Debug)]
 pub(super) struct Spec {
     pub(super) name: &'static str,
@@ -93,8 +93,8 @@ const fn http1(name: &'static str, clients: usize, workload: Workload) -> Throug
     Throughput { name, clients, workload, http1: true }
 }
 
-/// The rows of closed-loop clients, in the order in which they are measured. One client comes after many: by then each
-/// side's log files have reached their full size, which is the steady state.
+/// The rows of closed-loop clients, in measurement order. The single-client row follows the many-client rows,
+/// so that each side's log files have reached their full, steady-state size.
 pub(super) const THROUGHPUT: [Throughput; 11] = [
     throughput("write/256-clients", 256, Workload::Write),
     throughput("write/64-clients", 64, Workload::Write),
@@ -111,16 +111,16 @@ pub(super) const THROUGHPUT: [Throughput; 11] = [
 
 /// The prefix of the rows that use HTTP/1.1.
 pub(super) const HTTP1: &str = "http1/";
-/// Rows of other kinds, by name.
+/// The row for failover after the leader is killed.
 pub(super) const FAILOVER: &str = "failover";
-/// The row of a leader's planned stop.
+/// The row for a graceful shutdown of the leader.
 pub(super) const HANDOVER: &str = "planned-leader-change";
-/// The rows of journal appends, each with a producer's changes in flight.
+/// The rows for journal appends, each with the number of in-flight changes per producer.
 pub(super) const JOURNAL: [(&str, usize); 2] =
     [("journal/4x50-in-flight", 50), ("journal/4x500-in-flight", 500)];
 /// The row of live changes from a mesh node to a file sink.
 pub(super) const MESH: &str = "mesh-to-file-sink";
-/// See [`FAILOVER`]. Measured with [`MESH`].
+/// The row for a reconnecting mesh node's backlog. Measured together with [`MESH`].
 pub(super) const MESH_BACKLOG: &str = "mesh-to-file-sink/backlog";
 /// The row of a large node's start after a clean stop.
 pub(super) const RESTART: &str = "large-state/restart";
@@ -213,13 +213,13 @@ pub(super) const ROWS: [Spec; 21] = [
     number(RESTART_KILLED, "the same after kill -9", "s", &[Check::MedianAtMost(2.0, "s")]),
     number(
         MEMORY,
-        "resident memory of a node with 1 M records of 256 B, after writes, at rest: the largest of three",
+        "resident memory of an idle node with 1 M records of 256 B, after writes: the largest of three",
         "MiB",
         &[Check::MaxAtMost(300.0, "MiB")],
     ),
     Spec {
         name: GROWTH,
-        about: "writes on 1 M records against the same on 10 k",
+        about: "writes on 1 M records compared with 10 k records",
         unit: RATE,
         more_is_better: true,
         opponent: Opponent::Smaller,
@@ -235,13 +235,13 @@ pub(super) const ROWS: [Spec; 21] = [
     },
     Spec {
         name: MESH_BACKLOG,
-        about: "the same for 25,000 changes that a node brings when it comes back, 50 in a sync message",
+        about: "the same for a reconnecting node's backlog of 25,000 changes, 50 per sync message",
         unit: "changes/s",
         more_is_better: true,
         opponent: Opponent::Nobody,
         checks: &[],
     },
-    http1_row("http1/write/256-clients", "writes, a HTTP/1.1 connection for each of 256 clients"),
+    http1_row("http1/write/256-clients", "writes, 256 HTTP/1.1 connections"),
     http1_row("http1/write/1-client", "writes, one client, HTTP/1.1"),
     http1_row(
         "http1/read/linearizable/256-clients",

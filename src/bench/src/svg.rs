@@ -1,4 +1,4 @@
-//! Just enough SVG for plots: lines, boxes, dots, texts.
+//! A minimal SVG writer for plots: lines, rectangles, dots and text.
 
 /// An SVG document to which shapes are appended.
 pub(super) struct Drawing {
@@ -7,7 +7,7 @@ pub(super) struct Drawing {
     body: String,
 }
 
-/// Where a text begins.
+/// The horizontal alignment of text.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Anchor {
     Start,
@@ -16,12 +16,12 @@ pub(super) enum Anchor {
 }
 
 impl Drawing {
-    /// An empty one, white.
+    /// Returns an empty drawing with a white background.
     pub(super) fn new(width: f64, height: f64) -> Self {
         Self { width, height, body: String::new() }
     }
 
-    /// A filled box.
+    /// Draws a filled rectangle.
     pub(super) fn rect(&mut self, (x, y): (f64, f64), (width, height): (f64, f64), fill: &str) {
         self.add(format_args!(
             r#"<rect x="{x:.1}" y="{y:.1}" width="{:.1}" height="{height:.1}" fill="{fill}"/>"#,
@@ -37,7 +37,7 @@ impl Drawing {
         ));
     }
 
-    /// A dashed line.
+    /// Draws a dashed line.
     pub(super) fn dashed(&mut self, from: (f64, f64), to: (f64, f64), stroke: &str) {
         self.add(format_args!(
             r#"<line x1="{:.1}" y1="{:.1}" x2="{:.1}" y2="{:.1}" stroke="{stroke}" stroke-width="1.5" stroke-dasharray="4 3"/>"#,
@@ -64,12 +64,12 @@ impl Drawing {
         ));
     }
 
-    /// Writes a text in the default dark grey.
+    /// Draws text in the default dark gray.
     pub(super) fn text(&mut self, (x, y): (f64, f64), size: f64, anchor: Anchor, text: &str) {
         self.styled((x, y), size, anchor, "#333", text);
     }
 
-    /// A text in a colour.
+    /// Draws text in the given color.
     pub(super) fn styled(
         &mut self,
         (x, y): (f64, f64),
@@ -93,7 +93,7 @@ impl Drawing {
         self.body.push_str(&format!("{element}\n"));
     }
 
-    /// The file's text.
+    /// Returns the complete SVG document.
     pub(super) fn finish(self) -> String {
         let Self { width, height, body } = self;
         format!(

@@ -1,4 +1,4 @@
-//! The table: Markdown, printed and put into the documentation.
+//! Renders the results as a Markdown table, for the terminal and the documentation.
 
 use std::path::Path;
 
@@ -6,25 +6,25 @@ use anyhow::Context;
 
 use super::report::{OURS, Outcome, Run, Side};
 
-/// Between these two lines the documentation holds the newest table.
+/// The markers around the generated table in the documentation.
 const BEGIN: &str = "<!-- bench: begin -->";
 const END: &str = "<!-- bench: end -->";
 
 /// Prints the table.
-#[expect(clippy::print_stdout, reason = "the table is what the command is for")]
+#[expect(clippy::print_stdout, reason = "the table is the command's output")]
 pub(super) fn print(run: &Run) {
     println!("{}", markdown(run));
 }
 
-/// Replaces the text between a document's two marks with the table.
+/// Replaces the text between a document's two markers with the table.
 ///
 /// # Errors
-/// The document can't be read or written, or has no marks.
+/// The document can't be read or written, or has no markers.
 pub(super) fn write_readme(file: &Path, run: &Run) -> anyhow::Result<()> {
     let text = std::fs::read_to_string(file)
         .with_context(|| format!("could not read {}", file.display()))?;
     let replaced = replace(&text, &markdown(run))
-        .with_context(|| format!("{} has no lines {BEGIN} and {END}", file.display()))?;
+        .with_context(|| format!("{} is missing the markers {BEGIN} and {END}", file.display()))?;
     std::fs::write(file, replaced)
         .with_context(|| format!("could not write {}", file.display()))?;
     eprintln!("wrote {}", file.display());
@@ -41,15 +41,15 @@ fn markdown(run: &Run) -> String {
     let mut text = String::new();
     let commit = run.commit.as_deref().unwrap_or("unknown");
     let opponents =
-        if run.opponents.is_empty() { "nobody".to_owned() } else { run.opponents.join(", ") };
-    let quick = if run.quick { " A quick run: the numbers mean nothing." } else { "" };
+        if run.opponents.is_empty() { "no baseline".to_owned() } else { run.opponents.join(", ") };
+    let quick = if run.quick { " Quick run: the numbers are not meaningful." } else { "" };
     text.push_str(&format!(
-        "Commit `{commit}` beside {opponents}; {} rounds of {} s; {}.{quick}\n\n",
+        "Commit `{commit}` compared with {opponents}; {} rounds of {} s; {}.{quick}\n\n",
         run.rounds,
         run.seconds,
         run.machine.describe()
     ));
-    text.push_str("| what | peat-gateway | beside it | ratio | target | met |\n");
+    text.push_str("| benchmark | peat-gateway | baseline | ratio | target | met |\n");
     text.push_str("|---|---|---|---|---|---|\n");
     for row in &run.rows {
         text.push_str(&format!(
@@ -65,8 +65,8 @@ fn markdown(run: &Run) -> String {
         ));
     }
     text.push_str(
-        "\nNumbers: median (min–max); latency p50 / p99 in ms; `cpu`: processor time of one request, all servers / \
-         the load. Ratios: those of the single rounds, median (min–max). In bold: the opponent that counts.\n",
+        "\nValues: median (min–max); latency p50 / p99 in ms; `cpu`: CPU time per request, all servers / \
+         load generator. Ratios are per round: median (min–max). The baseline used for the ratio is in bold.\n",
     );
     for row in run.rows.iter().filter(|row| !row.notes.is_empty()) {
         text.push_str(&format!("\n`{}`: {}.\n", row.name, row.notes.join("; ")));
@@ -143,7 +143,7 @@ fn verdict(row: &Outcome) -> String {
     }
 }
 
-/// A number with as many digits as mean something.
+/// Formats a number with two decimals below 100, and otherwise as an integer with thousands separators.
 pub(super) fn number(value: f64) -> String {
     if !value.is_finite() {
         return "–".to_owned();
@@ -167,16 +167,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_grouped_where_they_are_long() {
+    fn long_numbers_have_thousands_separators() {
         assert_eq!(number(1234567.4), "1,234,567");
         assert_eq!(number(999.6), "1,000");
         assert_eq!(number(1.234), "1.23");
     }
 
     #[test]
-    fn the_table_replaces_the_one_before_and_nothing_else() {
+    fn only_the_text_between_the_markers_is_replaced() {
         let before = format!("a\n{BEGIN}\nold\n{END}\nb\n");
-        let after = replace(&before, "new").expect("both marks are there");
+        let after = replace(&before, "new").expect("both markers are present");
         assert_eq!(after, format!("a\n{BEGIN}\nnew\n{END}\nb\n"));
         assert_eq!(replace("no marks", "new"), None);
     }

@@ -1,4 +1,5 @@
-//! What people use instead of the Kafka sink: Kafka Connect's file source, reading a file sink's lines into the same broker.
+//! The usual alternative to the Kafka sink: Kafka Connect's file source, reading a file sink's output into
+//! the same broker.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -8,10 +9,11 @@ use rdkafka::producer::{BaseProducer, Producer};
 
 use crate::servers::{Servers, foreign, free_ports, wait_until};
 
-/// How long the broker may take to say where a topic ends.
+/// Timeout for fetching a topic's end offset from the broker.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
-/// Returns lines per second from the first record to the last, so without the start of Java. The producer has the sink's settings.
+/// Returns lines per second from the first record to the last, which excludes JVM startup. The producer has
+/// the same settings as the sink.
 pub(super) async fn measure(
     libraries: &Path,
     brokers: &str,

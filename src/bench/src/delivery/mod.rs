@@ -1,9 +1,9 @@
-//! Throughput and latency of delivery into each kind of sink.
+//! Delivery throughput and latency for each sink type.
 //!
 //! ```text
-//!   a journal's backlog ─► a new sink ─► server    events/s from the first acknowledgement on, processor time of the three nodes
+//!   a journal's backlog ─► a new sink ─► server    events/s after the first ack, CPU time of the three nodes
 //!   the same events, from memory ─────► server     the ceiling
-//!   5,000 changes/s ────► a new sink ─► server     p99 from the entry in the log to the acknowledgement
+//!   5,000 changes/s ────► a new sink ─► server     p99 from the log entry to the ack
 //! ```
 
 #[cfg(feature = "kafka")]
@@ -24,12 +24,12 @@ use super::journal::Journal;
 use super::sample::median;
 use super::servers::wait_until;
 
-/// Changes in the backlog, of a whole run and of a quick one.
+/// Number of changes in the backlog, for a full run and for a quick run.
 const BACKLOG: usize = 200_000;
 const QUICK_BACKLOG: usize = 500;
 /// The rate of live changes.
 const LIVE_PER_SECOND: u32 = 5_000;
-/// The organisations of the backlog and of the live changes.
+/// The organizations used for the backlog and for the live changes.
 const BACKLOG_ORG: usize = 0;
 const LIVE_ORG: usize = 1;
 
@@ -63,7 +63,7 @@ async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result
         }
         if named.is_none() {
             write(&format!(
-                "{name:<26} NOT RUN: no server is named; .ci/bench --suite delivery starts them\n"
+                "{name:<26} NOT RUN: no server is configured; .ci/bench --suite delivery starts them\n"
             ))?;
             continue;
         }
@@ -94,7 +94,7 @@ async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result
     Ok(rows)
 }
 
-/// Returns the sinks of all rows, each into a topic, stream or schema that is still empty.
+/// Returns the sink of each row, each with a new topic, stream or schema.
 fn sink_types(arguments: &BenchArguments, webhook: &str) -> Vec<(&'static str, Option<Value>)> {
     let own = [
         ("webhook-batches", Some(json!({ "Webhook": { "url": webhook, "batch_max": 500 } }))),
@@ -114,7 +114,7 @@ fn row(name: &str, rounds: &[[f64; 4]]) -> anyhow::Result<Value> {
     let [ours, ceiling, cpu, p99] = [0, 1, 2, 3].map(|at| median(&column(at)).unwrap_or(f64::NAN));
     let ratio = ours / ceiling;
     write(&format!(
-        "{name:<26} {ours:>8.0} events/s  ceiling {ceiling:>8.0}  {ratio:.2}x  {cpu:>5.1} s a million  p99 <= {p99} ms\n"
+        "{name:<26} {ours:>8.0} events/s  ceiling {ceiling:>8.0}  {ratio:.2}x  {cpu:>5.1} CPU s/million  p99 <= {p99} ms\n"
     ))?;
     Ok(json!({
         "name": name, "unit": "events/s", "ours": ours, "theirs": ceiling, "ratio": ratio,
@@ -143,13 +143,14 @@ impl Nodes {
         Ok(files.next().context("the file sink wrote no file")??.path())
     }
 
-    /// Returns events per second, and the nodes' processor seconds for a million events.
+    /// Returns events per second, and the nodes' CPU seconds per million events.
     async fn backlog(&mut self, sink_type: Value, count: usize) -> anyhow::Result<(f64, f64)> {
         let (began, cpu_before) = (Instant::now(), self.0.servers().cpu_seconds());
         let sink = self
             .create(BACKLOG_ORG, json!({ "sink_type": sink_type, "start": "earliest" }))
             .await?;
-        // Connecting and creating a topic take as long as a large part of the backlog. A quick run is over by then.
+        // Connecting and creating a topic take as long as delivering much of the backlog, so timing starts at
+        // the first ack. A quick run has already finished by then.
         let (began, left) = match self.lag_below(&sink, count as u64).await? {
             0 => (began, count as u64),
             left => (Instant::now(), left),
@@ -161,7 +162,7 @@ impl Nodes {
         Ok((left as f64 / seconds, cpu * 1e6 / count as f64))
     }
 
-    /// Returns the bound of the leader's histogram below which 99 % of live changes were acknowledged.
+    /// Returns the p99 delivery latency of live changes, as the upper bound of a bucket in the leader's histogram.
     async fn live_p99_ms(&mut self, sink_type: Value, count: usize) -> anyhow::Result<f64> {
         let sink = self.create(LIVE_ORG, json!({ "sink_type": sink_type })).await?;
         // The first changes wait for the connection, and for the topic or the tables.
@@ -175,7 +176,8 @@ impl Nodes {
         Ok(bucket.context("the leader changed during the measurement")?.0.0 * 1000.0)
     }
 
-    /// Has live changes delivered, and returns the sink's histogram: upper bounds in seconds, and counts.
+    /// Writes live changes and waits for their delivery. Returns the sink's histogram: upper bounds in seconds,
+    /// and counts.
     async fn latencies_after(
         &mut self,
         sink: &str,
@@ -207,10 +209,10 @@ impl Nodes {
         Ok(format!("{path}/{}", created["sink_id"].as_str().unwrap_or_default()))
     }
 
-    /// Waits until a sink lacks fewer events than this, and returns how many.
+    /// Waits until a sink's lag is below `events`, and returns the lag.
     async fn lag_below(&mut self, sink: &str, events: u64) -> anyhow::Result<u64> {
         let (host, path) = (&self.0.cluster.hosts[0], format!("{sink}/cursor"));
-        wait_until(&mut self.0.cluster.servers, "the sink to take events", || async {
+        wait_until(&mut self.0.cluster.servers, "the sink to catch up", || async {
             let cursor: Value =
                 serde_json::from_str(&ask(host, "GET", &path, "").await.ok()?).ok()?;
             cursor["lag"].as_u64().filter(|lag| *lag < events && cursor["dead_letters"] == 0)
@@ -223,6 +225,6 @@ async fn ask(host: &str, method: &str, path: &str, body: &str) -> anyhow::Result
     let mut connection = Connection::open(host).await?;
     let status = connection.send(method, path, body).await?;
     let answer = String::from_utf8_lossy(connection.body()).into_owned();
-    ensure!(status < 300, "{method} {path} gave {status}: {answer}");
+    ensure!(status < 300, "{method} {path} returned {status}: {answer}");
     Ok(answer)
 }
