@@ -1,4 +1,4 @@
-//! The parts of the benchmarks that need the gateway's internals. The rest is in `tools/bench`.
+//! The parts of the benchmarks that need the gateway's internals. The rest is in `src/bench`.
 //!
 //! * `journal`, `changes`: append to the journal from within the leader. They are part of the gateway binary,
 //!   so that the journal that is measured and profiled is the one that ships.

@@ -1,4 +1,4 @@
-//! The audit log's external formats and offline verification. `service::audit` forwards entries.
+//! The audit log's external formats and offline verification. The `control` crate forwards entries.
 //!
 //! ```text
 //!   chain ──► entry (JSON) ─┬─► API responses

@@ -1,4 +1,5 @@
-//! Sink types. Each type has a directory here and a line in the table below.
+//! Sink types. Each type has a directory here and a line in the table below. ADR 0051 lists everything else that a
+//! new type needs.
 //!
 //! ```text
 //!   <kind>/config.rs   its API settings and its `Kind` implementation: in every build

@@ -1,4 +1,4 @@
-//! Launches the programs in `tools/`, and exports the code that they share with the CLI.
+//! Launches the `dev` and `bench` programs, and exports the code that they share with the CLI.
 //!
 //! ```text
 //!   peat-gateway dev ARGS ── exec ──► peat-gateway-dev ARGS ── starts ──► peat-gateway serve × N

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Only a 2xx response counts as an acknowledgment. Redirects are never followed, because they would bypass
-//! the address check in `http_client::guard`. Receivers deduplicate by `webhook-id`, and can use
+//! the address check in `peat_gateway_net::guard`. Receivers deduplicate by `webhook-id`, and can use
 //! `x-peat-epoch` as a fencing token.
 
 #[cfg(feature = "webhook")]
