@@ -79,7 +79,7 @@ fn a_flooding_organization_is_throttled_while_another_is_served() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(3);
-        cluster.set("PEAT_WRITES_UNDER_WAY_MAX", "16");
+        cluster.set("PEAT_WRITES_IN_FLIGHT_MAX", "16");
         cluster.set("PEAT_WRITES_WAITING_PER_ORG_MAX", "100");
         cluster.start_all();
         cluster.wait_ready().await;

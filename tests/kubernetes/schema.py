@@ -53,8 +53,12 @@ RULES = {
 
 def declared_settings():
     """Returns the Rust type of each of the gateway's variables."""
-    sources = "".join(path.read_text() for path in sorted(Path("src/config/src").glob("*.rs")))
-    return {variable: kind for kind, variable in re.findall(r'\w+: (\S+) = "[^"]*", "(PEAT_\w+)"', sources)}
+    folder = Path("src/config/src")
+    sources = "".join(path.read_text() for path in sorted(folder.glob("*.rs")))
+    kinds = {variable: kind for kind, variable in re.findall(r'\w+: (\S+) = "[^"]*", "(PEAT_\w+)"', sources)}
+    # Renamed settings keep their former names.
+    renamed = re.findall(r'\("(PEAT_\w+)", "(PEAT_\w+)"\),', (folder / "setting.rs").read_text())
+    return kinds | {former: kinds[current] for former, current in renamed}
 
 
 def setting_rules():

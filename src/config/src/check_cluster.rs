@@ -33,7 +33,7 @@ pub(super) fn cluster(given: &mut Given, cluster: &Cluster, is_new: bool) {
     certificates(given, cluster);
     if !(4..=16_384).contains(&cluster.writes_under_way_max) {
         given.problem(format!(
-            "cluster.writes_under_way_max: {} is not between 4 and 16384",
+            "cluster.writes_in_flight_max: {} is not between 4 and 16384",
             cluster.writes_under_way_max
         ));
     }

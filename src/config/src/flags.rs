@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
-use super::setting::Kind;
+use super::setting::{FORMER_NAMES, Kind};
 use super::{SECTIONS, settings};
 
 /// Values from the command line, by key. For a secret, the value is a file path.
@@ -48,6 +48,8 @@ impl Args for Flags {
                         .help(help),
                     _ => arg.long(setting.flag).value_name(value_name(setting.kind)).help(help),
                 };
+                let former = FORMER_NAMES.iter().filter(|(_, current)| *current == setting.flag);
+                let arg = arg.aliases(former.map(|(former, _)| *former));
                 command = command.arg(arg.action(ArgAction::Set));
             }
         }

@@ -154,6 +154,30 @@ impl Value for Kek {
     }
 }
 
+/// Returns a setting's key: its field's name, unless the field declares another one with `as`.
+macro_rules! key {
+    ($section:literal, $field:ident) => {
+        concat!($section, ".", stringify!($field))
+    };
+    ($section:literal, $field:ident, $key:ident) => {
+        concat!($section, ".", stringify!($key))
+    };
+}
+pub(super) use key;
+
+/// Former names of renamed settings, as `(former, current)`: keys, variables and flags. They keep working, but
+/// only the current names are documented.
+pub(super) const FORMER_NAMES: [(&str, &str); 3] = [
+    ("cluster.writes_under_way_max", "cluster.writes_in_flight_max"),
+    ("PEAT_WRITES_UNDER_WAY_MAX", "PEAT_WRITES_IN_FLIGHT_MAX"),
+    ("writes-under-way-max", "writes-in-flight-max"),
+];
+
+/// Returns the current name of a key or variable.
+pub(super) fn current_name(name: &str) -> &str {
+    FORMER_NAMES.iter().find(|(former, _)| *former == name).map_or(name, |(_, current)| current)
+}
+
 /// Declares components: the structs, and their sections for flags, variables, file and reference.
 macro_rules! components {
     ($(
@@ -161,7 +185,7 @@ macro_rules! components {
         $name:ident in $section:literal {
             $(
                 $(#[doc = $doc:literal])+
-                $field:ident: $type:ty = $default:literal, $environment:literal, $flag:literal;
+                $field:ident $(as $key:ident)?: $type:ty = $default:literal, $environment:literal, $flag:literal;
             )+
         }
     )+) => {
@@ -177,7 +201,7 @@ macro_rules! components {
                     name: $section,
                     doc: concat!($($about),+),
                     settings: &[$( Setting {
-                        key: concat!($section, ".", stringify!($field)),
+                        key: $crate::setting::key!($section, $field $(, $key)?),
                         environment: $environment,
                         flag: $flag,
                         file_flag: concat!($flag, "-file"),
@@ -189,7 +213,7 @@ macro_rules! components {
 
                 /// Parses the component. Returns `None` after recording any problems.
                 pub(super) fn read(given: &mut Given) -> Option<Self> {
-                    $( let $field = given.value::<$type>(concat!($section, ".", stringify!($field)), $default); )+
+                    $( let $field = given.value::<$type>($crate::setting::key!($section, $field $(, $key)?), $default); )+
                     Some(Self { $($field: $field?),+ })
                 }
             }

@@ -7,7 +7,7 @@ use zeroize::Zeroizing;
 
 use super::flags::Flags;
 use super::given::{Given, Written};
-use super::setting::{Kind, Setting};
+use super::setting::{Kind, Setting, current_name};
 use super::{SECTIONS, settings};
 
 /// Variables used by the CLI and by `dev`, which are not node settings.
@@ -59,7 +59,7 @@ pub(super) fn read_file(given: &mut Given, path: &Path, text: &str) {
 
 fn read_key(given: &mut Given, path: &Path, key: &str, value: &Toml) {
     let origin = format!("{} in {}", key, path.display());
-    if let Some(setting) = settings().find(|setting| setting.key == key) {
+    if let Some(setting) = settings().find(|setting| setting.key == current_name(key)) {
         match as_text(setting, value) {
             Ok(text) => given.put(setting.key, Written::Text(text.into()), origin),
             Err(expected) => {
@@ -116,7 +116,10 @@ pub(super) fn read_variables<'v>(
             continue;
         }
         let origin = format!("environment variable {name}");
-        if let Some(setting) = settings().find(|setting| setting.environment == name) {
+        if let Some(setting) = settings().find(|setting| setting.environment == current_name(name)) {
+            if setting.environment != name && has(setting.environment) {
+                given.problem(format!("{} and {name} are both set", setting.environment));
+            }
             let text = Zeroizing::new(value.clone());
             given.put(setting.key, Written::Text(text), origin);
         } else if let Some(setting) = secret_of_file_variable(name) {

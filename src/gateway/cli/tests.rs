@@ -79,6 +79,18 @@ fn client_commands_accept_options_in_any_position() {
 }
 
 #[test]
+fn former_names_of_commands_and_flags_keep_working() {
+    for (former, current) in [
+        ("sink letters list S --org a", "sink dead-letters list S --org a"),
+        ("role withdraw B", "role revoke B"),
+        ("serve --writes-under-way-max 8", "serve --writes-in-flight-max 8"),
+    ] {
+        let parsed = |line| format!("{:?}", parse(&format!("peat-gateway {line}")).unwrap());
+        assert_eq!(parsed(former), parsed(current));
+    }
+}
+
+#[test]
 fn lists_take_commas() {
     let line =
         "peat-gateway sink create --org a --file f --formation x,y --collection u,v --collection w";

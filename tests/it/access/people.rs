@@ -53,7 +53,7 @@ fn users_are_limited_by_their_roles_and_need_a_second_person_for_dangerous_actio
         assert_eq!(run(&second, &approve).json()["approved_by"], "second@example.com (sso)");
         assert_eq!([show().await.status, show().await.status], [200, 409]);
 
-        assert_eq!(run(&first, &format!("role withdraw {}", text(&binding["binding_id"]))).code, 0);
+        assert_eq!(run(&first, &format!("role revoke {}", text(&binding["binding_id"]))).code, 0);
         assert_eq!(ask(&url, &second, "GET /orgs/acme", "").await.status, 404);
 
         // Once users hold the platform admin role, the admin token is for emergency access only.

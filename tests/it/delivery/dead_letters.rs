@@ -118,14 +118,14 @@ fn dead_letters_are_listed_filtered_and_discarded_from_the_command_line() {
             cli::run(&arguments)
         };
         let counted = |line: &str| run(&format!("{line} -o json")).json()["letters"].clone();
-        let listed = run("sink letters list SINK --document sensors:unit-0-1 -o json").json();
+        let listed = run("sink dead-letters list SINK --document sensors:unit-0-1 -o json").json();
         assert_eq!(listed.as_array().map(Vec::len), Some(2), "{listed}");
         let sequence = &listed[0]["sequence"];
-        assert!(run(&format!("sink letters show SINK {sequence}")).stdout.contains("reading"));
-        assert_eq!(counted("sink letters redrive SINK --answer 422 --within 1h --dry-run"), 3);
-        assert!(run("sink letters discard SINK --reason gone").failed(2).contains("--all"));
-        assert!(run("sink letters redrive SINK --all --answer 422").failed(2).contains("--all"));
-        assert_eq!(counted(&format!("sink letters discard SINK {sequence} --reason gone")), 1);
+        assert!(run(&format!("sink dead-letters show SINK {sequence}")).stdout.contains("reading"));
+        assert_eq!(counted("sink dead-letters redrive SINK --answer 422 --within 1h --dry-run"), 3);
+        assert!(run("sink dead-letters discard SINK --reason gone").failed(2).contains("--all"));
+        assert!(run("sink dead-letters redrive SINK --all --answer 422").failed(2).contains("--all"));
+        assert_eq!(counted(&format!("sink dead-letters discard SINK {sequence} --reason gone")), 1);
         // The event queued after the discarded one is attempted next, and is also rejected.
         wait_for("the next one is rejected", LIMIT, || async {
             let found = letters(&any, webhook).await;
@@ -133,7 +133,7 @@ fn dead_letters_are_listed_filtered_and_discarded_from_the_command_line() {
             if (found.len(), refused) == (5, 3) { Ok(()) } else { Err(format!("{found:?}")) }
         })
         .await;
-        assert_eq!(counted("sink letters discard SINK --all --reason over"), 5);
+        assert_eq!(counted("sink dead-letters discard SINK --all --reason over"), 5);
         let log = run("audit list").stdout;
         assert!(log.contains("discard_letters") && log.contains(": over"), "{log}");
     });

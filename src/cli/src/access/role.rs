@@ -35,7 +35,8 @@ pub enum Verb {
         dry_run: bool,
     },
     /// Revoke a role
-    Withdraw {
+    #[command(alias = "withdraw")]
+    Revoke {
         /// Binding ID, as shown by `role bindings`
         binding: String,
     },
@@ -91,7 +92,7 @@ pub(crate) async fn run(
                 .await?;
             session.record(&[BINDINGS, &[("PERMISSIONS", "/permissions")]].concat(), &made.body)
         }
-        Verb::Withdraw { binding } => {
+        Verb::Revoke { binding } => {
             session
                 .client
                 .call(Call::new(Method::DELETE, &["access", "bindings", &binding]))

@@ -1,4 +1,4 @@
-//! `sink letters`: dead letters, which are events that a sink rejected.
+//! `sink dead-letters`: events that a sink rejected.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -22,7 +22,7 @@ Set up a webhook:
   peat-gateway sink create --org acme --webhook https://example.org/in   shows the signing secret, once
   peat-gateway sink test SINK --org acme                                 sends a test event, shows the response
   peat-gateway sink status SINK --org acme                               shows the state and its reason
-  peat-gateway sink letters list SINK --org acme                         lists rejected events
+  peat-gateway sink dead-letters list SINK --org acme                    lists rejected events
 
 Other sinks:
   peat-gateway sink create --org acme --kafka changes --brokers kafka:9092
@@ -142,8 +142,8 @@ enum Verb {
         position: Position,
     },
     /// Inspect, redrive and discard dead letters (events that a sink rejected)
-    #[command(subcommand)]
-    Letters(letters::Verb),
+    #[command(subcommand, alias = "letters")]
+    DeadLetters(letters::Verb),
 }
 
 const COLUMNS: &[Column] = &[
@@ -174,7 +174,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             .revision(target.if_match)
     };
     let call = match arguments.verb {
-        Verb::Letters(verb) => return letters::run(&session, org, verb).await,
+        Verb::DeadLetters(verb) => return letters::run(&session, org, verb).await,
         Verb::List => {
             let sinks = session.client.list(Call::get(&all)).await?;
             return Ok(output::write(&session.rows(COLUMNS, &sinks))?);
