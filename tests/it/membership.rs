@@ -151,6 +151,11 @@ fn membership_change_with_a_stale_etag_gets_412_and_changes_nothing() {
 }
 
 #[test]
+fn getting_started_page_runs_as_written() {
+    run_page("../getting-started.md");
+}
+
+#[test]
 fn page_on_bootstrapping_a_cluster_runs_as_written() {
     run_page("bootstrap.md");
 }
