@@ -16,7 +16,11 @@ type Probe = fn() -> Result<()>;
 /// Each mechanism, the faults that need it, and its probe.
 const PROBES: [(&str, &str, Probe); 11] = [
     ("network namespaces and TAP devices", "everything", network),
-    ("loop-mounted ext4 with forced shutdown", "power-cut, disk-full, wipe, set-back, bit-flip", plug),
+    (
+        "loop-mounted ext4 with forced shutdown",
+        "power-cut, disk-full, wipe, set-back, bit-flip",
+        plug,
+    ),
     ("strace", "sync-fault, power-cut-at-sync", strace),
     ("libfaketime", "clock", clock),
     ("control group cpu", "starve", || group("cpu")),

@@ -55,7 +55,8 @@ fn seed(options: &Options) -> Result<u64> {
 /// # Errors
 /// The machine or the suite fails, or the run is interrupted.
 pub fn attempt(settings: &Settings, directory: &Path) -> Result<Results> {
-    std::fs::create_dir_all(directory).with_context(|| format!("create {}", directory.display()))?;
+    std::fs::create_dir_all(directory)
+        .with_context(|| format!("create {}", directory.display()))?;
     let directory = directory.canonicalize()?;
     std::fs::write(directory.join("settings.json"), serde_json::to_vec_pretty(settings)?)?;
     // An earlier run's results must not be mistaken for this run's.

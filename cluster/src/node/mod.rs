@@ -157,7 +157,9 @@ impl Node {
         }
         let finished = self.parts.core.store.finish_snapshots();
         if tokio::time::timeout(SNAPSHOT_TIMEOUT, finished).await.is_err() {
-            tracing::warn!("timed out waiting for a snapshot; it is still using the data directory");
+            tracing::warn!(
+                "timed out waiting for a snapshot; it is still using the data directory"
+            );
         }
         if let Some(listener) = self.listener.take()
             && tokio::time::timeout(LISTENER_TIMEOUT, listener).await.is_err()

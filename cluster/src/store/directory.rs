@@ -123,7 +123,8 @@ impl Directory {
         match locked {
             Ok(()) => Ok(DirectoryLock { _file: file }),
             Err(error) if error == rustix::io::Errno::WOULDBLOCK => Err(self.refuse(
-                "another process is using it; stop that process or choose another directory".to_owned(),
+                "another process is using it; stop that process or choose another directory"
+                    .to_owned(),
             )),
             Err(error) => Err(self.refuse(format!("could not lock it: {error}"))),
         }

@@ -144,7 +144,9 @@ pub(super) fn open_database(
         Ok(true) => {
             let damage = directory.check(manifest::damage(&path), "read its MANIFEST")?;
             if let Some(damage) = damage {
-                return Err(directory.refuse(format!("{damage}; if the disk is healthy, {REBUILD}")));
+                return Err(
+                    directory.refuse(format!("{damage}; if the disk is healthy, {REBUILD}"))
+                );
             }
             list_columns(directory, &path)?
         }

@@ -68,9 +68,7 @@ pub(super) async fn persisted_up_to(
             let _guard = generation.lock().await;
             let (core, persistence) = (core.clone(), persistence.clone());
             let persisted = blocking(move || persist(&core, &persistence, index));
-            return persisted
-                .await
-                .map_err(|_| StoreError::Panicked("the memtable flush task"))?;
+            return persisted.await.map_err(|_| StoreError::Panicked("the memtable flush task"))?;
         }
         ending.run_until_cancelled(tokio::time::sleep(LOOK_PAUSE)).await;
         waited += LOOK_PAUSE;

@@ -1,9 +1,6 @@
 //! Leadership transfers and graceful stops while all nodes are proposing. No outcome may be unknown.
 
-#![expect(
-    clippy::print_stdout,
-    reason = "the duration of a change belongs in the test output"
-)]
+#![expect(clippy::print_stdout, reason = "the duration of a change belongs in the test output")]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

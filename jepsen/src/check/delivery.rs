@@ -61,7 +61,8 @@ fn order<'h>(
     for (delivery, event) in deliveries {
         let (body, first) = *bodies.entry(&delivery.event).or_insert((&delivery.body, *event));
         if body != delivery.body {
-            let says = format!("{sink}: event {} was redelivered with different bytes", delivery.event);
+            let says =
+                format!("{sink}: event {} was redelivered with different bytes", delivery.event);
             finding.wrong(says, &[first, *event]);
         }
         if !seen.insert(&delivery.event) {
@@ -109,8 +110,10 @@ fn complete(
             finding.wrong(says, &[*event]);
         } else if arrived.len() > written.changes.len() {
             let event = arrived[written.changes.len()].1;
-            let says =
-                format!("{sink}: received more changes than {} wrote to {}", written.node, written.document);
+            let says = format!(
+                "{sink}: received more changes than {} wrote to {}",
+                written.node, written.document
+            );
             finding.wrong(says, &[event]);
         } else if arrived.len() < written.changes.len() && drained {
             let says = format!(

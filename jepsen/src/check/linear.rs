@@ -68,7 +68,9 @@ pub(super) fn check(registers: &Registered, versions: &Versions) -> Finding {
                 );
                 // If the log index went backward across registers, each register may still look correct by itself.
                 if in_order && versions.finding.verdict == Verdict::True {
-                    says.push_str("; the `versions` checker disagrees, so one of the two has a bug");
+                    says.push_str(
+                        "; the `versions` checker disagrees, so one of the two has a bug",
+                    );
                 }
                 finding.wrong(says, &[stuck]);
             }

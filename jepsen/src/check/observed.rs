@@ -12,7 +12,10 @@ pub(super) fn secrets(events: &[Event]) -> Finding {
         let What::Canary(scan) = &event.what else { continue };
         finding.checked += scan.bytes;
         for secret in &scan.found {
-            finding.wrong(format!("{secret} appears in plaintext in the {}", scan.place), &[event.index]);
+            finding.wrong(
+                format!("{secret} appears in plaintext in the {}", scan.place),
+                &[event.index],
+            );
         }
         if !scan.control {
             finding.unknown(format!(

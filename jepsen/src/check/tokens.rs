@@ -48,7 +48,8 @@ pub(super) fn check(operations: &[Operation<'_>]) -> Finding {
         }
         let used = token.admitted.union(&token.unknown).count();
         if let Some(spent) = token.spent.filter(|_| used < most) {
-            let says = format!("token {id} allows {most} devices but was rejected after at most {used}");
+            let says =
+                format!("token {id} allows {most} devices but was rejected after at most {used}");
             finding.wrong(says, &[spent]);
         }
     }

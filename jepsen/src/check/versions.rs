@@ -59,7 +59,8 @@ fn time(registers: &Registered, finding: &mut Finding) {
             _ => step.log <= newest.log,
         };
         if back {
-            let says = format!("index went backward: {} was followed by {}", newest.words(), step.words());
+            let says =
+                format!("index went backward: {} was followed by {}", newest.words(), step.words());
             finding.wrong(says, &[newest.event, step.event]);
         }
     }
@@ -109,7 +110,8 @@ fn register(key: &str, steps: &[Step], finding: &mut Finding) {
         if let Some(value) = known.value
             && let Some(before) = places.insert(value, *at)
         {
-            let says = format!("{key}: {value} was written once, but appears at {before} and at {at}");
+            let says =
+                format!("{key}: {value} was written once, but appears at {before} and at {at}");
             finding.wrong(says, &[known.event]);
         }
     }

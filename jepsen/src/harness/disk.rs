@@ -112,7 +112,8 @@ impl Disk {
     /// # Errors
     /// The file system can't be shut down.
     pub fn cut(&self) -> Result<()> {
-        system::shut_down(&self.mount).with_context(|| format!("cut power to {}", self.mount.display()))
+        system::shut_down(&self.mount)
+            .with_context(|| format!("cut power to {}", self.mount.display()))
     }
 
     /// Writes a filler file until only `free_mib` MiB are free, as another user of the disk might.

@@ -135,7 +135,9 @@ impl Network {
     pub fn within<T: Send>(&self, place: Place, work: impl FnOnce() -> T + Send) -> Result<T> {
         std::thread::scope(|scope| {
             let thread = scope.spawn(|| self.move_to(place).map(|()| work()));
-            thread.join().map_err(|_| anyhow!("the thread in namespace {} panicked", self.name(place)))?
+            thread
+                .join()
+                .map_err(|_| anyhow!("the thread in namespace {} panicked", self.name(place)))?
         })
     }
 

@@ -30,7 +30,10 @@ pub(super) fn clock(world: &World, random: &mut Random) -> Attempt {
     }
     set("+1")?;
     let mut ahead = true;
-    let detail = format!("{name}: alternates between +2 s and the correct time every {} ms", FLICKER.as_millis());
+    let detail = format!(
+        "{name}: alternates between +2 s and the correct time every {} ms",
+        FLICKER.as_millis()
+    );
     repeated(
         detail,
         FLICKER,

@@ -217,7 +217,8 @@ impl Figures {
                 fault.silence_ms = (silence / 1_000) as f64 / 1_000.0;
                 if event.kind != Kind::Ok {
                     fault.outcome = "indeterminate".to_owned();
-                    fault.detail = format!("{}; failed to remove the fault: {}", fault.detail, seen.detail);
+                    fault.detail =
+                        format!("{}; failed to remove the fault: {}", fault.detail, seen.detail);
                 }
             }
         }

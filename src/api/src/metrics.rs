@@ -56,7 +56,10 @@ impl Metrics {
             term: gauge("peat_cluster_term", "Raft term of this node"),
             is_leader: gauge("peat_cluster_is_leader", "1 if this node is the leader"),
             is_ready: gauge("peat_cluster_is_ready", "1 if this node is ready to serve"),
-            version: gauge("peat_cluster_version", "Cluster version, which determines the commands in use"),
+            version: gauge(
+                "peat_cluster_version",
+                "Cluster version, which determines the commands in use",
+            ),
             storage: StorageMetrics::register(registry),
         };
         let collectors: [Box<dyn Collector>; 8] = [
@@ -123,9 +126,12 @@ impl Metrics {
 /// Returns the name of a known method, or "other" for any other method that a client sends.
 pub(super) fn known(method: &Method) -> &str {
     match *method {
-        Method::GET | Method::HEAD | Method::POST | Method::PUT | Method::PATCH | Method::DELETE => {
-            method.as_str()
-        }
+        Method::GET
+        | Method::HEAD
+        | Method::POST
+        | Method::PUT
+        | Method::PATCH
+        | Method::DELETE => method.as_str(),
         _ => "other",
     }
 }

@@ -123,7 +123,8 @@ fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
     let number = || json!({ "type": "integer", "format": "int64", "minimum": 0 });
     let reads = method == "get";
     if !public && path != "/openapi.json" {
-        let min_index = "Minimum log index that the response must reflect, from an earlier x-peat-index header";
+        let min_index =
+            "Minimum log index that the response must reflect, from an earlier x-peat-index header";
         parameters.push(parameter("query", "min_index", min_index, number()));
         parameters.push(parameter("header", "x-peat-min-index", min_index, number()));
         if reads {
@@ -132,7 +133,8 @@ fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
             parameters.push(parameter("query", "consistency", text, kinds));
             let text = "For stale reads: fail unless the response includes all writes older than this many ms";
             parameters.push(parameter("query", "max_staleness_ms", text, number()));
-            let text = "Entity tags that the client has cached; returns 304 if one is still current";
+            let text =
+                "Entity tags that the client has cached; returns 304 if one is still current";
             parameters.push(parameter(
                 "header",
                 "If-None-Match",
@@ -140,7 +142,8 @@ fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
                 json!({ "type": "string" }),
             ));
         } else {
-            let text = "Identifies retries of the same request: 1 to 255 printable ASCII characters";
+            let text =
+                "Identifies retries of the same request: 1 to 255 printable ASCII characters";
             let key = json!({ "type": "string", "minLength": 1, "maxLength": 255 });
             parameters.push(parameter("header", "Idempotency-Key", text, key));
             let text = "The reason to record in the audit log: percent-encoded UTF-8";

@@ -110,7 +110,8 @@ pub(super) async fn unknown_path() -> Failure {
 }
 
 pub(super) async fn wrong_method(method: Method) -> Failure {
-    let detail = format!("{method} is not allowed on this path; the Allow header lists the allowed methods");
+    let detail =
+        format!("{method} is not allowed on this path; the Allow header lists the allowed methods");
     Failure(Error::new(Kind::MethodNotAllowed, "method_not_allowed", detail))
 }
 

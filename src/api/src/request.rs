@@ -321,7 +321,9 @@ impl Pairs {
         let Some(text) = self.take(name) else {
             return Ok(None);
         };
-        text.parse().map(Some).map_err(|_| invalid_parameter(name, "is not a number in the valid range"))
+        text.parse()
+            .map(Some)
+            .map_err(|_| invalid_parameter(name, "is not a number in the valid range"))
     }
 
     fn finish(self) -> Result<(), Error> {

@@ -143,7 +143,12 @@ mod tests {
         let acks = Acks::default();
         let begin = Instant::now();
         let at = |ms| begin + Duration::from_millis(ms);
-        acks.times.lock().expect("the lock is not poisoned").extend([at(0), at(900), at(1000), at(1300)]);
+        acks.times.lock().expect("the lock is not poisoned").extend([
+            at(0),
+            at(900),
+            at(1000),
+            at(1300),
+        ]);
         assert_eq!(acks.longest_gap(at(1100)), Duration::from_millis(300));
         assert_eq!(acks.longest_gap(at(899)), Duration::from_millis(900));
     }

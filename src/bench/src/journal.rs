@@ -62,7 +62,8 @@ impl Journal {
             number: self.next,
             producers: PRODUCERS,
             in_flight,
-            duration_ms: u64::try_from(load.as_millis()).context("the load duration is too long")?,
+            duration_ms: u64::try_from(load.as_millis())
+                .context("the load duration is too long")?,
             changes: None,
         };
         self.carry_out(order).await

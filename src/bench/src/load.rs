@@ -95,7 +95,8 @@ async fn all_clients(load: &Load) -> anyhow::Result<Measured> {
             } else {
                 part.together(&host, &clients).await
             };
-            done.map(|()| part.measured).with_context(|| format!("could not run the load on {host}"))
+            done.map(|()| part.measured)
+                .with_context(|| format!("could not run the load on {host}"))
         }));
     }
     let mut all = Measured::default();

@@ -183,7 +183,11 @@ fn gaps(run: &Run) -> String {
     let lines: usize = rows.iter().map(|row| row.sides.len()).sum();
     let height = 80.0 + rows.len() as f64 * PANEL + lines as f64 * LINE;
     let mut drawing = Drawing::new(WIDTH, height);
-    title(&mut drawing, run, "Write gaps and startup times: one dot per event, bar at the median, limits dashed");
+    title(
+        &mut drawing,
+        run,
+        "Write gaps and startup times: one dot per event, bar at the median, limits dashed",
+    );
     let mut top = 90.0;
     for row in rows {
         let limits = limits(row);

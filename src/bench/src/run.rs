@@ -40,7 +40,9 @@ pub(super) async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
         Opponents::find(&arguments.etcd, arguments.nats_server.as_deref())
     };
     for (_, name) in &opponents.missing {
-        eprintln!("{name} is not installed (.ci/bench installs it): its rows can't meet their targets");
+        eprintln!(
+            "{name} is not installed (.ci/bench installs it): its rows can't meet their targets"
+        );
     }
     let report = Report::new(opponents.missing.clone());
     let amounts = arguments.amounts();

@@ -149,7 +149,10 @@ impl Servers {
                 let log = std::fs::read_to_string(&process.log).unwrap_or_default();
                 let lines: Vec<_> = log.lines().rev().take(8).collect();
                 let tail: Vec<_> = lines.into_iter().rev().collect();
-                bail!("a server exited unexpectedly ({status}); last log lines:\n{}", tail.join("\n"));
+                bail!(
+                    "a server exited unexpectedly ({status}); last log lines:\n{}",
+                    tail.join("\n")
+                );
             }
         }
         Ok(())
@@ -183,7 +186,11 @@ pub(super) fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
         .filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
         .take(count)
         .collect();
-    ensure!(ports.len() == count, "fewer than {count} free ports from {PORT_MIN} to {}", PORT_MIN + PORTS);
+    ensure!(
+        ports.len() == count,
+        "fewer than {count} free ports from {PORT_MIN} to {}",
+        PORT_MIN + PORTS
+    );
     Ok(ports)
 }
 

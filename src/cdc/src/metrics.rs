@@ -45,7 +45,10 @@ impl Metrics {
                 Opts::new("peat_cdc_lag_seconds", "Age of the oldest unacknowledged event."),
                 LABELS,
             )?,
-            cursor: gauge("peat_cdc_cursor", "The sink's watermark, as last submitted for commit.")?,
+            cursor: gauge(
+                "peat_cdc_cursor",
+                "The sink's watermark, as last submitted for commit.",
+            )?,
             in_flight: gauge("peat_cdc_in_flight", "Number of events in flight to the sink.")?,
             latency: HistogramVec::new(
                 HistogramOpts::new(

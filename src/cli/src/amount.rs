@@ -44,7 +44,9 @@ pub(super) fn milliseconds(text: &str) -> Result<u64, String> {
 }
 
 fn period(text: &str, unit_ms: u64) -> Result<u64, String> {
-    let wrong = || "expected a number followed by s, m (minutes), h, d, w or y, such as 12h or 30d".to_owned();
+    let wrong = || {
+        "expected a number followed by s, m (minutes), h, d, w or y, such as 12h or 30d".to_owned()
+    };
     let (number, unit) = split(text).ok_or_else(wrong)?;
     let unit_ms = if unit.is_empty() { Some(unit_ms) } else { find(PERIODS, &unit) };
     unit_ms.and_then(|unit| number.checked_mul(unit)).ok_or_else(wrong)
@@ -71,7 +73,9 @@ pub(super) fn moment(text: &str) -> Result<u64, String> {
 /// The text is not a size. The message completes "invalid value: …".
 pub(super) fn bytes(text: &str) -> Result<u64, String> {
     let size = split(text).and_then(|(number, unit)| number.checked_mul(find(SIZES, &unit)?));
-    size.ok_or_else(|| "expected a number followed by KiB, MiB, GiB, kB, MB or GB, such as 512MiB".to_owned())
+    size.ok_or_else(|| {
+        "expected a number followed by KiB, MiB, GiB, kB, MB or GB, such as 512MiB".to_owned()
+    })
 }
 
 /// Splits the text into an integer and its lowercased unit.

@@ -209,7 +209,10 @@ async fn node_id(session: &Session, meant: &str) -> Result<String, Failure> {
         )),
         several => Err(Failure::new(
             Exit::Refused,
-            format!("several members are named {meant:?}; specify one by ID: {}", several.join(", ")),
+            format!(
+                "several members are named {meant:?}; specify one by ID: {}",
+                several.join(", ")
+            ),
         )),
     }
 }

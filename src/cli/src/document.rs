@@ -142,9 +142,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Fields(version) => {
             let answer = client.call(version.call(org).query("fields", true)).await?;
             if answer.body["fields_cut"] == true {
-                eprintln!(
-                    "the field list is truncated; `document get` shows the full content"
-                );
+                eprintln!("the field list is truncated; `document get` shows the full content");
             }
             match session.format {
                 Format::Table => list_in(answer.body, "fields", FIELD_COLUMNS),

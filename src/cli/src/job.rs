@@ -100,7 +100,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     output::write(&session.record(COLUMNS, &job))?;
     if wait && job["state"] != "done" {
-        return Err(Failure::new(Exit::Failed, format!("job {id} finished in state {}", job["state"])));
+        return Err(Failure::new(
+            Exit::Failed,
+            format!("job {id} finished in state {}", job["state"]),
+        ));
     }
     Ok(())
 }

@@ -130,7 +130,8 @@ impl Specimen {
 }
 
 fn equality(text: &str) -> Result<Value, &'static str> {
-    let (claim, value) = text.split_once('=').ok_or("expected PATH=VALUE, such as groups=pilots")?;
+    let (claim, value) =
+        text.split_once('=').ok_or("expected PATH=VALUE, such as groups=pilots")?;
     if claim.ends_with(['!', '<', '>', '~']) || value.starts_with('=') {
         return Err("only a single = is supported here; use --when for other comparisons");
     }

@@ -41,7 +41,8 @@ pub(super) fn gateway(given: &mut Given, gateway: &Gateway) {
     }
     if gateway.tls_cert.is_some() != gateway.tls_key.is_some() {
         given.problem(
-            "gateway: PEAT_TLS_CERT and PEAT_TLS_KEY must be used together; set both or neither".into(),
+            "gateway: PEAT_TLS_CERT and PEAT_TLS_KEY must be used together; set both or neither"
+                .into(),
         );
     }
     if let Some(tokens) = &gateway.admin_token
@@ -91,7 +92,9 @@ pub fn check_admin_tokens(tokens: &Secret) -> Result<(), String> {
         return Err(format!("the secret has more than {ADMIN_TOKENS_MAX} lines"));
     }
     if !tokens.expose().bytes().all(|byte| byte == b'\n' || (b' '..=b'~').contains(&byte)) {
-        return Err("the secret contains characters that are not valid in an HTTP header".to_owned());
+        return Err(
+            "the secret contains characters that are not valid in an HTTP header".to_owned()
+        );
     }
     tokens.expose().lines().try_for_each(check_token)
 }
@@ -149,7 +152,8 @@ pub(super) fn mesh(given: &mut Given, mesh: &Mesh) {
     }
     if !mesh.advertise.is_empty() && mesh.bind.port() == 0 {
         given.problem(
-            "mesh.advertise: set, but PEAT_MESH_BIND has port 0, so ports change; set a fixed port".into(),
+            "mesh.advertise: set, but PEAT_MESH_BIND has port 0, so ports change; set a fixed port"
+                .into(),
         );
     }
 }
@@ -171,7 +175,8 @@ pub(super) fn cdc(given: &mut Given, cdc: &Cdc) {
     match cdc.kafka_brokers.as_deref().map(check_brokers) {
         Some(_) if !cfg!(feature = "kafka") => {
             given.problem(
-                "cdc.kafka_brokers requires the feature kafka, which this build doesn't include".into(),
+                "cdc.kafka_brokers requires the feature kafka, which this build doesn't include"
+                    .into(),
             );
         }
         Some(Err(problem)) => given.problem(format!("cdc.kafka_brokers: {problem}")),
@@ -179,7 +184,9 @@ pub(super) fn cdc(given: &mut Given, cdc: &Cdc) {
     }
     let Some(url) = &cdc.nats_url else { return };
     if !cfg!(feature = "nats") {
-        given.problem("cdc.nats_url requires the feature nats, which this build doesn't include".into());
+        given.problem(
+            "cdc.nats_url requires the feature nats, which this build doesn't include".into(),
+        );
     } else if !url.split(',').all(|url| has_scheme(url.trim(), &["nats", "tls"])) {
         // The URL may contain a password, so the message omits it.
         given.problem("cdc.nats_url: must begin with nats:// or tls://".into());

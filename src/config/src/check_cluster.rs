@@ -146,8 +146,9 @@ fn peers(given: &mut Given, cluster: &Cluster, is_new: bool) {
         given.problem("cluster.initial_peers: an address is listed twice".into());
     }
     if unique.len() > INITIAL_PEERS_MAX {
-        given
-            .problem(format!("cluster.initial_peers: more than {INITIAL_PEERS_MAX} initial members"));
+        given.problem(format!(
+            "cluster.initial_peers: more than {INITIAL_PEERS_MAX} initial members"
+        ));
     }
 }
 

@@ -111,7 +111,9 @@ fn vault(given: &mut Given, keys: &Keys) {
         // These names become URL path segments.
         let fits = |c: char| c.is_ascii_alphanumeric() || "_-./".contains(c);
         if name.is_some_and(|name| !name.chars().all(fits) || name.contains("..")) {
-            given.problem(format!("keys.{key}: may contain only letters, digits, '_', '-', '.' and '/'"));
+            given.problem(format!(
+                "keys.{key}: may contain only letters, digits, '_', '-', '.' and '/'"
+            ));
         } else if key.starts_with("vault_transit_key")
             && name.is_some_and(|name| name.contains('/'))
         {

@@ -22,7 +22,9 @@ pub fn read(text: &str) -> Result<PathBuf, String> {
         name.starts_with(|first: char| first.is_ascii_alphabetic() || "_{(".contains(first))
     });
     if path.starts_with('~') || names_variable {
-        return Err("a path with `~` or `$VAR`, which are not expanded; use the full path".to_owned());
+        return Err(
+            "a path with `~` or `$VAR`, which are not expanded; use the full path".to_owned()
+        );
     }
     if path.contains(char::is_control) {
         return Err("a path that contains a line break or another control character".to_owned());

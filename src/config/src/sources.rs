@@ -116,7 +116,8 @@ pub(super) fn read_variables<'v>(
             continue;
         }
         let origin = format!("environment variable {name}");
-        if let Some(setting) = settings().find(|setting| setting.environment == current_name(name)) {
+        if let Some(setting) = settings().find(|setting| setting.environment == current_name(name))
+        {
             if setting.environment != name && has(setting.environment) {
                 given.problem(format!("{} and {name} are both set", setting.environment));
             }

@@ -242,7 +242,8 @@ impl From<KeyError> for Error {
     fn from(error: KeyError) -> Self {
         match error {
             KeyError::Unavailable(_) => {
-                let detail = "the key provider is unreachable; the request had no effect, try again";
+                let detail =
+                    "the key provider is unreachable; the request had no effect, try again";
                 let source = Some(error.into());
                 Self { source, ..Self::new(Kind::Unavailable, "key_provider_unavailable", detail) }
             }

@@ -132,8 +132,7 @@ impl Service {
             }
             _ => "configure a key and set PEAT_KEY_ACCEPT_PLAINTEXT=true on every node",
         };
-        let detail =
-            format!("{key} is already the active key and has only one version: {how}");
+        let detail = format!("{key} is already the active key and has only one version: {how}");
         Err(Error::new(Kind::Conflict, "key_has_no_versions", detail))
     }
 

@@ -101,7 +101,8 @@ fn unknown(snapshot: &Snapshot) -> Result<Vec<String>, Error> {
         ));
     }
     unknown.push(
-        "which organizations, formations and settings were changed or deleted after the backup".to_owned(),
+        "which organizations, formations and settings were changed or deleted after the backup"
+            .to_owned(),
     );
     Ok(unknown)
 }

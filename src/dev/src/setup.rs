@@ -49,8 +49,9 @@ pub(super) async fn run(stage: &mut Stage) -> Result<(), DevError> {
 
 async fn ready(stage: &mut Stage, node: usize) -> Result<(), DevError> {
     let begin = Instant::now();
-    let client =
-        stage.client_of(node).map_err(|source| DevError::Step { step: "create a client", source })?;
+    let client = stage
+        .client_of(node)
+        .map_err(|source| DevError::Step { step: "create a client", source })?;
     while client.call(Call::get(&["readyz"])).await.is_err() {
         stage.nothing_died()?;
         if begin.elapsed() > STEP_TIMEOUT {

@@ -74,7 +74,8 @@ impl StatefulSet {
         notices: Notices,
         registry: Registry,
     ) {
-        let help = "1 while a Kubernetes reconciliation task is failing; /health reports the reason";
+        let help =
+            "1 while a Kubernetes reconciliation task is failing; /health reports the reason";
         let failing = IntGaugeVec::new(Opts::new("peat_kubernetes_failing", help), &["duty"])
             .expect("the name is a valid metric name");
         if let Err(error) = registry.register(Box::new(failing.clone())) {

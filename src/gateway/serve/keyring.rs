@@ -19,7 +19,9 @@ pub(super) fn open(config: &Config) -> Result<Keyring, ServeError> {
     let keys = &config.keys;
     let own_file = config.gateway.data_dir.join(KEK_FILE);
     if keys.provider() == "plaintext" {
-        warn!("PEAT_KEY_PROVIDER=plaintext: secrets are stored in plaintext on every disk of this cluster");
+        warn!(
+            "PEAT_KEY_PROVIDER=plaintext: secrets are stored in plaintext on every disk of this cluster"
+        );
         return Ok(Keyring::plaintext());
     }
     #[cfg(feature = "mutants")]

@@ -128,9 +128,7 @@ mod tests {
         };
         assert_eq!(at(FAILING_NOTICE_MS), None);
         assert!(
-            at(FAILING_NOTICE_MS + 1)
-                .unwrap()
-                .starts_with("1 failing (disabled after five days)")
+            at(FAILING_NOTICE_MS + 1).unwrap().starts_with("1 failing (disabled after five days)")
         );
     }
 }

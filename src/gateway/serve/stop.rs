@@ -92,7 +92,10 @@ async fn drain(mut http: Http) {
         Ok(Ok(())) => {}
         Ok(Err(panic)) => error!(%panic, "the HTTP server panicked"),
         Err(_) => {
-            error!("aborting requests that were still in flight after {} s", DRAIN_TIMEOUT.as_secs());
+            error!(
+                "aborting requests that were still in flight after {} s",
+                DRAIN_TIMEOUT.as_secs()
+            );
             http.abort();
         }
     }

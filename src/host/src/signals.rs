@@ -21,7 +21,10 @@ pub fn shutdown_on_signals() -> std::io::Result<CancellationToken> {
         cancelled.cancel();
         let name = either(&mut terminate, &mut interrupt).await;
         warn!(signal = name, "exiting immediately");
-        #[expect(clippy::exit, reason = "the operator sent a second signal; nothing may delay the exit")]
+        #[expect(
+            clippy::exit,
+            reason = "the operator sent a second signal; nothing may delay the exit"
+        )]
         std::process::exit(Exit::Interrupted as i32);
     });
     Ok(shutdown)

@@ -56,7 +56,9 @@ pub enum Fault {
     #[error("it uses algorithm {0}, which this build does not support")]
     Algorithm(u8),
     /// The data key could not be unwrapped.
-    #[error("its data key could not be unwrapped: it is corrupt, or belongs to another record or cluster")]
+    #[error(
+        "its data key could not be unwrapped: it is corrupt, or belongs to another record or cluster"
+    )]
     DataKey,
     /// The envelope was encrypted with a different data key.
     #[error("its data key does not match the one that it was encrypted with")]

@@ -63,11 +63,8 @@ impl Metrics {
                 &["key"],
             )
             .expect("the names are valid"),
-            data_keys: IntGauge::new(
-                "peat_key_provider_data_keys",
-                "Number of cached data keys",
-            )
-            .expect("the name is valid"),
+            data_keys: IntGauge::new("peat_key_provider_data_keys", "Number of cached data keys")
+                .expect("the name is valid"),
             data_keys_used: IntCounter::new(
                 "peat_key_provider_data_keys_used_total",
                 "Data key cache hits",

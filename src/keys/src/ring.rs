@@ -390,7 +390,8 @@ impl Keyring {
             return Ok((key, parsed));
         }
         if keys.iter().all(|key| matches!(key.provider, Provider::Plaintext)) {
-            let reason = "it is encrypted, but encryption is disabled on this node; configure its key";
+            let reason =
+                "it is encrypted, but encryption is disabled on this node; configure its key";
             return Err(refused(binding, reason.to_owned()));
         }
         Err(KeyError::WrongKey {
@@ -452,8 +453,7 @@ impl Keyring {
         blob: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, KeyError> {
         if !self.0.keys.iter().any(|key| matches!(key.provider, Provider::Plaintext)) {
-            let reason =
-                "it is not encrypted, but this node requires encryption; it may have been tampered with";
+            let reason = "it is not encrypted, but this node requires encryption; it may have been tampered with";
             return Err(refused(binding, reason.to_owned()));
         }
         plaintext::read(binding, blob).map_err(|reason| refused(binding, reason.to_owned()))

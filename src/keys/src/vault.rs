@@ -388,9 +388,9 @@ impl Vault {
         if status.is_success() {
             let body = if bytes.is_empty() { b"null" } else { bytes.as_slice() };
             // Discard the decoder's error, which could reveal part of the response.
-            return serde_json::from_slice(body).map(Ok).map_err(|_| {
-                Trouble::Unavailable(format!("{path}: not a valid Vault response"))
-            });
+            return serde_json::from_slice(body)
+                .map(Ok)
+                .map_err(|_| Trouble::Unavailable(format!("{path}: not a valid Vault response")));
         }
         let reasons = serde_json::from_slice::<Refusals>(&bytes).map(|refusals| refusals.errors);
         let reasons = reasons.unwrap_or_default().join("; ");

@@ -286,8 +286,9 @@ impl Arguments {
             }
         }
         let mut random = [0; 8];
-        getrandom::fill(&mut random)
-            .map_err(|error| Failure::new(Exit::Failed, format!("could not generate a seed: {error}")))?;
+        getrandom::fill(&mut random).map_err(|error| {
+            Failure::new(Exit::Failed, format!("could not generate a seed: {error}"))
+        })?;
         let seed = self.seed.unwrap_or_else(|| u64::from_le_bytes(random));
         Ok(Progress { seed, written: 0 })
     }
@@ -295,7 +296,10 @@ impl Arguments {
     fn save(&self, progress: Progress) -> Result<(), Failure> {
         let Some(path) = self.progress_file() else { return Ok(()) };
         let unfinished = path.with_extension("unfinished");
-        std::fs::write(&unfinished, serde_json::to_vec(&progress).expect("numbers always serialize"))?;
+        std::fs::write(
+            &unfinished,
+            serde_json::to_vec(&progress).expect("numbers always serialize"),
+        )?;
         Ok(std::fs::rename(&unfinished, &path)?)
     }
 

@@ -159,7 +159,8 @@ impl Joining {
             let socket: SocketAddr = address.parse().map_err(|_| unusable())?;
             let known = gateway.get_or_insert_with(|| PeerAddress { id, sockets: Vec::new() });
             if known.id != id {
-                let several = "--enroll specifies several gateways; all addresses must have the same ID";
+                let several =
+                    "--enroll specifies several gateways; all addresses must have the same ID";
                 return Err(Failure::new(Exit::Usage, several));
             }
             known.sockets.push(socket);
@@ -247,7 +248,8 @@ async fn enrol(
                 break Ok((*certificate, secret));
             }
             Ok(Decision::Approved { formation_secret: None, .. }) => {
-                let missing = "the gateway admitted this node but doesn't share the formation's secret";
+                let missing =
+                    "the gateway admitted this node but doesn't share the formation's secret";
                 break Err(Failure::new(Exit::Failed, missing));
             }
             Ok(Decision::Denied { reason } | Decision::Revoked { reason }) => {
@@ -322,8 +324,9 @@ fn read_secret(path: &Path) -> Result<Option<Zeroizing<[u8; 32]>>, Failure> {
 
 fn random() -> Result<Zeroizing<[u8; 32]>, Failure> {
     let mut random = Zeroizing::new([0; 32]);
-    getrandom::fill(random.as_mut_slice())
-        .map_err(|error| Failure::new(Exit::Failed, format!("could not generate a key: {error}")))?;
+    getrandom::fill(random.as_mut_slice()).map_err(|error| {
+        Failure::new(Exit::Failed, format!("could not generate a key: {error}"))
+    })?;
     Ok(random)
 }
 

@@ -168,5 +168,8 @@ fn membership(answer: &Value) -> Result<Membership, Failure> {
 }
 
 fn lacks(what: &str) -> Failure {
-    Failure::new(Exit::Failed, format!("could not enroll: the gateway's response is missing {what}"))
+    Failure::new(
+        Exit::Failed,
+        format!("could not enroll: the gateway's response is missing {what}"),
+    )
 }

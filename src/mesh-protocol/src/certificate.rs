@@ -174,9 +174,7 @@ pub enum CertificateError {
         bytes: usize,
     },
     /// The input is shorter than the minimum length.
-    #[error(
-        "failed to decode certificate: got {bytes} bytes, expected at least {FIXED_BYTES}"
-    )]
+    #[error("failed to decode certificate: got {bytes} bytes, expected at least {FIXED_BYTES}")]
     TooShort {
         /// The length of the input.
         bytes: usize,
@@ -334,9 +332,8 @@ fn read_id(reader: &mut Reader<'_>, field: &'static str) -> Result<String, Certi
 
 /// Appends a length-prefixed ID.
 pub(crate) fn put_id(output: &mut Vec<u8>, id: &str) {
-    let bytes = u8::try_from(id.len()).expect(
-        "callers limit IDs to 255 bytes, and decoding reads an 8-bit length",
-    );
+    let bytes = u8::try_from(id.len())
+        .expect("callers limit IDs to 255 bytes, and decoding reads an 8-bit length");
     output.push(bytes);
     output.extend_from_slice(id.as_bytes());
 }

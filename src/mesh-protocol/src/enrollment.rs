@@ -43,7 +43,9 @@ const RESPONSE_BYTES_MAX: usize = 64 + REASON_BYTES_MAX;
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum EnrollmentError {
     /// A field is too long for the wire format.
-    #[error("failed to build enrollment message: the {field} has {bytes} bytes; the limit is {max}")]
+    #[error(
+        "failed to build enrollment message: the {field} has {bytes} bytes; the limit is {max}"
+    )]
     FieldTooLong {
         /// The name of the field that is too long.
         field: &'static str,

@@ -101,7 +101,10 @@ fn every_kind_of_sink_keeps_the_contract() {
         scene.write(DOCUMENTS, 4);
         for (sink, _) in &sinks {
             scene.sink(&format!("resume {sink}")).json();
-            assert_eq!(scene.sink(&format!("dead-letters redrive {sink} --all")).json()["letters"], 1);
+            assert_eq!(
+                scene.sink(&format!("dead-letters redrive {sink} --all")).json()["letters"],
+                1
+            );
         }
         all_reach(&scene, &sinks, 4 * DOCUMENTS + 1, 0).await;
         scene.reaches(&file, 4 * DOCUMENTS + 1, 0).await;

@@ -124,7 +124,9 @@ fn dead_letters_are_listed_filtered_and_discarded_from_the_command_line() {
         assert!(run(&format!("sink dead-letters show SINK {sequence}")).stdout.contains("reading"));
         assert_eq!(counted("sink dead-letters redrive SINK --answer 422 --within 1h --dry-run"), 3);
         assert!(run("sink dead-letters discard SINK --reason gone").failed(2).contains("--all"));
-        assert!(run("sink dead-letters redrive SINK --all --answer 422").failed(2).contains("--all"));
+        assert!(
+            run("sink dead-letters redrive SINK --all --answer 422").failed(2).contains("--all")
+        );
         assert_eq!(counted(&format!("sink dead-letters discard SINK {sequence} --reason gone")), 1);
         // The event queued after the discarded one is attempted next, and is also rejected.
         wait_for("the next one is rejected", LIMIT, || async {

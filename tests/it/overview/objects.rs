@@ -59,7 +59,11 @@ pub(super) async fn usage_and_dry_runs_count(scene: &Scene) {
 
 pub(super) async fn answers_are_tagged_and_compressed(scene: &Scene) {
     let get = async |path, tag: &str| {
-        scene.any.send(Method::GET, path, None, &[("if-none-match", tag)]).await.expect("a response")
+        scene
+            .any
+            .send(Method::GET, path, None, &[("if-none-match", tag)])
+            .await
+            .expect("a response")
     };
     for path in ["/orgs", "/orgs/acme"] {
         let first = get(path, "\"0\"").await;

@@ -115,8 +115,7 @@ impl Registers {
             }
         }
         let operations = self.shared.operations.lock().unwrap_or_else(PoisonError::into_inner);
-        let totals =
-            history::check(&operations, INITIAL).expect("the history is linearizable");
+        let totals = history::check(&operations, INITIAL).expect("the history is linearizable");
         println!("history: {totals:?}");
         assert!(totals.written > 0 && totals.read > 0, "{totals:?}");
         totals

@@ -121,10 +121,8 @@ impl Server {
 
     async fn listens(&mut self) -> bool {
         wait_for("a server to listen", START_LIMIT, || {
-            let ended = self
-                .child
-                .as_mut()
-                .and_then(|child| child.try_wait().expect("the child's status"));
+            let ended =
+                self.child.as_mut().and_then(|child| child.try_wait().expect("the child's status"));
             let log = fs::read_to_string(self.directory().join("log")).unwrap_or_default();
             // Postgres listens before accepting logins.
             let is_ready =

@@ -229,9 +229,7 @@ impl Bootstrap<'_> {
         };
         if !heard(false) && !heard(true) {
             let missing = missing.into_iter().flatten().next();
-            return Ok(Round::Missing(
-                missing.unwrap_or_else(|| "the names to resolve".into()),
-            ));
+            return Ok(Round::Missing(missing.unwrap_or_else(|| "the names to resolve".into())));
         }
         if nodes.len() < expect || !nodes.contains_key(&own) {
             let found = nodes.len();

@@ -264,7 +264,8 @@ impl Members<'_> {
                 return Ok(unchanged(standing, to.0));
             }
             if !standing.voters().contains(&to.0) {
-                let detail = format!("node {to} is not a voter, so it can't lead; promote it first");
+                let detail =
+                    format!("node {to} is not a voter, so it can't lead; promote it first");
                 return Err(refused(RefusalKind::Conflict, code::NOT_A_VOTER, detail));
             }
         }

@@ -84,8 +84,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn reads_that_arrive_during_a_request_all_share_the_result_of_the_next()
-     {
+    async fn reads_that_arrive_during_a_request_all_share_the_result_of_the_next() {
         let (answers, mut asked) = (Arc::new(Semaphore::new(0)), watch::channel(0));
         let rounds = Rounds::start(Numbered { answers: answers.clone(), asked: asked.0 });
         let deadline = Instant::now() + Duration::from_secs(60);

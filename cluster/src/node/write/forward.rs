@@ -258,7 +258,9 @@ fn attempt(response: proto::ProposeResponse) -> Attempt {
                 index: committed.index,
                 applied_index: committed.applied_index,
             }),
-            Err(error) => Attempt::Unknown(format!("could not read the leader's response: {error}")),
+            Err(error) => {
+                Attempt::Unknown(format!("could not read the leader's response: {error}"))
+            }
         },
         Some(Wire::NotLeader(other)) => {
             Attempt::NotLeader((other.leader != 0).then_some(other.leader))

@@ -34,9 +34,7 @@ impl Invariant for ExactlyOnce {
                 && !self.values.insert(value.clone())
                 && !self.retried.contains(value)
             {
-                return Err(format!(
-                    "{value} was sent once, but is committed again at {index}"
-                ));
+                return Err(format!("{value} was sent once, but is committed again at {index}"));
             }
         }
         self.end = seen.known_end;

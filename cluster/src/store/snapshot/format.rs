@@ -275,7 +275,8 @@ impl<R: Read> SnapshotReader<R> {
         while let Some((family, block)) = self.next_block(&mut hasher)? {
             let mut rest = &block[..];
             while !rest.is_empty() {
-                let (key, value) = take_row(&mut rest).ok_or_else(|| damaged("a row is truncated"))?;
+                let (key, value) =
+                    take_row(&mut rest).ok_or_else(|| damaged("a row is truncated"))?;
                 let space = key
                     .first()
                     .and_then(|byte| Space::from_byte(*byte))

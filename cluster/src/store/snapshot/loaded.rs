@@ -93,7 +93,10 @@ impl Drop for LoadedRows {
         }
         if let Err(error) = drop_generation(&self.core.database, self.generation) {
             let error = chain(&error);
-            tracing::warn!(error, "could not delete the rows of a rejected snapshot; they remain until the next restart");
+            tracing::warn!(
+                error,
+                "could not delete the rows of a rejected snapshot; they remain until the next restart"
+            );
         }
     }
 }

@@ -101,7 +101,9 @@ impl AuditEntryView {
             .ok_or("has an action that this build doesn't recognize; use a newer build")?;
         // Users read the action name and the ID, but the hash covers only their numeric forms.
         if action_word(action) != self.action || audit_id(self.index) != self.audit_id {
-            return Err("was altered: its action or audit_id doesn't match its action_number or index");
+            return Err(
+                "was altered: its action or audit_id doesn't match its action_number or index",
+            );
         }
         let hash = |text: &str| {
             hex::FromHex::from_hex(text).map(Hash32).map_err(|_| "has a malformed hash")

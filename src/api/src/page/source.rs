@@ -94,7 +94,9 @@ impl Asset {
 fn policy(text: &str) -> io::Result<HeaderValue> {
     let words: Vec<_> = text.trim_start_matches('\u{feff}').split_whitespace().collect();
     let header = HeaderValue::from_str(&words.join(" ")).ok().filter(|header| !header.is_empty());
-    header.ok_or_else(|| io::Error::other("the `policy` file contains no valid content security policy"))
+    header.ok_or_else(|| {
+        io::Error::other("the `policy` file contains no valid content security policy")
+    })
 }
 
 /// Reads a file of a type that pages load. Returns `None` for hidden files and for files outside the

@@ -46,7 +46,8 @@ impl EnrollBody {
     pub(crate) fn evidence(&self) -> Result<Option<Evidence>, Error> {
         let proofs = [&self.token, &self.assertion, &self.certificate, &self.device_code];
         if proofs.into_iter().flatten().count() > 1 {
-            let detail = "specify only one of `token`, `assertion`, `certificate` and `device_code`";
+            let detail =
+                "specify only one of `token`, `assertion`, `certificate` and `device_code`";
             return Err(Error::field("invalid_proof", "/token", detail));
         }
         match (&self.certificate, self.certificate_signature.as_ref().map(hex::decode)) {

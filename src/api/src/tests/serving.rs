@@ -138,8 +138,7 @@ async fn live_stream(
 }
 
 #[tokio::test]
-async fn a_live_stream_does_not_block_other_requests_and_closes_with_its_connection_on_drain()
- {
+async fn a_live_stream_does_not_block_other_requests_and_closes_with_its_connection_on_drain() {
     let served = start().await;
     let (mut client, connection) = connect(&served).await;
     let stream = live_stream(&served, &mut client).await;

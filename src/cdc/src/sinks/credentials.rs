@@ -98,13 +98,16 @@ impl SinkCredentials {
     /// # Errors
     /// The bytes aren't valid credentials. The error doesn't include them.
     pub fn decode(sealed: &[u8]) -> Result<Self, &'static str> {
-        serde_json::from_slice(sealed)
-            .map_err(|_| "the sink's stored credentials are not in a format that this build can read")
+        serde_json::from_slice(sealed).map_err(
+            |_| "the sink's stored credentials are not in a format that this build can read",
+        )
     }
 
     /// Encodes the credentials as JSON, ready for encryption.
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
-        Zeroizing::new(serde_json::to_vec(self).expect("credentials have only string keys and values"))
+        Zeroizing::new(
+            serde_json::to_vec(self).expect("credentials have only string keys and values"),
+        )
     }
 
     /// Whether a server that received the credentials could use them elsewhere. A signing secret is

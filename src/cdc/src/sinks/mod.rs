@@ -10,11 +10,7 @@
 
 #![cfg_attr(
     not(feature = "full"),
-    allow(
-        dead_code,
-        unused_imports,
-        reason = "each sink type uses only part of the shared code"
-    )
+    allow(dead_code, unused_imports, reason = "each sink type uses only part of the shared code")
 )]
 
 mod cloudevents;

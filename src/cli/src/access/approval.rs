@@ -69,7 +69,8 @@ pub(crate) async fn run(
                 }
                 None => Call::get(&path),
             };
-            session.record(&[("TWO-PERSON RULE", "/enabled")], &session.client.call(call).await?.body)
+            session
+                .record(&[("TWO-PERSON RULE", "/enabled")], &session.client.call(call).await?.body)
         }
         Verb::Request { act, formation, node, reason } => {
             let mut body = json!({ "act": { "kind": act.replace('-', "_") }, "reason": reason });

@@ -193,7 +193,9 @@ impl Streamed {
         let broken = |reason| CallError::Unexpected { url: self.url.clone(), reason };
         match tokio::time::timeout(STREAM_STALL_TIMEOUT, self.response.chunk()).await {
             Ok(Ok(chunk)) => Ok(chunk),
-            Ok(Err(error)) => Err(broken(format!("the stream was interrupted: {}", reason(&error)))),
+            Ok(Err(error)) => {
+                Err(broken(format!("the stream was interrupted: {}", reason(&error))))
+            }
             Err(_) => {
                 let seconds = STREAM_STALL_TIMEOUT.as_secs();
                 Err(broken(format!("no data received for {seconds} s")))

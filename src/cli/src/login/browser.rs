@@ -37,9 +37,7 @@ pub(super) async fn sign_in(
         .map_err(|why| Failure::new(Exit::Failed, format!("the provider's URL {why}")))?;
     say(&format!("Sign in at {url}"));
     if opens && open(url.as_str()).is_err() {
-        say(
-            "Could not start a browser. Open that URL on this machine, or use --device-code.",
-        );
+        say("Could not start a browser. Open that URL on this machine, or use --device-code.");
     }
     let (answers, mut answered) = mpsc::channel(1);
     let state = text(&begun, "state").to_owned();

@@ -122,10 +122,9 @@ async fn only_provider(client: &Client, org: Option<&str>) -> Result<String, Fai
 }
 
 async fn with_device_code(client: &Client, provider: &str) -> Result<Value, Failure> {
-    let code: DeviceCode = serde_json::from_value(
-        post(client, "device", provider, json!({})).await?,
-    )
-    .map_err(|_| Failure::new(Exit::Failed, "the gateway's response has no device code"))?;
+    let code: DeviceCode =
+        serde_json::from_value(post(client, "device", provider, json!({})).await?)
+            .map_err(|_| Failure::new(Exit::Failed, "the gateway's response has no device code"))?;
     say(&format!("Open {} and enter the code {}", code.verification_uri, code.user_code));
     let (began, mut pause) = (Instant::now(), Duration::from_secs(code.interval.max(1)));
     while began.elapsed().as_secs() < code.expires_in {

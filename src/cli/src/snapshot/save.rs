@@ -83,13 +83,14 @@ pub(super) async fn save(
 fn check_place(place: &Place, overwrite: bool) -> Result<(), Failure> {
     match place {
         Place::File(file) if !overwrite && file.exists() => {
-            let text =
-                format!("{} already exists; choose another name or pass --overwrite", file.display());
+            let text = format!(
+                "{} already exists; choose another name or pass --overwrite",
+                file.display()
+            );
             Err(Failure::new(Exit::Refused, text))
         }
         Place::Stdout if io::stdout().is_terminal() => {
-            let text =
-                "can't write a snapshot to a terminal; specify a file or redirect stdout";
+            let text = "can't write a snapshot to a terminal; specify a file or redirect stdout";
             Err(Failure::new(Exit::Usage, text))
         }
         _ => Ok(()),

@@ -25,7 +25,9 @@ fn refused(planted: &Planted, expected: &[&str]) {
 fn former_names_of_settings_keep_working() {
     let former = || Planted::default().variable("PEAT_WRITES_UNDER_WAY_MAX", "8");
     let in_file = |key: &str| {
-        Planted::default().variable("PEAT_CONFIG", "/c").file("/c", &format!("[cluster]\n{key} = 8"))
+        Planted::default()
+            .variable("PEAT_CONFIG", "/c")
+            .file("/c", &format!("[cluster]\n{key} = 8"))
     };
     for planted in [former(), in_file("writes_under_way_max"), in_file("writes_in_flight_max")] {
         assert_eq!(planted.load().unwrap().cluster.writes_under_way_max, 8);
@@ -49,7 +51,11 @@ fn whitespace_quotes_and_bom_around_a_value_are_ignored() {
             format!("{:?}", loaded.unwrap_or_else(|problems| panic!("{value:?}: {problems}")))
         };
         let clean = shown(value);
-        assert_ne!(clean, format!("{:?}", Planted::default().load().unwrap()), "{name} has no effect");
+        assert_ne!(
+            clean,
+            format!("{:?}", Planted::default().load().unwrap()),
+            "{name} has no effect"
+        );
         for written in around(value) {
             assert_eq!(shown(&written), clean, "{name}={written:?}");
         }

@@ -138,7 +138,10 @@ fn validity(asked_ms: Option<u64>) -> Result<u64, Error> {
 fn networks(given: &[String]) -> Result<Vec<String>, Error> {
     let invalid = |detail: String| Error::field("invalid_networks", "/networks", detail);
     if given.len() > NETWORKS_MAX {
-        return Err(invalid(format!("specify at most {NETWORKS_MAX} networks, not {}", given.len())));
+        return Err(invalid(format!(
+            "specify at most {NETWORKS_MAX} networks, not {}",
+            given.len()
+        )));
     }
     let read = |(place, text): (usize, &String)| match text.trim().parse::<Network>() {
         Ok(_) => Ok(text.trim().to_owned()),

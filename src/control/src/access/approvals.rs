@@ -131,7 +131,8 @@ impl Service {
             .named()
             .is_some_and(|named| matches!(named.signed_in, SignedIn::ApiToken(_)));
         if is_token || matches!(call.caller, Caller::Open) {
-            let detail = "only people can request or grant approvals: sign in with your own account";
+            let detail =
+                "only people can request or grant approvals: sign in with your own account";
             return Err(Error::new(Kind::Forbidden, "person_needed", detail));
         }
         let reply = self.propose(call, change.into()).await?;

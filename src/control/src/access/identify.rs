@@ -133,9 +133,7 @@ fn api_token(
     let is_within =
         address.is_some_and(|address| networks.any(|network| network.contains(address)));
     if !token.networks.is_empty() && !is_within {
-        return Err(refused(
-            "the request came from outside this API token's allowed networks",
-        ));
+        return Err(refused("the request came from outside this API token's allowed networks"));
     }
     Ok((SignedIn::ApiToken(Box::new(token)), until))
 }

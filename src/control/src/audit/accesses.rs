@@ -182,7 +182,9 @@ pub async fn record(service: Service, drained: CancellationToken) {
     let last =
         tokio::time::timeout(LAST_WRITE_TIMEOUT, write(&service, &mut batch, Duration::ZERO));
     if !matches!(last.await, Ok(Ok(()))) {
-        tracing::warn!("failed to write the remaining reads to the audit log; they appear in this log");
+        tracing::warn!(
+            "failed to write the remaining reads to the audit log; they appear in this log"
+        );
     }
 }
 

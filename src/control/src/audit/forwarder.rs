@@ -53,7 +53,8 @@ pub async fn run(work: LeaderWork, service: Service, mut node: NodeSettings, not
             }
         };
         let failing = forwardings.iter().filter(|forwarding| forwarding.failure.is_some()).count();
-        let notice = || format!("{failing} failing; run `peat-gateway audit forward show` for details");
+        let notice =
+            || format!("{failing} failing; run `peat-gateway audit forward show` for details");
         notices.note(NOTICE, (failing > 0).then(notice));
         let mut former = std::mem::take(&mut tasks);
         for forwarding in forwardings {

@@ -333,8 +333,7 @@ fn plan(
             Ok(Plan::Issue(wanted(OPEN_TIER, OPEN_PERMISSIONS, validity_ms), Entitlement::Open))
         }
         (EnrollmentPolicy::Controlled, None) => {
-            let detail =
-                "this formation requires an enrollment token: send it as `token` or as a bearer token";
+            let detail = "this formation requires an enrollment token: send it as `token` or as a bearer token";
             Err(Error::new(Kind::Unauthenticated, "token_required", detail))
         }
     }

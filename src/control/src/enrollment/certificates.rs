@@ -181,7 +181,8 @@ impl Service {
             place.formation(&snapshot)?.mesh_id
         };
         if claims.mesh_id != mesh_id {
-            let detail = format!("the certificate belongs to mesh {}, not {mesh_id}", claims.mesh_id);
+            let detail =
+                format!("the certificate belongs to mesh {}, not {mesh_id}", claims.mesh_id);
             return Err(Error::field(code::INVALID_CERTIFICATE, "/certificate", detail));
         }
         let signed = SignedCertificate {

@@ -60,10 +60,8 @@ fn check_new_name(node: &MeshNodeId) -> Result<(), Error> {
     let Some(hidden) = node.as_str().chars().find(|character| is_hidden(*character)) else {
         return Ok(());
     };
-    let why = format!(
-        "node_id contains an invisible character (U+{:04X}): remove it",
-        u32::from(hidden)
-    );
+    let why =
+        format!("node_id contains an invisible character (U+{:04X}): remove it", u32::from(hidden));
     Err(Error::field("invalid_node_id", "/node_id", why))
 }
 

@@ -227,8 +227,7 @@ pub(super) fn usable_token(
 }
 
 pub(super) fn token_refused() -> Error {
-    let detail =
-        "the enrollment token is unknown, revoked, used up or expired; request a new one";
+    let detail = "the enrollment token is unknown, revoked, used up or expired; request a new one";
     Error::new(Kind::Unauthenticated, code::TOKEN_REFUSED, detail)
 }
 

@@ -74,8 +74,7 @@ impl Service {
             (place.formation(&snapshot)?, snapshot.index())
         };
         if formation.enrollment_policy == EnrollmentPolicy::Strict {
-            let detail =
-                "this formation requires operator approval for each device: enroll without a device code";
+            let detail = "this formation requires operator approval for each device: enroll without a device code";
             return Err(Error::new(Kind::Conflict, code::POLICY_FORBIDS, detail));
         }
         let among = DeviceProviders { org: &place.org, idp_id, min_index: index };

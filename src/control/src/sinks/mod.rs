@@ -256,8 +256,9 @@ impl Service {
 fn checked_name(given: Option<String>) -> Result<Option<String>, Error> {
     let Some(name) = given.as_deref().map(str::trim) else { return Ok(None) };
     if name.len() > NAME_BYTES_MAX || name.chars().any(|one| one.is_control() || is_hidden(one)) {
-        let detail =
-            format!("a sink's name must have at most {NAME_BYTES_MAX} bytes and no invisible characters");
+        let detail = format!(
+            "a sink's name must have at most {NAME_BYTES_MAX} bytes and no invisible characters"
+        );
         return Err(Error::field("invalid_name", "/name", detail));
     }
     Ok(Some(name.to_owned()))

@@ -28,8 +28,7 @@ impl Trust {
     pub(super) fn new(settings: &Settings) -> Result<Self, String> {
         let authorities = certificates("authorities_pem", &settings.authorities_pem)?;
         if authorities.is_empty() {
-            return Err("authorities_pem is empty: provide at least one CA certificate"
-                .to_owned());
+            return Err("authorities_pem is empty: provide at least one CA certificate".to_owned());
         }
         let anchors = authorities
             .iter()
@@ -37,9 +36,7 @@ impl Trust {
                 webpki::anchor_from_trusted_cert(&authority.der).map(|anchor| anchor.to_owned())
             })
             .collect::<Result<_, _>>()
-            .map_err(|error| {
-                format!("authorities_pem contains an invalid certificate: {error}")
-            })?;
+            .map_err(|error| format!("authorities_pem contains an invalid certificate: {error}"))?;
         let mut purposes = identifiers("purposes", &settings.purposes)?;
         purposes.push(ID_KP_CLIENT_AUTH);
         Ok(Self {

@@ -42,9 +42,7 @@ impl List {
                 issuer.fields.subject == list.issuer && issuer.permits(KeyUsages::CRLSign)
             })
             .find(|issuer| issuer.has_signed(der))
-            .ok_or(
-                "the CRL isn't signed by a CA in authorities_pem or intermediates_pem",
-            )?;
+            .ok_or("the CRL isn't signed by a CA in authorities_pem or intermediates_pem")?;
         let scope = scope(list.crl_extensions.as_deref().unwrap_or_default())?;
         let revoked = list.revoked_certificates.iter().flatten();
         let serials = revoked.map(|entry| entry.serial_number.as_bytes().into()).collect();

@@ -210,7 +210,9 @@ impl Sources {
     /// Queries each source in the settings, bypassing the cache.
     pub(super) async fn check(&self, now_ms: u64) -> Vec<Finding> {
         if self.mode == Revocation::Off {
-            return vec![Finding::good("revocation checking is off: a lost card works until it expires")];
+            return vec![Finding::good(
+                "revocation checking is off: a lost card works until it expires",
+            )];
         }
         let judge = |source: &str, list: &Dated<Arc<List>>| {
             let name =
@@ -236,9 +238,7 @@ impl Sources {
             ));
         }
         if findings.is_empty() {
-            findings.push(Finding::good(
-                "revocation is checked at the URLs in each certificate",
-            ));
+            findings.push(Finding::good("revocation is checked at the URLs in each certificate"));
         }
         findings
     }

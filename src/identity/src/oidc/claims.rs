@@ -72,7 +72,9 @@ impl Checked {
         let Self { mut claims, proof_hash, valid_until_ms } = self;
         let refused = |why: &str| Err(Error::Refused(why.to_owned()));
         if claims.contains_key("events") {
-            return refused("the token reports an event, such as a logout, and can't be used to authenticate");
+            return refused(
+                "the token reports an event, such as a logout, and can't be used to authenticate",
+            );
         }
         if claims.contains_key("cnf") {
             return refused(

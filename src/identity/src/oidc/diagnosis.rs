@@ -12,7 +12,10 @@ impl Checker {
             Err(error) => return vec![Finding::bad(error.to_string())],
         };
         let mut findings = vec![
-            Finding::good(format!("{} responds and reports the same issuer", self.settings.issuer_url)),
+            Finding::good(format!(
+                "{} responds and reports the same issuer",
+                self.settings.issuer_url
+            )),
             match keys.len() {
                 0 => Finding::bad(
                     "the provider publishes no public signing key: give it an RSA, EC or Ed25519 key",

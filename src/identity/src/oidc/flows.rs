@@ -140,7 +140,9 @@ impl Checker {
         let id_token = text(tokens, "id_token").unwrap_or_default();
         let mut checked = self.checked_for_client(id_token, now_ms).await?;
         if nonce.is_some() && text(&checked.claims, "nonce") != nonce {
-            return Err(Error::Refused("the ID token's nonce belongs to another sign-in".to_owned()));
+            return Err(Error::Refused(
+                "the ID token's nonce belongs to another sign-in".to_owned(),
+            ));
         }
         if checked.is_sparse(&self.settings)
             && let Some(url) = &metadata.userinfo_endpoint

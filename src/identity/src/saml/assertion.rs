@@ -78,7 +78,9 @@ fn check_conditions(conditions: &Element, audience: &str) -> Result<(), String> 
         restriction.all(ASSERTION, "Audience").any(|named| named.text == audience)
     };
     if restrictions.peek().is_none() || !restrictions.all(names_gateway) {
-        return Err(format!("it is intended for another service: its audience must be {audience:?}"));
+        return Err(format!(
+            "it is intended for another service: its audience must be {audience:?}"
+        ));
     }
     let known = ["AudienceRestriction", "OneTimeUse", "ProxyRestriction"];
     if !conditions.children.iter().all(|child| known.iter().any(|name| child.is(ASSERTION, name))) {
@@ -137,8 +139,8 @@ fn check_times(
 
 fn time_ms(element: &Element, attribute: &str) -> Result<Option<u64>, String> {
     let Some(text) = element.attribute(attribute) else { return Ok(None) };
-    let time =
-        OffsetDateTime::parse(text, &Rfc3339).map_err(|_| format!("its {attribute} isn't a valid timestamp"))?;
+    let time = OffsetDateTime::parse(text, &Rfc3339)
+        .map_err(|_| format!("its {attribute} isn't a valid timestamp"))?;
     Ok(Some(u64::try_from(time.unix_timestamp_nanos() / 1_000_000).unwrap_or_default()))
 }
 

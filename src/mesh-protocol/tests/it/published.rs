@@ -138,7 +138,8 @@ async fn full_sync_request_returns_one_batch() {
     let connection = raw::connect(&peer, &node.address()).await;
     let inbox = Inbox::of(&connection);
     raw::send(&connection, &negentropy::empty_init()).await;
-    let batches = until("a response", async || inbox.batches(), |batches| !batches.is_empty()).await;
+    let batches =
+        until("a response", async || inbox.batches(), |batches| !batches.is_empty()).await;
     assert_eq!(batches, [300]);
 }
 

@@ -171,8 +171,8 @@ impl Writer {
         let is_new = !path.exists();
         let file = open_for_append(&path, true)?;
         lock(&file, &path)?;
-        let bytes =
-            cut_torn_tail(&file).map_err(|e| failed("truncate the partial last line of", &path, e))?;
+        let bytes = cut_torn_tail(&file)
+            .map_err(|e| failed("truncate the partial last line of", &path, e))?;
         if is_new {
             sync_directory(&self.directory)?;
         }

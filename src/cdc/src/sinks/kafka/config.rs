@@ -54,7 +54,8 @@ impl KafkaSink {
         let given = Some(&self.brokers)
             .filter(|brokers| !brokers.is_empty())
             .or(node.kafka_brokers.as_ref());
-        let why = "no Kafka brokers are configured; set the sink's brokers or PEAT_CDC_KAFKA_BROKERS";
+        let why =
+            "no Kafka brokers are configured; set the sink's brokers or PEAT_CDC_KAFKA_BROKERS";
         Ok(listed(given.ok_or_else(|| Invalid::new("brokers", why))?).join(","))
     }
 }
@@ -100,7 +101,9 @@ impl Kind for KafkaSink {
                 "user",
                 "requires the sink's sasl setting: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512",
             )),
-            (None, Some(_)) => Err(Invalid::of("user", "and password are required when sasl is set")),
+            (None, Some(_)) => {
+                Err(Invalid::of("user", "and password are required when sasl is set"))
+            }
             _ => Ok(()),
         }
     }

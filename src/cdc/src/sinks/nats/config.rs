@@ -80,8 +80,7 @@ impl Kind for NatsSink {
             ));
         }
         if let Some(creds) = &mut credentials.creds {
-            let why =
-                "must be the contents of a .creds file, with a user JWT and an nkey seed";
+            let why = "must be the contents of a .creds file, with a user JWT and an nkey seed";
             let tidied =
                 creds_file::tidied(creds.expose()).ok_or_else(|| Invalid::of("creds", why))?;
             *creds = SecretText::new(tidied.as_str());

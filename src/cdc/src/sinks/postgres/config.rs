@@ -55,8 +55,9 @@ impl PostgresSink {
 
     /// Returns the user to authenticate as.
     pub(super) fn user(&self, credentials: &SinkCredentials) -> Result<String, Invalid> {
-        server_url::user(&self.address()?.0, credentials)
-            .ok_or_else(|| Invalid::of("user", "must be specified in the URL or in the credentials"))
+        server_url::user(&self.address()?.0, credentials).ok_or_else(|| {
+            Invalid::of("user", "must be specified in the URL or in the credentials")
+        })
     }
 }
 

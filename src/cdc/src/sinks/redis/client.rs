@@ -183,7 +183,9 @@ impl Connection {
 /// Classifies an error. Server errors (out of memory, permission denied, read-only replica) affect all events.
 fn failure(attempted: &str, error: &RedisError) -> Failure {
     let advice = match error.code() {
-        Some("MOVED" | "ASK") => "; the server is part of a cluster: enable the sink's cluster setting",
+        Some("MOVED" | "ASK") => {
+            "; the server is part of a cluster: enable the sink's cluster setting"
+        }
         Some("NOPERM") => {
             "; the user needs +eval +exists +xinfo +xrevrange +xadd +xtrim on the stream"
         }

@@ -49,8 +49,9 @@ pub(super) fn of(credentials: &SinkCredentials) -> Result<HeaderMap, Invalid> {
         let value = secret_value(&format!("Bearer {}", without_scheme(token.expose())));
         headers.insert(
             AUTHORIZATION,
-            value
-                .ok_or_else(|| Invalid::of("bearer_token", "must contain only printable characters"))?,
+            value.ok_or_else(|| {
+                Invalid::of("bearer_token", "must contain only printable characters")
+            })?,
         );
     }
     Ok(headers)
