@@ -308,8 +308,8 @@ fn the_old_and_the_restored_cluster_reject_each_other_and_log_the_remedy() {
         };
         // One of the first two nodes leads the old cluster and calls the third member's address.
         for line in [
-            says(0..2, "belongs to another cluster and refuses").await,
-            says(2..3, "refused a call from a node of another cluster").await,
+            says(0..2, "belongs to another cluster and rejects").await,
+            says(2..3, "rejected a call from a node of another cluster").await,
         ] {
             assert!(line.contains("peat-gateway cluster join"), "{line}");
             assert!(line.contains(old_id.as_str().expect("an id")), "{line}");
@@ -374,7 +374,7 @@ fn two_of_three_disks_are_lost_and_the_third_is_recovered_as_a_new_cluster() {
         let typed: String = survey["kept_hash"].as_str().unwrap().chars().take(12).collect();
         assert!(stderr.contains(&format!("--i-accept-data-loss={typed}")), "{stderr}");
         let wrong = recover(&["--keep-unconfirmed-entries", "--i-accept-data-loss=0123456789ab"]);
-        assert!(wrong.failed(4).contains("state's hash"));
+        assert!(wrong.failed(4).contains("state hash"));
         let accept = format!("--i-accept-data-loss={typed}");
         let made = recover(&["--keep-unconfirmed-entries", &accept]).json();
         assert_ne!(made["cluster_id"], old["cluster_id"]);
@@ -483,17 +483,17 @@ fn the_commands_reject_unusable_input_and_change_nothing() {
         bytes[middle] ^= 1;
         let damaged = folder.path().join("damaged.snapshot");
         std::fs::write(&damaged, &bytes).expect("a file");
-        assert!(run(&["snapshot", "inspect", text(&damaged)]).failed(4).contains("damaged"));
+        assert!(run(&["snapshot", "inspect", text(&damaged)]).failed(4).contains("corrupt"));
         let data = folder.path().join("data");
         let restore = |file: &Path, data: &Path| {
             run(&["snapshot", "restore", text(file), "--data-dir", text(data)])
         };
-        assert!(restore(&damaged, &data).failed(4).contains("damaged"));
+        assert!(restore(&damaged, &data).failed(4).contains("corrupt"));
         assert!(!data.exists(), "a rejected restore creates nothing");
         let used = restore(&file, &cluster.nodes[0].data).failed(4);
-        assert!(used.contains("another process uses it"), "{used}");
+        assert!(used.contains("another process is using it"), "{used}");
         let none = run(&["cluster", "recover", "--data-dir", text(&data)]).failed(4);
-        assert!(none.contains("no data directory"), "{none}");
+        assert!(none.contains("data directory") && none.contains("does not exist"), "{none}");
         assert_eq!(run(&["snapshot", "restore", text(&file)]).code, 2);
     });
 }

@@ -71,7 +71,11 @@ fn a_device_renews_its_certificate_and_keeps_the_rest_of_its_enrollment_response
         // Only the holder of the certified key can renew, and renewal never generates a key.
         let other = file("other.key");
         let theirs = format!("--org acme --formation field --key-file {}", cli::text(&other));
-        assert!(run(&format!("{renew} {theirs}")).failed(2).contains("there is no device key"));
+        let missing = run(&format!("{renew} {theirs}")).failed(2);
+        assert!(
+            missing.contains("the device key") && missing.contains("doesn't exist"),
+            "{missing}"
+        );
         assert!(!other.exists());
         std::fs::write(&other, [7; 32]).expect("the key is written");
         let refused = run(&format!("{renew} {theirs}"));

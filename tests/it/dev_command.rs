@@ -70,7 +70,7 @@ impl Dev {
         loop {
             self.say("k");
             let answer = self.wait_line("the response to k", |line| {
-                line.starts_with("killed ") || line.starts_with("nobody leads")
+                line.starts_with("killed ") || line.starts_with("there is currently no leader")
             });
             if answer.starts_with("killed ") {
                 return;

@@ -133,7 +133,7 @@ fn vault_transit_meets_the_key_provider_guarantees() {
         let ring = vault_ring(&vault, "two");
         let opened = ring.open(&binding(), &sealed).await;
         assert!(matches!(opened, Err(KeyError::Unavailable(_))), "{opened:?}");
-        assert!(ring.problems()[0].contains("may not be used"), "{:?}", ring.problems());
+        assert!(ring.problems()[0].contains("has been denied for"), "{:?}", ring.problems());
 
         // The server ignores the context of a key that isn't derived.
         vault.call(Method::POST, "transit/keys/plain", json!({})).await;
@@ -307,7 +307,11 @@ fn a_vault_outage_blocks_only_work_that_needs_a_new_key_and_not_failover() {
         any.read("/orgs/acme/formations/alpha/credentials").await;
         let ready = cluster.api(0).get("/readyz").await.expect("it responds");
         assert_eq!(ready.status, 200);
-        assert!(ready.body.contains("vault:transit/peat-gateway fails since"), "{}", ready.body);
+        assert!(
+            ready.body.contains("vault:transit/peat-gateway has been failing for"),
+            "{}",
+            ready.body
+        );
         let metrics = cluster.api(0).get("/metrics").await.expect("it responds").body;
         let down = "peat_key_provider_available{key=\"vault:transit/peat-gateway\"} 0";
         assert!(metrics.contains(down), "{metrics}");

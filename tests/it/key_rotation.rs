@@ -145,7 +145,7 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
         cluster.nodes[early].start();
         let ended = cluster.nodes[early].wait_exit(LIMIT).await;
         let log = cluster.nodes[early].log_tail();
-        assert!(ended.code() == Some(78) && log.contains("the sealed genesis of f"), "{log}");
+        assert!(ended.code() == Some(78) && log.contains("decrypt the genesis of f"), "{log}");
         both(&mut cluster.nodes[early]);
         cluster.nodes[early].start();
         cluster.wait_ready().await;
@@ -261,7 +261,7 @@ fn secrets_move_between_providers_and_each_previous_one_can_be_removed() {
             })
             .await;
             let planned = run(&url, &["migrate-keys", "--dry-run"]);
-            assert!(planned.stdout.starts_with("1 sealed secrets would be"), "{planned:?}");
+            assert!(planned.stdout.starts_with("1 secrets would be"), "{planned:?}");
             let moved = run(&url, &["migrate-keys"]);
             assert!(moved.stdout.contains("finished"), "{moved:?}");
             let sealing = api.read("/cluster/keys").await["sealing"].clone();

@@ -117,7 +117,7 @@ async fn refused(cluster: &Cluster, why: &str) {
     }
     wait_metric(cluster, REFUSED, |value| value == 1).await;
     for node in &cluster.nodes {
-        node.wait_logged("can't be used; the old content goes on").await;
+        node.wait_logged("failed to reload file; keeping the previous version").await;
     }
 }
 

@@ -105,7 +105,7 @@ fn members_follow_the_stateful_set_and_nothing_acknowledged_is_lost() {
         let mut set = Set::prepare().await;
         set.scale(3);
         set.start(0..2);
-        set.wait_says(0, "/readyz", "waits for gw-2").await;
+        set.wait_says(0, "/readyz", "waiting for gw-2").await;
         set.start(2..3);
         let founded = set.wait_settled(3).await;
         let mut load = Load::start(&set.cluster.api(0), 1).await;
@@ -115,7 +115,7 @@ fn members_follow_the_stateful_set_and_nothing_acknowledged_is_lost() {
         certificates::write(set.cluster.directory(), "token", "expired");
         set.lose_volume(0);
         set.start(0..1);
-        set.wait_says(0, "/readyz", "has no vote yet").await;
+        set.wait_says(0, "/readyz", "is not a voter yet").await;
         certificates::write(set.cluster.directory(), "token", TOKEN);
         set.wait_settled(3).await;
 
@@ -161,7 +161,7 @@ fn pods_that_lost_every_volume_bootstrap_no_second_cluster_until_an_operator_all
         set.wait_says(0, "/metrics", "peat_kubernetes_failing{duty=\"kubernetes_label\"} 1").await;
         set.lose_volume(0);
         set.start(0..1);
-        set.wait_says(0, "/readyz", "answers 401").await;
+        set.wait_says(0, "/readyz", "returned 401").await;
         certificates::write(set.cluster.directory(), "token", TOKEN);
         set.wait_says(0, "/readyz", first["cluster_id"].as_str().expect("an id")).await;
         set.kubernetes.put(RECORD, json!({}));
@@ -181,7 +181,7 @@ fn an_empty_pod_that_saw_the_last_member_reports_the_remedy_once_that_member_is_
         set.lose_volume(2);
         set.start(0..1);
         // Pod 1 still responds, but can't add a member without a quorum.
-        set.wait_says(0, "/readyz", "this node waits for").await;
+        set.wait_says(0, "/readyz", "this node is waiting for").await;
         set.lose_volume(1);
         let cluster = founded["cluster_id"].as_str().expect("an id");
         set.wait_says(0, "/readyz", &format!("a member of cluster {cluster}")).await;
@@ -193,7 +193,7 @@ fn settings_that_conflict_with_a_stateful_set_are_rejected() {
     let line = "config check --stateful-set gw --expect 3 --trusted-proxy-names 127.0.0.0/8";
     let said = cli::run(&line.split(' ').collect::<Vec<_>>()).failed(78);
     for advice in
-        ["set PEAT_DISCOVER", "set PEAT_KUBERNETES_URL", "unset PEAT_EXPECT", "no host name"]
+        ["set PEAT_DISCOVER", "set PEAT_KUBERNETES_URL", "unset PEAT_EXPECT", "not a host name"]
     {
         assert!(said.contains(advice), "{said}");
     }

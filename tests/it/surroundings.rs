@@ -80,7 +80,7 @@ fn an_unwritable_log_loses_only_log_lines() {
         let mut node = Node::start(&folder.path().join("reader"), Stdio::piped());
         let mut log = BufReader::new(node.process.stderr.take().expect("its log"));
         let mut line = String::new();
-        while !line.contains("the node runs") {
+        while !line.contains("node started") {
             line.clear();
             assert_ne!(log.read_line(&mut line).expect("text"), 0, "the node exited");
         }
@@ -202,7 +202,7 @@ fn a_configuration_is_valid_only_if_startup_could_read_its_certificates() {
     let key = |pair: &str| name(pair).join(support::certificates::KEY);
     assert_eq!(check(&cert("one"), &key("one")).code, 0);
     let refused = check(&cert("one"), &key("two")).failed(78);
-    assert!(refused.contains("isn't the key"), "{refused}");
+    assert!(refused.contains("doesn't match any certificate"), "{refused}");
 }
 
 /// Renames an organization over a persistent connection, and returns the status line.

@@ -40,7 +40,7 @@ fn a_gateway_without_adjacent_tools_searches_the_path_or_explains_how_to_build_t
     for tool in ["dev", "bench"] {
         let missing = run(&[tool, "--help"], apart.path());
         assert_eq!(missing.status.code(), Some(1));
-        for expected in [format!("peat-gateway-{tool} is neither").as_str(), "`cargo build`"] {
+        for expected in [format!("peat-gateway-{tool} was not found").as_str(), "`cargo build`"] {
             assert!(said(&missing).contains(expected), "{}", said(&missing));
         }
         assert!(run(&[tool, "--help"], tools).status.success());

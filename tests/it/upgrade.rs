@@ -252,6 +252,7 @@ impl Rolling {
         let status = self.cluster.nodes[node].wait_exit(STEP_LIMIT).await;
         let log = self.cluster.nodes[node].log_tail();
         assert_eq!(status.code(), Some(1), "{log}");
+        // This is the previous build's wording. Later builds log "that last ran here".
         assert!(log.contains("start the newer build that ran here"), "{log}");
         self.cluster.nodes[node].binary = PathBuf::from(BINARY);
         self.cluster.start_all();

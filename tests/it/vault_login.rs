@@ -123,7 +123,7 @@ fn a_pod_logs_in_with_its_service_account_over_tls_with_a_private_ca() {
         };
         refused(settings(None), "certificate").await;
         mount(&first);
-        refused(settings(Some(&authority)), "the login is refused").await;
+        refused(settings(Some(&authority)), "login failed").await;
         let stranger = account_token("stranger", 3);
         good.lock().expect("no panic under the lock").push(stranger.clone());
         mount(&stranger);
@@ -218,7 +218,7 @@ fn a_missing_policy_causes_one_extra_login_and_a_stale_server_is_retried() {
             let Err(KeyError::Unavailable(reason)) = refused else { panic!("{refused:?}") };
             assert!(reason.contains("permission denied"), "{reason}");
             let problems = ring.problems();
-            assert!(problems[0].contains("may not be used"), "{problems:?}");
+            assert!(problems[0].contains("has been denied for"), "{problems:?}");
         }
         assert_eq!(seen.logins.load(Ordering::Relaxed), 2);
         // Two requests got 412, one got 403, one followed the second login, and each later ring sent one.

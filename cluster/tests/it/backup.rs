@@ -197,17 +197,17 @@ async fn corrupt_truncated_foreign_and_newer_files_are_rejected_without_creating
         assert!(inspect_stream(bytes, &mut |_| {}).is_err());
         reason
     };
-    assert!(attempt("empty", b"").contains("damaged"));
-    assert!(attempt("cut", &bytes[..bytes.len() - 1]).contains("damaged"));
-    assert!(attempt("longer", &[&bytes[..], b"x"].concat()).contains("bytes follow its end"));
-    assert!(attempt("text", &vec![b'x'; 200_000]).contains("no snapshot of peat-gateway"));
+    assert!(attempt("empty", b"").contains("corrupt"));
+    assert!(attempt("cut", &bytes[..bytes.len() - 1]).contains("corrupt"));
+    assert!(attempt("longer", &[&bytes[..], b"x"].concat()).contains("it has trailing bytes"));
+    assert!(attempt("text", &vec![b'x'; 200_000]).contains("not a peat-gateway snapshot"));
     let mut flipped = bytes.clone();
     flipped[(128 << 10) + 700] ^= 4;
-    assert!(attempt("flipped", &flipped).contains("damaged"));
+    assert!(attempt("flipped", &flipped).contains("corrupt"));
     // A header whose length extends beyond its region.
     let mut long = bytes.clone();
     long[8] = 0xff;
-    assert!(attempt("long-header", &long).contains("damaged"));
+    assert!(attempt("long-header", &long).contains("corrupt"));
     // The format is the header's first field: tag 08, then the number.
     let mut newer = bytes;
     assert_eq!(newer[12], 0x08);
@@ -242,7 +242,7 @@ async fn nonempty_or_locked_directory_is_rejected() {
     let (cluster, folder, file, _) = saved().await;
     let used = cluster.configs[0].data_dir.clone();
     let reason = refused(restore(&file, &used, Backup::default(), &operator(), &mut |_| {}));
-    assert!(reason.contains("another process uses it"), "{reason}");
+    assert!(reason.contains("another process is using it"), "{reason}");
     let full = folder.path().join("full");
     fs::create_dir(&full).unwrap();
     fs::write(full.join("letters.txt"), "mine").unwrap();
@@ -254,7 +254,7 @@ async fn nonempty_or_locked_directory_is_rejected() {
     fs::write(prepared.join("kek"), "key").unwrap();
     restored(&file, &prepared);
     let reason = refused(restore(&file, &prepared, Backup::default(), &operator(), &mut |_| {}));
-    assert!(reason.contains("it holds"), "{reason}");
+    assert!(reason.contains("it contains"), "{reason}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -272,7 +272,7 @@ async fn the_last_node_is_recovered_and_its_old_data_never_runs_again() {
         accepted: accepted.to_owned(),
     };
     let in_use = refused(recover(&data_dir, &options("00000000"), &operator(), &mut |_| {}));
-    assert!(in_use.contains("another process uses it"), "{in_use}");
+    assert!(in_use.contains("another process is using it"), "{in_use}");
     for place in [2, 0, 1] {
         cluster.stop(place).await;
     }
@@ -284,7 +284,7 @@ async fn the_last_node_is_recovered_and_its_old_data_never_runs_again() {
     let typed = found.kept_hash.to_string();
     for wrong in ["", "0", typed.get(..7).unwrap(), "ffffffffffff"] {
         let reason = refused(recover(&data_dir, &options(wrong), &operator(), &mut |_| {}));
-        assert!(reason.contains("beginning of the state's hash"), "{reason}");
+        assert!(reason.contains("does not match the state hash"), "{reason}");
     }
     // Nothing has been changed up to this point.
     assert_eq!(survey(&data_dir, true).unwrap().kept_hash, found.kept_hash);

@@ -33,7 +33,7 @@ fn users_are_limited_by_their_roles_and_need_a_second_person_for_dangerous_actio
         run(ADMIN_TOKEN, grant).json();
         assert_eq!(run(&first, "org list").json()[0]["org_id"], "acme");
         for beyond in ["integrator --org acme", "platform-admin", "platform-admin --org acme"] {
-            assert!(run(&first, &format!("role grant {beyond} staff --group --provider sso")).stderr.contains("may not"));
+            assert!(run(&first, &format!("role grant {beyond} staff --group --provider sso")).stderr.contains("lacks the permission"));
         }
 
         let question = "role try second@example.com formation:export-credentials --provider sso --group staff --org acme --formation field";
@@ -49,7 +49,7 @@ fn users_are_limited_by_their_roles_and_need_a_second_person_for_dangerous_actio
         let approve = format!("approval approve {} --org acme", text(&asked["approval_id"]));
         let program = token(&admin, "org-admin", Some("acme"), None).await;
         assert!(run(&first, &approve).stderr.contains("another person"));
-        assert!(run(&program, &approve).stderr.contains("given by people"));
+        assert!(run(&program, &approve).stderr.contains("only people can"));
         assert_eq!(run(&second, &approve).json()["approved_by"], "second@example.com (sso)");
         assert_eq!([show().await.status, show().await.status], [200, 409]);
 

@@ -14,7 +14,7 @@ pub(super) async fn nobody_is_admitted_until_a_rule_says_so(office: &Office) {
         (json!({"claim_key": ""}), "name of a claim"),
         (json!({"claim_value": ""}), "blank"),
         (json!({"permissions": u32::MAX}), "invalid_permissions"),
-        (json!({"effect": "deny"}), "has no tier"),
+        (json!({"effect": "deny"}), "can't have a tier"),
         (json!({"certificate_validity_ms": 30}), "milliseconds"),
     ] {
         expect(

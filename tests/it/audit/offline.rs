@@ -44,14 +44,14 @@ fn a_changed_truncated_or_rewritten_export_fails_and_reports_where() {
         (CHAIN.replace("oidc", "saml"), &[], "entry 2 was altered"),
         (CHAIN.replace("delete_sink", "create_sink"), &[], "entry 2 was altered"),
         (lines(&[1, 2, 4, 5]), &[], "entry 4 follows entry 2"),
-        (CHAIN.replace(r#""chain":"acme""#, r#""chain":"beta""#), &[], "signature is wrong"),
+        (CHAIN.replace(r#""chain":"acme""#, r#""chain":"beta""#), &[], "invalid signature"),
         (REWRITTEN.to_owned(), &[], "the chain was rewritten"),
         (CHAIN.to_owned(), &["--key", &other_key], "is signed by the key"),
         (lines(&[1, 2, 3]), &["--key", &key], "no checkpoint signs"),
-        (lines(&[1, 2, 3]), &["--checkpoints", cli::text(&kept)], "cut short"),
+        (lines(&[1, 2, 3]), &["--checkpoints", cli::text(&kept)], "was truncated"),
         (format!("{CHAIN}{{\"chain\""), &[], "line 6"),
-        (CHAIN.to_owned(), &["--org", "beta"], "no entry of beta"),
-        (String::new(), &[], "no entry"),
+        (CHAIN.to_owned(), &["--org", "beta"], "no entries of beta"),
+        (String::new(), &[], "no entries"),
     ] {
         let stderr = verify(export, options).failed(1);
         assert!(stderr.contains(said), "{said}: {stderr}");

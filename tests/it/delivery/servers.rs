@@ -92,7 +92,7 @@ fn a_redis_cluster_gets_each_stream_at_its_node_and_keeps_about_maxlen_entries()
             let sink = text(&created.json(), "sink_id");
             scene
                 .until(&sink, "status", |status| {
-                    status["reason"].to_string().contains("set the sink's cluster")
+                    status["reason"].to_string().contains("enable the sink's cluster")
                 })
                 .await;
             scene.sink(&format!("update {sink} --cluster")).json();

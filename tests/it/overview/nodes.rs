@@ -26,7 +26,7 @@ pub(super) async fn any_node_shows_and_orders_the_backups_of_all(scene: &Scene) 
     let directory = scene.cluster.directory().join("backups");
     fs::remove_dir_all(&directory).expect("the first backups are there");
     fs::write(&directory, "in the way").expect("a file");
-    assert!(scene.run("cluster backups --now").failed(1).contains("saved no backup"));
+    assert!(scene.run("cluster backups --now").failed(1).contains("failed to save a backup"));
     fs::remove_file(&directory).expect("the file is there");
     let revision = scene.get("/orgs/acme").await["revision"].as_u64();
     for snapshot in column(&scene.run("cluster backups --now").json(), "/backups/snapshots/0") {
@@ -72,5 +72,5 @@ pub(super) async fn the_last_node_still_answers(scene: &mut Scene) {
     fs::remove_dir_all(scene.cluster.directory().join("backups")).expect("backups are there");
     let saved = scene.run("cluster backups --now");
     assert!(saved.stdout.contains(".snapshot"), "{saved:?}");
-    assert!(saved.failed(1).contains("node-2 saved no backup"));
+    assert!(saved.failed(1).contains("node-2 failed to save a backup"));
 }

@@ -25,7 +25,7 @@ const FORBIDDEN: i32 = 5;
 /// Options that select the formation.
 const FORMATION: &str = "--org acme --formation field";
 /// The log message for a delivery to [`repeating_endpoint`].
-const REFUSED_DELIVERY: &str = "the endpoint answered 400";
+const REFUSED_DELIVERY: &str = "the endpoint returned 400";
 
 impl Watched {
     /// Exercises the HTTP API: imports an existing mesh, gives sinks credentials, and admits, renews, denies and

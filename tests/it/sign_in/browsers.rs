@@ -59,7 +59,7 @@ impl Site {
             (json!({"id_token": {"azp": "other"}}), "another client"),
             (json!({"id_token": {"nonce": "other"}}), "nonce"),
             (json!({"id_token": {"nonce": null}}), "nonce"),
-            (json!({"id_token": {"sub": "other"}}), "another subject"),
+            (json!({"id_token": {"sub": "other"}}), "a different subject"),
             (json!({"clock_s": 300}), "clocks"),
             (json!({"clock_s": -300}), "clocks"),
         ] {

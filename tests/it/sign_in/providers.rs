@@ -96,7 +96,7 @@ impl Site {
         self.assert_check_says(false, "invalid_client").await;
         self.change(json!({"client_secret": CLIENT_SECRET})).await;
         self.faults(json!({"issuer": "https://localhost/other"})).await;
-        self.assert_check_says(false, "calls itself").await;
+        self.assert_check_says(false, "reports the issuer").await;
         self.faults(json!({})).await;
         self.change(
             json!({"audiences": ["acme"], "groups_claim": "realm.roles", "clock_skew_s": 400}),

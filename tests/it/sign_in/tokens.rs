@@ -61,7 +61,7 @@ impl Site {
             (json!({"aud": "other"}), 401, "audience"),
             (json!({"aud": null}), 401, "audience"),
             (json!({"exp": now - 300}), 401, "expired"),
-            (json!({"exp": null}), 401, "no end"),
+            (json!({"exp": null}), 401, "no expiration time"),
             (json!({"nbf": now + 300}), 401, "clocks"),
             (json!({"nbf": "tomorrow"}), 401, "not a number"),
             (json!({"sub": null}), 401, "no subject"),
@@ -84,7 +84,7 @@ impl Site {
         let token = issued["access_token"].as_str().expect("a machine's token");
         assert_says(&self.who(token).await, 401, "");
         assert_says(&self.get_with(token, "/session", Some("sso")).await, 200, "sub:gateway");
-        assert_says(&self.get_with("made-up", "/session", Some("sso")).await, 401, "no active");
+        assert_says(&self.get_with("made-up", "/session", Some("sso")).await, 401, "not an active");
         let padded = self.provider.token(json!({})).await + "==";
         assert_says(&self.get_with(&padded, "/session", Some("sso")).await, 401, "malformed");
     }
@@ -106,14 +106,14 @@ impl Site {
             }
             served += 1;
         };
-        assert_says(&late, 503, "no answer within");
+        assert_says(&late, 503, "did not respond within");
         assert!(served > 10, "only {served} requests completed while one waited for the provider");
 
         self.faults(json!({"down": true})).await;
         assert_says(
             &self.send(Method::POST, "/access/idps/sso/check", json!({})).await,
             200,
-            "could not reach",
+            "failed to reach",
         );
         assert_says(&self.who(&known).await, 200, "");
     }

@@ -245,7 +245,7 @@ async fn genesis_of_a_deleted_formation_is_rejected_in_its_successor() {
     for refused in [enrolled, exported] {
         assert_eq!(refused.kind, Kind::Internal);
         let cause = refused.source.expect("the error has a cause for the log").to_string();
-        assert!(cause.contains("the stored data was changed from outside"), "{cause}");
+        assert!(cause.contains("the stored data was modified externally"), "{cause}");
     }
 }
 

@@ -145,7 +145,7 @@ async fn invalid_or_mismatched_genesis_is_rejected_and_not_echoed() {
     let encoded = STANDARD.encode(&*genesis.encode());
     for (app, given, expected) in [
         ("old", "canary!", "not base64"),
-        ("old", "Y2FuYXJ5", "fewer than"),
+        ("old", "Y2FuYXJ5", "expected at least"),
         ("other", encoded.as_str(), "mesh 'old'"),
         ("old", "UEVOVgEAAA==", "truncated"),
     ] {
